@@ -127,7 +127,7 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
     kind: 'store', name: `store-${at + 1}`, args: ['store', '--addr', local(port), '--status-addr', local(statuses[at]),
       '--grpc-addr', local(doors[at]),
       '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
-      '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`,
+      '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
       ...plan.set.filter(one => !isOfPd(one)).flatMap(one => ['--set', one])],
   }))
   return { pd: pd.map(one => new Child(one, logDir)), stores: stores.map(one => new Child(one, logDir)) }

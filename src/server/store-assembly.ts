@@ -33,7 +33,7 @@ import { StorePdAdapter } from './store-pd.js'
 import { storeHandlers } from './store-services.js'
 
 /** What the place has to give in which a store lives: a machine, a test, the simulator. */
-export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'registerAfter' | 'whoAnswers'> {
+export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'registerAfter' | 'serveAfter' | 'whoAnswers'> {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly pdAddresses: readonly string[]

@@ -20,6 +20,8 @@ export interface JoinOptions {
   readonly signal: AbortSignal
   /** A fresh store asks for its id when PD knows so many stores, or after a while: then names and ids agree. */
   readonly registerAfter?: number
+  /** And serves when PD knows so many: before, no replica is made, which would take the id of a store that is late. */
+  readonly serveAfter?: number
   /** Who answers at an address. Default: nobody is asked. */
   readonly whoAnswers?: (address: string) => Promise<Hello | undefined>
 }
@@ -34,7 +36,7 @@ export interface Joined {
 
 const logAgainMs = 10_000
 /** Others are waited for, as long as that costs nobody much. */
-const othersMsMax = 5_000
+const othersMsMax = 30_000
 const othersPollMs = 10
 
 /**
@@ -56,7 +58,7 @@ class Join {
   constructor(options: JoinOptions) { this.#options = options }
 
   async run(): Promise<Joined> {
-    const { env, pd, keeper } = this.#options
+    const { env, pd, keeper, serveAfter = 0 } = this.#options
     const known = keeper.load()
     await this.#ask(() => pd.getMembers())
     if (known !== undefined && known.clusterId !== pd.clusterId) {
@@ -68,14 +70,12 @@ class Join {
     if (known !== undefined) await this.#lookForBearer(known)
     const identity = known ?? await this.#takeIdentity()
     const { intent } = keeper
-    if (intent !== undefined) {
-      const firstRegion = await this.#offer(identity, intent)
-      if (firstRegion !== undefined) return { identity, firstRegion, incarnation: await this.#register(identity) }
-      await keeper.save(identity, undefined)
-    }
+    const firstRegion = intent && await this.#offer(identity, intent)
+    if (intent !== undefined && firstRegion === undefined) await keeper.save(identity, undefined)
     const incarnation = await this.#register(identity)
-    env.log('info', 'store.registered', { store: identity.storeId, cluster: identity.clusterId })
-    return { identity, firstRegion: undefined, incarnation }
+    if (firstRegion === undefined) env.log('info', 'store.registered', { store: identity.storeId, cluster: identity.clusterId })
+    if (known === undefined) await this.#waitForOthers(serveAfter)
+    return { identity, firstRegion, incarnation }
   }
 
   /**

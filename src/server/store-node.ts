@@ -162,7 +162,7 @@ export class StoreNode implements StoreFace {
     const assembly: StoreAssembly = new StoreAssembly({
       env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
       advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, spool, signal: this.#wait.signal,
-      registerAfter: settings.registerAfter,
+      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
       whoAnswers: address => whoAnswers({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
       onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Health } from '../gateway/health.js'
 import { folder, isRunning, karst, serve } from './kit.js'
-import type { Run } from './kit.js'
+import type { Run, Service } from './kit.js'
 
 /** On a machine that does much else at the same time. */
 const patience = ['--timeout', '60s']
@@ -125,6 +125,21 @@ t.test('nodes by hand: PD after the store, TERM, a kill in the bootstrap, two on
   t.strictSame(await alive.ended, { code: 0, signal: null })
   pd.signal('SIGTERM')
   t.strictSame(await pd.ended, { code: 0, signal: null })
+})
+
+t.test('stores that start together are numbered in order, however late the last one is', async t => {
+  const dir = folder(t)
+  const pd = serve(t, ['pd', '--client-urls', 'http://127.0.0.1:0', '--peer-urls', 'http://127.0.0.1:0', '--data-dir', join(dir, 'pd'), '--json'])
+  const [address = ''] = (await pd.line)['addresses'] as string[]
+  const start = (at: number): Service => serve(t, ['store', '--addr', '127.0.0.1:0', '--status-addr', '127.0.0.1:0', '--pd', address, '--json',
+    '--data-dir', join(dir, `s${at}`), '--set', `pd.register-after=${at}`, '--set', 'pd.serve-after=3'])
+  const stores = [start(0), start(1)]
+  await until('two have registered', () => stores[1]!.text.err.includes('store.registered'))
+  // Time in which PD would give the next id to a replica on the second store.
+  await new Promise(resolve => setTimeout(resolve, 2_500))
+  stores.push(start(2))
+  t.same((await Promise.all(stores.map(store => store.line))).map(line => line['storeId']), [1, 2, 3])
+  for (const store of stores) store.signal('SIGKILL')
 })
 
 t.test('a stop that waits for an heir; a second signal ends it at once', async t => {

@@ -53,8 +53,13 @@ const serverFields: readonly Field[] = [
   },
   {
     key: 'pd.register-after', kind: 'integer', default: 0, min: 0, max: 1_000,
-    doc: 'A store with an empty folder asks PD for its id when PD knows so many stores, or after 5 s: stores that start together '
+    doc: 'A store with an empty folder asks PD for its id when PD knows so many stores, or after 30 s: stores that start together '
       + 'are numbered in an order that people know. 0: at once.',
+  },
+  {
+    key: 'pd.serve-after', kind: 'integer', default: 0, min: 0, max: 1_000,
+    doc: 'A store with an empty folder begins to serve when PD knows so many stores, or after 30 s. Replicas take their ids from the '
+      + 'same sequence as stores, so those that start together are then numbered without a gap. 0: at once.',
   },
 ]
 
@@ -326,6 +331,7 @@ export interface StoreSettings {
   readonly bareApi: BareApi | undefined
   readonly pdAddresses: readonly string[]
   readonly registerAfter: number
+  readonly serveAfter: number
   readonly dataDir: string
   /** '': the default place. */
   readonly clusterSecretFile: string
@@ -350,7 +356,8 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     grpcAddress: values.text('server.grpc-addr'), labels: values.labels('server.labels'),
     bareApi: values.number('storage.api-version') === 2 ? undefined : values.boolean('storage.enable-ttl') ? '1ttl' : '1',
     pdAddresses: values.list('pd.endpoints'),
-    registerAfter: values.number('pd.register-after'), dataDir: values.text('storage.data-dir'),
+    registerAfter: values.number('pd.register-after'), serveAfter: values.number('pd.serve-after'),
+    dataDir: values.text('storage.data-dir'),
     clusterSecretFile: values.text('security.cluster-secret-file'),
     shutdownMsMax: values.number('server.graceful-shutdown-timeout'), connections: connectionSettings(values, 'server.'),
     budgets: budgetSettings(values, 'server.'),
