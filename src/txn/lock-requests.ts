@@ -1,6 +1,7 @@
-import { equalBytes } from '../common/bytes.js'
+import { equalBytes, textKey } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
+import type { Ts } from '../common/ids.js'
 import type { KeyError, WaitForEntry } from '../common/key-error.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
@@ -14,6 +15,14 @@ type Request = Requests['KvPessimisticLock']
 type Done = (result: Result<Outcome<readonly LockedKey[]>, ServerError>) => void
 type Locked = KeyError & { readonly kind: 'Locked' }
 
+/** A request that is not answered yet: it waits for a lock, or is with the scheduler. */
+interface Open {
+  readonly request: Request
+  /** Monotonic. */
+  untilMs: number
+  waiter: Waiter | undefined
+}
+
 const waitersMax = 65_536
 /** Whoever wants to wait for longer asks again: a place among the waiters is nobody's for ever, and its client may be gone. */
 const waitMsMax = 20_000
@@ -24,6 +33,8 @@ export class LockRequests {
   readonly #env: Env
   readonly #waits: LockWaits
   readonly #reports: WaitReports
+  /** By start timestamp. */
+  readonly #open = new Map<string, Set<Open>>()
 
   constructor(env: Env, waits: LockWaits, reports: WaitReports) {
     this.#env = env
@@ -32,12 +43,20 @@ export class LockRequests {
   }
 
   /** @param acquire  tries once */
-  run(request: Request, acquire: (done: Done) => void, answer: Done): void {
-    const untilMs = this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax)
+  run(request: Request, acquire: (done: Done) => void, done: Done): void {
+    const open: Open = { request, untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax), waiter: undefined }
+    const txn = String(request.startTs)
+    const ofTxn = this.#open.get(txn) ?? new Set()
+    this.#open.set(txn, ofTxn.add(open))
+    const answer: Done = result => {
+      ofTxn.delete(open)
+      if (ofTxn.size === 0) this.#open.delete(txn)
+      done(result)
+    }
     const attempt = (wokenFor: Uint8Array | undefined): void => {
       acquire(result => {
         const [error] = result.ok && !result.value.ok ? result.value.error : []
-        const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(request, error, untilMs, attempt, answer)
+        const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, answer)
         // Others wait for the same key, and it was not taken.
         const isTaken = result.ok && result.value.ok
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
@@ -48,8 +67,24 @@ export class LockRequests {
     attempt(undefined)
   }
 
+  /**
+   * A rollback of these keys has come. Requests for them wait no more, so that none has its turn behind the rollback and takes a lock
+   * for nobody; those with the scheduler are in front of it. Who wants a lock after all asks again.
+   */
+  giveUp(startTs: Ts, keys: readonly Uint8Array[]): void {
+    const ofTxn = this.#open.get(String(startTs))
+    if (ofTxn === undefined) return
+    const given = new Set(keys.map(textKey))
+    for (const open of ofTxn) {
+      if (!open.request.keys.some(({ key }) => given.has(textKey(key)))) continue
+      open.untilMs = 0
+      if (open.waiter !== undefined && this.#waits.cancel(open.waiter)) open.waiter.resume('late')
+    }
+  }
+
   /** @returns true: the answer comes later, or was given */
-  #wait({ startTs, context }: Request, error: Locked, untilMs: number, attempt: (wokenFor: Uint8Array) => void, answer: Done): boolean {
+  #wait(open: Open, error: Locked, attempt: (wokenFor: Uint8Array) => void, answer: Done): boolean {
+    const { request: { startTs, context }, untilMs } = open
     const { lock } = error
     if (this.#env.clock.monotonicMs() >= untilMs) return false
     if (this.#waits.count >= waitersMax) {
@@ -69,6 +104,7 @@ export class LockRequests {
         else attempt(lock.key)
       },
     }
+    open.waiter = waiter
     this.#waits.add(waiter)
     this.#reports.begin(report)
     return true

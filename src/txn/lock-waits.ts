@@ -77,15 +77,6 @@ export class LockWaits {
     for (const waiter of [...this.#inRegions.get(regionId)?.keys() ?? []]) this.#resume(waiter, 'released')
   }
 
-  /** This transaction does not want these keys any more. If it does after all, it asks again. */
-  giveUp(startTs: Ts, keys: readonly Uint8Array[]): void {
-    if (this.#count === 0) return
-    for (const key of keys) {
-      const given = this.#queues.get(textKey(key))?.filter(waiter => waiter.startTs === startTs)
-      for (const waiter of given ?? []) this.#resume(waiter, 'late')
-    }
-  }
-
   /** It waits no longer, and is not resumed. @returns false: it did not wait */
   cancel(waiter: Waiter): boolean {
     const inRegion = this.#inRegions.get(waiter.regionId)

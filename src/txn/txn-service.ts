@@ -241,11 +241,8 @@ class TxnService {
   pessimisticRollback(request: Requests['KvPessimisticRollback'], respond: Respond<'KvPessimisticRollback'>, rpc: RpcHandlerContext): void {
     const { context, startTs, forUpdateTs, keys: given } = request
     if (given.length > 0) {
-      return this.plain(pessimisticRollback, request, given, result => {
-        // Now, not before: a request that was in front of this one may have begun to wait just then.
-        this.waits.giveUp(startTs, given)
-        respond(result)
-      }, rpc, true)
+      this.#locks.giveUp(startTs, given)
+      return this.plain(pessimisticRollback, request, given, respond, rpc, true)
     }
     this.#everyPage(context, { startTs: [startTs], forUpdateTsMax: forUpdateTs }, respond, (page, done) => {
       const keys = page.map(({ key }) => key)

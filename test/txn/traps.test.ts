@@ -222,3 +222,16 @@ t.test('PD leads elsewhere, by a clock that runs 39 minutes before the last one\
   t.match(stores.must('KvPrewrite', stores.prewriteOf(nextYear, [put('row', 'value')])).errors, [{ reason: 'InvalidMaxTsUpdate' }])
   t.end()
 })
+
+t.test('who has given up is not granted the lock, also when its turn comes while the rollback waits for a latch', t => {
+  const stores = new TxnStores()
+  const [holder, waiter, other] = [stores.now(), stores.now(), stores.now()]
+  stores.must('KvPrewrite', stores.prewriteOf(holder, [put('row', 'v')]))
+  const waiting = stores.ask('KvPessimisticLock', stores.lockOf(waiter, 'row', 5_000, { allowLockWithConflict: true }))
+  stores.ask('KvCommit', { keys: [key('row')], startTs: holder, commitTs: stores.now() })
+  stores.ask('KvBatchRollback', { keys: [key('row')], startTs: other })
+  stores.must('KvPessimisticRollback', { keys: [key('row')], startTs: waiter, forUpdateTs: stores.now() })
+  t.match(stores.answerOf(waiting).errors, [{ kind: 'Locked' }])
+  t.same(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'row')).errors, [])
+  t.end()
+})
