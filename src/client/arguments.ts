@@ -167,9 +167,9 @@ export function checkTtl(ttlSeconds: number): void {
 }
 
 /** Whole milliseconds. */
-export function toTimeoutMs(timeoutMs: number): number {
+export function toTimeoutMs(timeoutMs: number, name = 'timeoutMs'): number {
   if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= timeoutMsMax)) {
-    throw new InvalidArgumentError(`timeoutMs is a number of milliseconds above 0, up to ${timeoutMsMax}`)
+    throw new InvalidArgumentError(`${name} is a number of milliseconds above 0, up to ${timeoutMsMax}`)
   }
   return Math.ceil(timeoutMs)
 }

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
-import { DeadlockError, LockTimeoutError, TxnEndedError } from '../../src/client/txn/errors.js'
+import { CommitUndeterminedError, DeadlockError, LockTimeoutError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import { pause, TxnWorld } from './txn-kit.js'
@@ -202,8 +202,41 @@ t.test('after a storm of clients that are cut off, give up and crowd each other 
       txn.put(keys[at % 3]!, 'x')
     }, { pessimistic: true, signal }).catch(() => {})
   }))
-  // Who died while it waited may have been given the lock since: that one ends with its time to live, of 20 s.
-  for (const key of keys) t.notOk(await isHeld(key, 21_000), key)
+  for (const key of keys) t.notOk(await isHeld(key, 5_000), key)
+})
+
+t.test('a commit that is aborted with its outcome open is brought to an end by its own client', async t => {
+  const ways = [['KvPrewrite', 'mute', true], ['KvPrewrite', 'deaf', true], ['KvCommit', 'mute', false], ['KvCommit', 'deaf', false]] as const
+  for (const [at, [request, fate, asyncCommit]] of ways.entries()) {
+    const keys = [`aborted/${at}`, `zaborted/${at}`]
+    const abort = new AbortController()
+    let isStruck = false
+    const txn = world.client(name => {
+      if (name !== request || isStruck) return 'served'
+      isStruck = true
+      setTimeout(() => { abort.abort() }, 50)
+      return fate
+    }).begin({ pessimistic: true, asyncCommit })
+    await txn.lock(keys)
+    for (const key of keys) txn.put(key, 'new')
+    const error = await txn.commit({ signal: abort.signal }).catch((error: unknown) => error)
+    t.type(error, CommitUndeterminedError)
+    for (const key of keys) t.notOk(await isHeld(key, 5_000), `${request} ${fate}: ${key}`)
+    const { isCommitted } = await client.fateOf(error as CommitUndeterminedError)
+    t.same((await client.snapshot().batchGet(keys)).map(text), keys.map(() => isCommitted ? 'new' : undefined))
+  }
+})
+
+t.test('a wait for a lock may be longer than the time-out that operations have by default', async t => {
+  const holder = begin()
+  await holder.getForUpdate('long wait')
+  const waiter = begin({ timeoutMs: 200 })
+  const locked = t.resolves(waiter.getForUpdate('long wait', { waitMs: 30_000 }))
+  await pause(500)
+  await holder.rollback()
+  await locked
+  await t.rejects(waiter.lock(['long wait'], { waitMs: Number.NaN }), /waitMs/)
+  await waiter.rollback()
 })
 
 t.test('a process that ends with open transactions is not kept from it, and gives back what it can', async t => {

@@ -39,6 +39,7 @@ const asyncKeysMax = 256
 const asyncKeyBytesMax = 4_096
 /** Keys that are committed together with the primary, when they are in its region. */
 const togetherMax = 256
+const afterwardsMsMin = 10_000
 
 /**
  * Carries a transaction's writes out, all or none (Percolator §2.2 with TiKV's shortcuts).
@@ -83,19 +84,36 @@ export class Committer {
   /** @returns the commit timestamp */
   async run(deadline: Deadline): Promise<Ts> {
     try {
+      return await this.#run(deadline)
+    } catch (error) {
+      if (error instanceof CommitUndeterminedError) void this.#parts.background.run(() => this.#settle())
+      throw error
+    }
+  }
+
+  /** The caller waits no longer, and the outcome is open. Others would wait for its locks until they expire: we know that it is over. */
+  async #settle(): Promise<void> {
+    const { startTs, primary } = this.#plan
+    const commitTs = await this.#parts.resolver.end(startTs, primary, this.#afterwards())
+    if (commitTs === tsZero) this.#rollBack()
+    else await this.#commitLater(this.#locking, commitTs)
+  }
+
+  async #run(deadline: Deadline): Promise<Ts> {
+    try {
       if (this.#isAsync || this.#tryOnePc) {
         this.#minCommitTs = this.#plan.minCommitTs ?? tsNext(await this.#calls.timestamp(deadline))
       } else this.#minCommitTs = tsNext(this.#plan.startTs)
       const refusal = await this.#prewrite(deadline)
       if (refusal !== undefined) return await this.#giveUp(refusal, deadline)
     } catch (error) {
-      if (!(error instanceof CommitUndeterminedError)) this.#rollBack(deadline)
+      if (!(error instanceof CommitUndeterminedError)) this.#rollBack()
       throw error
     }
     if (this.#onePcCommitTs !== tsZero) return this.#onePcCommitTs
     if (this.#locking.length === 0) return this.#plan.startTs
     if (!this.#isAsync) return await this.#committedInOnePhase(deadline) ?? await this.#commitPrimary(deadline)
-    await this.#commitLater(this.#locking, this.#asyncCommitTs, deadline)
+    await this.#commitLater(this.#locking, this.#asyncCommitTs)
     return this.#asyncCommitTs
   }
 
@@ -230,7 +248,7 @@ export class Committer {
         }, deadline)
         if (error === undefined) {
           const done = new Set(together)
-          await this.#commitLater(this.#locking.filter(key => !done.has(key)), commitTs, deadline)
+          await this.#commitLater(this.#locking.filter(key => !done.has(key)), commitTs)
           return commitTs
         }
         // A reader who came in between was promised a later one.
@@ -238,27 +256,30 @@ export class Committer {
         throw txnErrorOf(error, startTs)
       } catch (error) {
         if (error instanceof KarstError && error.isUndetermined) throw this.#undetermined(error)
-        this.#rollBack(deadline)
+        this.#rollBack()
         throw error
       }
     }
   }
 
   /** It is decided. @returns when the next transaction may come: at once, unless too much waits for its end */
-  async #commitLater(keys: readonly Uint8Array[], commitTs: Ts, { timeoutMs }: Deadline): Promise<void> {
+  async #commitLater(keys: readonly Uint8Array[], commitTs: Ts): Promise<void> {
     if (keys.length === 0) return
     const { startTs } = this.#plan
     const { background } = this.#parts
     const done = background.run(() => this.#calls.each('KvCommit', keys, (context, part) => ({ context, startTs, commitTs, keys: part }),
-      this.#calls.deadline(timeoutMs)))
+      this.#afterwards()))
     if (background.isFull) await done
   }
 
-  #rollBack({ timeoutMs }: Deadline): void {
+  /** For what is left to do when the caller has its answer: a short time-out of the commit would leave locks behind. */
+  #afterwards(): Deadline { return this.#calls.deadline(Math.max(afterwardsMsMin, this.#plan.ttlMs)) }
+
+  #rollBack(): void {
     const { startTs } = this.#plan
     if (this.#prewritten.length === 0) return
     void this.#parts.background.run(() => this.#calls.each('KvBatchRollback', this.#prewritten, (context, keys) =>
-      ({ context, startTs, keys }), this.#calls.deadline(timeoutMs)))
+      ({ context, startTs, keys }), this.#afterwards()))
   }
 }
 

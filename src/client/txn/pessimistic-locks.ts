@@ -80,7 +80,7 @@ export class PessimisticLocks {
       return taken
     } catch (error) {
       // Also those whose answer was lost.
-      this.#giveBackNow(wishes.map(wish => wish.key), wait.deadline.timeoutMs).catch((again: unknown) => { ignore(again, 'they expire') })
+      this.#giveBackNow(wishes.map(wish => wish.key), this.#owner.ttlMs).catch((again: unknown) => { ignore(again, 'they expire') })
       if (!(error instanceof TimeoutError) || met.living === undefined) throw error
       throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, wait.deadline.timeoutMs)
     }

@@ -2,7 +2,7 @@ import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
-import { checkEntry, checkList, toBytes } from '../arguments.js'
+import { checkEntry, checkList, timeoutMsMax, toBytes, toTimeoutMs } from '../arguments.js'
 import type { Bytes, KeyRangeInput, ReadFrom, TxnKeyInput } from '../arguments.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Background } from './background.js'
@@ -49,7 +49,7 @@ export interface TxnOptions {
 }
 
 export interface LockOptions extends ReadOptions {
-  /** How long to wait for locks of others; 0: not at all. Default: as long as the operation may take. */
+  /** How long to wait for locks of others; 0: not at all. It adds to a default time-out. Default: as long as the operation may take. */
   readonly waitMs?: number
 }
 
@@ -202,8 +202,15 @@ export class Transaction {
     await locking
   }
 
+  #withTimeToWait(options: LockOptions | undefined): LockOptions | undefined {
+    const waitMs = options?.waitMs
+    if (waitMs === undefined || waitMs === 0) return options
+    const timeoutMs = Math.min(timeoutMsMax, toTimeoutMs(waitMs, 'waitMs') + (this.#options.timeoutMs ?? this.#services.timeoutMs))
+    return { timeoutMs, ...options }
+  }
+
   #lock(keys: readonly TxnKeyInput[], options: LockOptions | undefined): Promise<void> {
-    return this.#use(options, async deadline => {
+    return this.#use(this.#withTimeToWait(options), async deadline => {
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
       if (!this.#isPessimistic) {

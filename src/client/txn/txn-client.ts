@@ -39,8 +39,8 @@ const farewellMs = 1_000
 function checkLife(options: Pick<TxnOptions, 'idleMs' | 'lockTtlMs'>): void {
   checkOptions(options)
   const { idleMs, lockTtlMs } = options
-  if (idleMs !== undefined) toTimeoutMs(idleMs)
-  if (lockTtlMs !== undefined && toTimeoutMs(lockTtlMs) < lockTtlMsMin) {
+  if (idleMs !== undefined) toTimeoutMs(idleMs, 'idleMs')
+  if (lockTtlMs !== undefined && toTimeoutMs(lockTtlMs, 'lockTtlMs') < lockTtlMsMin) {
     throw new InvalidArgumentError(`lockTtlMs is at least ${lockTtlMsMin}: locks are looked after twice a second`)
   }
 }
@@ -64,7 +64,7 @@ export class TxnClient {
     checkLife(options)
     const { withinMs, isolation, readFrom } = options
     toReadFrom(readFrom, this.#services.labels)
-    if (withinMs !== undefined) toTimeoutMs(withinMs)
+    if (withinMs !== undefined) toTimeoutMs(withinMs, 'withinMs')
     if (isolation !== undefined && isolation !== 'snapshot' && (isolation as string) !== 'committed') {
       throw new InvalidArgumentError('isolation is snapshot or committed')
     }
@@ -83,7 +83,7 @@ export class TxnClient {
   async transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions = {}): Promise<T> {
     const { calls } = this.#services
     const { withinMs = transactMsDefault, onRetry } = options
-    const whole = calls.deadline(toTimeoutMs(withinMs), options.signal)
+    const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
     const backoff = calls.backoff()
     for (const attempts: Attempts = { count: 1, contended: [] }; ; attempts.count++) {
       const txn = this.begin({ ...options, withinMs: Math.max(1, whole.atMs - calls.nowMs) }, attempts)
