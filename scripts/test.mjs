@@ -25,6 +25,13 @@ function testFiles(folder) {
   })
 }
 
+/** Name, place and difference: the assertion may lie far above the end of the output, which is all that is shown of it. */
+function describe({ name, diag }, path) {
+  const place = diag?.at === undefined ? '' : ` (${diag.at.fileName}:${diag.at.lineNumber})`
+  const diff = typeof diag?.diff === 'string' ? diag.diff.trimEnd().split('\n').slice(0, 20) : []
+  return [[...path, name].filter(Boolean).join(' › ') + place, ...diff].join('\n        ')
+}
+
 /** Leaf assertions only: a subtest's own summary line is not counted twice. */
 function count(parser, totals, path) {
   parser.on('child', child => count(child, totals, [...path, child.name]))
@@ -33,7 +40,7 @@ function count(parser, totals, path) {
     else if (result.ok) totals.passed++
     else {
       totals.failed++
-      totals.failures.push([...path, result.name].filter(Boolean).join(' › '))
+      totals.failures.push(describe(result, path))
     }
   })
 }
@@ -86,13 +93,13 @@ async function lane() {
     total.failed += result.failed
     console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.ms} ms`)
     if (result.failed > 0) {
-      failures.push(name)
+      failures.push(`${name}: ${result.failures[0]}`)
       console.log(result.failures.slice(0, 20).map(text => `    ✗ ${text}`).join('\n'))
       console.log(result.output.split('\n').slice(-120).map(line => `    ${line}`).join('\n'))
     }
   }
 }
 await Promise.all(Array.from({ length: Math.min(2, availableParallelism()) }, lane))
-if (failures.length > 0) console.log(`failed: ${failures.join(', ')}`)
+for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 ? 0 : 1)
