@@ -88,6 +88,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
     cf.prefix_extractor = std::make_shared<WithoutTimestamp>();
     cf.memtable_prefix_bloom_size_ratio = 0.05;
     table.whole_key_filtering = false;
+    table.block_restart_interval = 4;  // values ride in these rows: each step from a restart point misses the processor's cache
     cf.compaction_filter_factory = NewVersionFilterFactory(versions);
   }
   cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};

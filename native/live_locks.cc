@@ -38,7 +38,7 @@ void LiveLocks::Writing::Put(const rocksdb::Slice& key) {
   const std::lock_guard<std::mutex> lock(locks_.mutex_);
   puts_ = ++locks_.puts_;
   if (locks_.state_ == State::kUnknown) return;
-  if (Key* found = locks_.KeyOf(key.ToString()); found != nullptr) *found = {puts_, kLives};
+  if (const auto at = locks_.KeyOf(key.ToString()); at != locks_.keys_.end()) at->second = {puts_, kLives};
 }
 
 void LiveLocks::Writing::Anything() {
@@ -64,31 +64,29 @@ void LiveLocks::Writing::Done(uint64_t sequence) {
   if (locks_.state_ == State::kKnown) locks_.ForgetOldest(kGoneMax);
 }
 
-/** @returns nullptr: that was one too many */
-LiveLocks::Key* LiveLocks::KeyOf(const std::string& key) {
-  const auto [at, isNew] = keys_.try_emplace(key, Key{0, kLives});
-  if (isNew) bytes_ += BytesOf(key);
-  if (bytes_ <= kBytesMax) return &at->second;
+/** @returns the end: that was one too many */
+LiveLocks::Keys::iterator LiveLocks::KeyOf(std::string key) {
+  const auto [at, isNew] = keys_.try_emplace(std::move(key), Key{0, kLives});
+  if (isNew) bytes_ += BytesOf(at->first);
+  if (bytes_ <= kBytesMax) return at;
   Lose(kDeletesBeforeFill);
-  return nullptr;
+  return keys_.end();
 }
 
 void LiveLocks::Go(const std::string& key, uint64_t puts, uint64_t sequence) {
   // While the family is looked through in an earlier state, it must be known what has gone since.
-  if (state_ != State::kFilling && keys_.find(key) == keys_.end()) return;
-  Key* found = KeyOf(key);
-  if (found == nullptr || found->put > puts || found->goneAt != kLives) return;
-  found->goneAt = sequence;
-  gone_.emplace_back(key, sequence);
+  const auto at = state_ == State::kFilling ? KeyOf(key) : keys_.find(key);
+  if (at == keys_.end() || at->second.put > puts || at->second.goneAt != kLives) return;
+  at->second.goneAt = sequence;
+  gone_.emplace_back(at, sequence);
 }
 
 void LiveLocks::ForgetOldest(size_t max) {
   for (; gone_.size() > max; gone_.pop_front()) {
-    const auto& [key, goneAt] = gone_.front();
+    const auto& [at, goneAt] = gone_.front();
     since_ = std::max(since_, goneAt);
-    const auto at = keys_.find(key);
-    if (at == keys_.end() || at->second.goneAt != goneAt) continue;
-    bytes_ -= BytesOf(key);
+    if (at->second.goneAt != goneAt) continue;
+    bytes_ -= BytesOf(at->first);
     keys_.erase(at);
   }
 }
@@ -140,7 +138,7 @@ void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
     bool isFilling = true;
     for (it->SeekToFirst(); it->Valid() && isFilling; it->Next()) {
       const std::lock_guard<std::mutex> lock(mutex_);
-      isFilling = state_ == State::kFilling && KeyOf(it->key().ToString()) != nullptr;
+      isFilling = state_ == State::kFilling && KeyOf(it->key().ToString()) != keys_.end();
     }
     const std::lock_guard<std::mutex> lock(mutex_);
     if (isFilling && state_ == State::kFilling) {

@@ -80,7 +80,7 @@ class LiveLocks {
   enum class State { kUnknown, kFilling, kKnown };
 
   // With the mutex held.
-  Key* KeyOf(const std::string& key);
+  Keys::iterator KeyOf(std::string key);
   void Go(const std::string& key, uint64_t puts, uint64_t sequence);
   void ForgetOldest(size_t max);
   void Lose(uint64_t deletesBeforeFill);
@@ -89,8 +89,8 @@ class LiveLocks {
   State state_ = State::kUnknown;
   Keys keys_;
   uint64_t bytes_ = 0;
-  /** In the order in which they went. */
-  std::deque<std::pair<std::string, uint64_t>> gone_;
+  /** In the order in which they went. A key is erased with the last entry that names it. */
+  std::deque<std::pair<Keys::iterator, uint64_t>> gone_;
   /** Of earlier states nothing is known. */
   uint64_t since_ = 0;
   uint64_t puts_ = 0;

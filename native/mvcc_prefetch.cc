@@ -1,5 +1,6 @@
 // What a command must see of its keys before it decides. The reference, and what each part is for: src/mvcc/prefetch.ts.
 #include <algorithm>
+#include <optional>
 
 #include "mvcc_reader.h"
 
@@ -160,7 +161,8 @@ class PrefetchAnswer {
 
 void Prefetch(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer) {
   PrefetchAnswer out(sink);
-  Rows rows(source);
+  // A commit looks at locks alone, and an iterator costs as much as they do.
+  std::optional<Rows> rows;
   Slice rest = request.rest;
   rocksdb::PinnableSlice lock;
   rocksdb::PinnableSlice value;
@@ -169,7 +171,7 @@ void Prefetch(RecordSource& source, const ReadRequest& request, const Sink& sink
     if (!read.Take(&rest)) return source.Fail(rocksdb::Status::InvalidArgument("a request of records is cut"));
     KeyVersions versions;
     const bool isLocked = source.GetLock(read.engineKey, &lock);
-    if (read.parts & kVersions) FindVersions(source, rows, read, &versions);
+    if (read.parts & kVersions) FindVersions(source, rows ? *rows : rows.emplace(source), read, &versions);
     const std::string valueKey = ValueKey(source, read, versions);
     const bool hasValue = !valueKey.empty() && source.Get(kFamilyDefault, valueKey, &value);
     out.Add(read, isLocked ? &lock : nullptr, versions, valueKey, hasValue ? &value : nullptr);

@@ -1,3 +1,4 @@
+import type { ByteSlab } from '../common/byte-slab.js'
 import { copyBytes, equalBytes, prefixEnd, utf8 } from '../common/bytes.js'
 import type { Labels } from '../common/labels.js'
 import { limits } from '../common/limits.js'
@@ -48,13 +49,13 @@ const isWellFormed = (text: string): boolean => (text as string & { isWellFormed
  * @returns owned bytes: a request may be encoded, or encoded again, long after the call returned
  * @throws InvalidArgumentError for what is neither text nor bytes
  */
-export function toBytes(input: Bytes, what: string): Uint8Array {
+export function toBytes(input: Bytes, what: string, slab?: ByteSlab): Uint8Array {
   if (typeof input === 'string') {
     checkText(input, what)
     return utf8(input)
   }
   if (!isByteArray(input)) throw notBytes(input, what)
-  return copyBytes(input)
+  return slab?.copy(input) ?? copyBytes(input)
 }
 
 function notBytes(input: unknown, what: string): InvalidArgumentError {
@@ -78,7 +79,8 @@ export function toWireKey(keyspace: number, input: Bytes, what = 'a key'): Uint8
   if (typeof input !== 'string') return wireKey(keyspace, input)
   checkText(input, what)
   const key = wireKeyOfText(keyspace, input)
-  checkKeyBytes(key.subarray(wirePrefixBytes), limits.keyBytesMax)
+  // A view of a short array moves its bytes out of V8's heap, which costs more than all else here.
+  if (key.length > limits.keyBytesMax) checkKeyBytes(key.subarray(wirePrefixBytes), limits.keyBytesMax)
   return key
 }
 

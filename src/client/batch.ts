@@ -59,7 +59,7 @@ export class Batch<N extends RpcName> {
   async run(): Promise<void> {
     const { length } = this.#shape.keys
     if (length === 0) return
-    await this.#split(Array.from(this.#shape.keys, (_, index) => index))
+    await this.#split(this.#shape.keys.map((_, index) => index))
     const [first] = this.#failures
     if (first === undefined) return
     const open = this.#failures.find(error => error.isUndetermined)

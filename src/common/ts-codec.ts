@@ -1,6 +1,7 @@
 import { assert } from './assert.js'
 import { ts } from './ids.js'
 import type { Ts } from './ids.js'
+import { readBigU32, writeBigU32 } from './u32.js'
 
 /**
  * 64-bit numbers in bytes, ten times as fast as the DataView's BigInt methods.
@@ -22,27 +23,17 @@ export const tsNext = (value: Ts): Ts => (value === tsMax ? tsMax : value + 1n) 
 export const tsPrevious = (value: Ts): Ts => (value === tsZero ? tsZero : value - 1n) as Ts
 export const laterTs = (left: Ts, right: Ts): Ts => left > right ? left : right
 
-function writeHalf(target: Uint8Array, at: number, value: number): void {
-  target[at] = value >>> 24
-  target[at + 1] = value >>> 16
-  target[at + 2] = value >>> 8
-  target[at + 3] = value
-}
-
-const readHalf = (source: Uint8Array, at: number): number =>
-  (source[at]! << 24) | (source[at + 1]! << 16) | (source[at + 2]! << 8) | source[at + 3]!
-
 /** @returns the position behind it */
 export function writeTs(target: Uint8Array, at: number, value: Ts): number {
   word[0] = value
-  writeHalf(target, at, ~halves[1]!)
-  writeHalf(target, at + 4, ~halves[0]!)
+  writeBigU32(target, at, ~halves[1]!)
+  writeBigU32(target, at + 4, ~halves[0]!)
   return at + tsBytes
 }
 
 export function readTs(source: Uint8Array, at: number): Ts {
-  halves[1] = ~readHalf(source, at)
-  halves[0] = ~readHalf(source, at + 4)
+  halves[1] = ~readBigU32(source, at)
+  halves[0] = ~readBigU32(source, at + 4)
   return word[0] as Ts
 }
 
@@ -55,13 +46,13 @@ export function isTsZeroAt(source: Uint8Array, at: number): boolean {
 /** A plain number, big-endian. @returns the position behind it */
 export function writeU64(target: Uint8Array, at: number, value: bigint): number {
   word[0] = value
-  writeHalf(target, at, halves[1]!)
-  writeHalf(target, at + 4, halves[0]!)
+  writeBigU32(target, at, halves[1]!)
+  writeBigU32(target, at + 4, halves[0]!)
   return at + 8
 }
 
 export function readU64(source: Uint8Array, at: number): bigint {
-  halves[1] = readHalf(source, at)
-  halves[0] = readHalf(source, at + 4)
+  halves[1] = readBigU32(source, at)
+  halves[0] = readBigU32(source, at + 4)
   return word[0]!
 }

@@ -19,3 +19,15 @@ export function writeSized(target: Uint8Array, at: number, bytes: Uint8Array): n
   target.set(bytes, behind)
   return behind + bytes.length
 }
+
+/** Big-endian, as in keys and MVCC records. @returns the position behind it */
+export function writeBigU32(target: Uint8Array, at: number, value: number): number {
+  target[at] = value >>> 24
+  target[at + 1] = value >>> 16
+  target[at + 2] = value >>> 8
+  target[at + 3] = value
+  return at + 4
+}
+
+export const readBigU32 = (source: Uint8Array, at: number): number =>
+  ((source[at]! << 24) | (source[at + 1]! << 16) | (source[at + 2]! << 8) | source[at + 3]!) >>> 0

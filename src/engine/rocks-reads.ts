@@ -1,4 +1,5 @@
 import { assert } from '../common/assert.js'
+import { ByteSlab } from '../common/byte-slab.js'
 import { copyBytes } from '../common/bytes.js'
 import { StorageError } from '../common/errors.js'
 import { PackedKeys } from '../common/packed-keys.js'
@@ -37,6 +38,7 @@ type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined) 
 
 /** The reads of one opener of a RocksDB: each in this thread, now or at a snapshot's number, or on a read thread. */
 export class RocksReads {
+  readonly #slab = new ByteSlab()
   readonly #handle: number
   readonly #pending = new Map<number, Settle>()
 
@@ -116,7 +118,7 @@ export class RocksReads {
       throw storageError(error)
     }
     if (length === cold) return 'cold'
-    return length === spilled ? addon.takeSpill() : copyBytes(arena.subarray(request.length, request.length + length))
+    return length === spilled ? addon.takeSpill() : this.#slab.copy(arena.subarray(request.length, request.length + length))
   }
 
   // hot path: bench/micro/engine

@@ -4,6 +4,7 @@ import { StorageError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/key-error.js'
 import { readTs, readU64, tsBytes, tsZero, writeTs, writeU64 } from '../common/ts-codec.js'
+import { readBigU32, writeBigU32 } from '../common/u32.js'
 import { unknownChange } from './last-change.js'
 import type { LastChange } from './last-change.js'
 import { recordBytes, shortValueBytesOf, typeOf, writeHead } from './record-bytes.js'
@@ -91,27 +92,22 @@ export function encodeLock(lock: Lock): Uint8Array {
   if (flags & flag.lastChange) at = writeLastChange(record, at, lock.lastChange)
   if (flags & flag.rare) at = writeRare(record, at, lock)
   if (flags & flag.asyncCommit) {
-    at = writeCount(record, at, lock.secondaries.length)
+    at = writeBigU32(record, at, lock.secondaries.length)
     for (const key of lock.secondaries) at = writeKey(record, at, key)
   }
   return record
 }
 
 function writeKey(record: Uint8Array, at: number, key: Uint8Array): number {
-  const behind = writeCount(record, at, key.length)
+  const behind = writeBigU32(record, at, key.length)
   record.set(key, behind)
   return behind + key.length
-}
-
-function writeCount(record: Uint8Array, at: number, count: number): number {
-  new DataView(record.buffer, record.byteOffset).setUint32(at, count)
-  return at + 4
 }
 
 function writeRare(record: Uint8Array, at: number, lock: Lock): number {
   at = writeU64(record, at, lock.txnSource)
   at = writeU64(record, at, lock.generation)
-  at = writeCount(record, at, lock.rollbackTs.length)
+  at = writeBigU32(record, at, lock.rollbackTs.length)
   for (const ts of lock.rollbackTs) at = writeTs(record, at, ts)
   return at
 }
@@ -134,10 +130,16 @@ class LockReader {
     return this.record.subarray(start, start + length)
   }
 
+  keys(): Uint8Array[] {
+    const keys: Uint8Array[] = []
+    for (let left = this.count(4); left > 0; left--) keys.push(this.key())
+    return keys
+  }
+
   /** Of things that take `bytes` each at least: nobody makes us reserve room for what is not there. */
   count(bytes: number): number {
     const at = this.take(4)
-    const count = new DataView(this.record.buffer, this.record.byteOffset).getUint32(at)
+    const count = readBigU32(this.record, at)
     if (count * bytes > this.record.length - this.#at) throw notALock(this.record)
     return count
   }
@@ -167,7 +169,7 @@ export function decodeLock(record: Uint8Array): Lock {
   const txnSource = flags & flag.rare ? readU64(record, reader.take(8)) : 0n
   const generation = flags & flag.rare ? readU64(record, reader.take(8)) : 0n
   const rollbackTs = flags & flag.rare ? Array.from({ length: reader.count(tsBytes) }, () => readTs(record, reader.take(tsBytes))) : noTs
-  const secondaries = flags & flag.asyncCommit ? Array.from({ length: reader.count(4) }, () => reader.key()) : noKeys
+  const secondaries = flags & flag.asyncCommit ? reader.keys() : noKeys
   reader.end()
   return {
     type: type as LockType, primary, startTs: readTs(record, lockStartTsAt), ttl,

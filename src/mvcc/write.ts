@@ -3,6 +3,7 @@ import { toHex } from '../common/bytes.js'
 import { StorageError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { readTs, readU64, tsBytes, tsZero, writeTs, writeU64 } from '../common/ts-codec.js'
+import { readBigU32, writeBigU32 } from '../common/u32.js'
 import { unknownChange } from './last-change.js'
 import type { LastChange } from './last-change.js'
 import { recordBytes, shortValueBytesOf, typeOf, writeHead } from './record-bytes.js'
@@ -88,12 +89,11 @@ export function encodeWrite(write: Write): Uint8Array {
 
 export function writeLastChange(record: Uint8Array, at: number, change: LastChange): number {
   const behind = writeTs(record, at, change.ts)
-  new DataView(record.buffer, record.byteOffset).setUint32(behind, Math.min(change.versions, 0xffff_ffff))
-  return behind + 4
+  return writeBigU32(record, behind, Math.min(change.versions, 0xffff_ffff))
 }
 
 export const readLastChange = (record: Uint8Array, at: number): LastChange => ({
-  ts: readTs(record, at), versions: new DataView(record.buffer, record.byteOffset).getUint32(at + tsBytes),
+  ts: readTs(record, at), versions: readBigU32(record, at + tsBytes),
 })
 
 /** The short value is a view. @throws StorageError corruption */

@@ -115,7 +115,7 @@ export class PdServer {
           return
         }
         leadership.tsoBatch(count, result => {
-          respond(result.ok ? ok({ ...result.value, count }) : result)
+          respond(result.ok ? ok({ physicalMs: result.value.physicalMs, logical: result.value.logical, count }) : result)
         })
       }),
     }

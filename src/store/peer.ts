@@ -387,7 +387,7 @@ export class Peer {
     if (run() !== 'ok' || this.node.lastIndex !== before + 1) return false
     const proposedAtMs = this.driver.now()
     const place = { index: this.node.lastIndex, term: this.node.term }
-    this.pending.add({ ...place, proposedAtMs, writes, admin })
+    this.pending.add({ index: place.index, term: place.term, proposedAtMs, writes, admin })
     for (const { options } of writes) options.onProposed?.(place)
     return true
   }

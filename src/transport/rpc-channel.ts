@@ -32,7 +32,7 @@ interface Call {
   readonly id: number
   readonly name: RpcName
   readonly deadlineMs: number
-  readonly done: (result: CallResult<RpcName>) => void
+  done: (result: CallResult<RpcName>) => void
   /** Its frame, while there is no connection to write it to. */
   frame: Uint8Array | undefined
   signal: AbortSignal | undefined
@@ -42,6 +42,7 @@ interface Call {
 /** Deadlines are looked at no more often than this. */
 const sweepMsMin = 5
 const timerMsMax = 2 ** 30
+const answered = (): void => {}
 
 /**
  * Calls to one address. A call is encoded when it is made: into the writer when there is a connection, which flushes it at
@@ -160,7 +161,10 @@ class Channel implements RpcChannel, LinkOwner {
     if (!result.ok) return result.error
     this.#calls.delete(call.id)
     if (call.signal !== undefined) this.#forget(call)
-    call.done({ answered: true, result: result.value })
+    // The tables that a long-lived Map has outgrown keep their entries until a full collection, and with `done` all of its caller.
+    const { done } = call
+    call.done = answered
+    done({ answered: true, result: result.value })
     return undefined
   }
 

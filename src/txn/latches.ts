@@ -1,6 +1,6 @@
 /** Commands hold these while they decide and until what they decided is visible. */
 export interface Latch {
-  readonly slots: readonly number[]
+  readonly slots: number[]
   /** Slots in which somebody is ahead. */
   blockedBy: number
   readonly run: (latch: Latch) => void
@@ -21,9 +21,12 @@ export class Latches {
 
   /** @param run  when all keys are ours: now or later. To be followed by `release`, once. */
   acquire(keys: readonly Uint8Array[], run: (latch: Latch) => void): void {
-    const latch: Latch = { slots: [...new Set(keys.map(hashOf))], blockedBy: 0, run }
-    for (const slot of latch.slots) {
+    const latch: Latch = { slots: [], blockedBy: 0, run }
+    for (const key of keys) {
+      const slot = hashOf(key)
       const queue = this.#queues.get(slot)
+      if (queue?.at(-1) === latch) continue
+      latch.slots.push(slot)
       if (queue === undefined) this.#queues.set(slot, [latch])
       else {
         queue.push(latch)

@@ -1,3 +1,4 @@
+import { ByteSlab } from '../common/byte-slab.js'
 import { compareBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
@@ -37,7 +38,7 @@ export interface Command<Request, Value> {
   /** It ends something: a full disk does not stop it. */
   readonly isRelief: boolean
   /** What can be done of it in this leadership. */
-  readonly adapt?: (request: Request, view: RegionView) => Result<Request, ServerError>
+  readonly adapt?: ((request: Request, view: RegionView) => Result<Request, ServerError>) | undefined
   /** Once. With an outcome that changed nothing it runs before anybody else has a go at the keys. */
   readonly done: (result: Result<Outcome<Value>, ServerError>) => void
 }
@@ -67,6 +68,7 @@ export class Scheduler {
   readonly #ports: SchedulerPorts
   readonly #latches = new Latches()
   readonly #writer = new BatchWriter()
+  readonly #slab = new ByteSlab()
   readonly #patience: Patience
   readonly #deletes = new RangeDeletes()
   #running = 0
@@ -213,10 +215,10 @@ export class Scheduler {
     })
   }
 
-  #write(write: Omit<Decided, 'records' | 'range'>, ends: WriteEnds): void {
+  #write({ context, term, modifies, isRelief, isVoid }: Omit<Decided, 'records' | 'range'>, ends: WriteEnds): void {
     // Keys of records begin with the engine key, so they are in the region when that is.
-    const range = rangeOfKeys(write.modifies.map(({ key }) => key))
-    this.#propose({ ...write, records: this.#pack(write.modifies), range }, ends)
+    const range = rangeOfKeys(modifies.map(({ key }) => key))
+    this.#propose({ context, term, modifies, records: this.#pack(modifies), range, isRelief, isVoid }, ends)
   }
 
   #propose(write: Decided, ends: WriteEnds): void {
@@ -229,6 +231,8 @@ export class Scheduler {
       if (value === undefined) this.#writer.del(cf, key)
       else this.#writer.put(cf, key, value)
     }
-    return this.#writer.finish()
+    const records = this.#slab.copy(this.#writer.view())
+    this.#writer.clear()
+    return records
   }
 }

@@ -20,7 +20,7 @@ export interface Decided {
   /** It ends something: a full disk does not stop it. */
   readonly isRelief: boolean
   /** Is what it was decided on gone? */
-  readonly isVoid?: () => boolean
+  readonly isVoid?: (() => boolean) | undefined
 }
 
 export interface WriteEnds {

@@ -125,7 +125,8 @@ export class TxnReads {
   #arrive(at: ReadAt, blocking: (reader: Reader) => KeyError | readonly KeyError[]): readonly KeyError[] {
     if (at.isolation === 'RC') return []
     if (!this.#concurrency.raiseMaxTs(at.ts)) return [isAhead(at.ts, emptyBytes)]
-    return [blocking(new Reader(at))].flat()
+    const blocked = blocking(new Reader(at))
+    return 'kind' in blocked ? [blocked] : blocked
   }
 
   scanLock({ context, start, end, maxTs, locksMax }: Requests['KvScanLock'], respond: Respond<'KvScanLock'>): void {

@@ -134,7 +134,12 @@ const told = <Value, Fields extends object>(
   fields: (value: Value) => Fields,
 ): Done<Value> => result => {
   if (!result.ok) respond(result)
-  else respond(ok(result.value.ok ? { ...fields(result.value.value), errors: [] } : { ...nothing, errors: result.value.error }))
+  else respond(ok(result.value.ok ? { errors: [], ...fields(result.value.value) } : { errors: result.value.error, ...nothing }))
+}
+
+const noErrors = ok({ errors: [] })
+const toldErrors = (respond: RespondErrors): Done<undefined> => result => {
+  respond(!result.ok ? result : result.value.ok ? noErrors : ok({ errors: result.value.error }))
 }
 
 class TxnService {
@@ -209,7 +214,7 @@ class TxnService {
     if (refusal !== undefined) return done(err(refusal))
     const { context } = request
     this.inTime(latestTsOf(action, request), done, () => {
-      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), isRelief, done, ...(adapt && { adapt }) })
+      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), isRelief, done, adapt })
     })
   }
 
@@ -217,7 +222,7 @@ class TxnService {
     action: Action<Request, undefined>, request: Request, keys: readonly Uint8Array[], respond: RespondErrors, rpc: RpcHandlerContext,
     isRelief = false,
   ): void {
-    this.run(action, request, keys, rpc, told(respond, {}, () => ({})), isRelief)
+    this.run(action, request, keys, rpc, toldErrors(respond), isRelief)
   }
 
   prewrite(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
@@ -256,7 +261,7 @@ class TxnService {
     if (keys.length > 0) {
       const [fate] = fates
       const locks = keys.map(key => ({ key, startTs: fate!.startTs, commitTs: fate!.commitTs }))
-      return this.run(resolveLock, { context, locks, isLite: true }, keys, rpc, told(respond, {}, () => ({})), true)
+      return this.run(resolveLock, { context, locks, isLite: true }, keys, rpc, toldErrors(respond), true)
     }
     this.#everyPage(context, { startTs: fates.map(({ startTs }) => startTs), forUpdateTsMax: undefined }, respond, (page, done) => {
       const locks = resolvedLocks(page, fates)

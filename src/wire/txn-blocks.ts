@@ -24,7 +24,9 @@ export function readTimestamps(r: BodyReader, vector: number): Ts[] {
   const end = vector + 4 + r.u32(vector)
   const count = readCount(r, vector + 4, end, 8, 'timestamps')
   checkEnd(vector + 8 + count * 8, end, 'timestamps')
-  return Array.from({ length: count }, (_, i) => r.big(vector + 8 + i * 8) as Ts)
+  const list: Ts[] = []
+  for (let at = vector + 8; at < end; at += 8) list.push(r.big(at) as Ts)
+  return list
 }
 
 // ---- mutations: u32 count, then per mutation: u8 op, u8 pessimistic action, u8 assertion, u8 flags (1: an expected for_update_ts),

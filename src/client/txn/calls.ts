@@ -76,7 +76,7 @@ export class TxnCalls {
   /** @throws AbortedError, TimeoutError */
   reading(deadline: Deadline, readFrom: ReadFrom | undefined, kind: CallKind = 'read'): CallSettings {
     const settings = this.settings(kind, deadline)
-    return readFrom === undefined ? settings : { ...settings, readFrom }
+    return readFrom === undefined ? settings : { kind, timeoutMs: settings.timeoutMs, signal: deadline.signal, attemptMs, readFrom }
   }
 
   /** To the region of `key`, a wire key. */

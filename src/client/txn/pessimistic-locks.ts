@@ -97,7 +97,7 @@ export class PessimisticLocks {
       // One key alone is locked as it is, however new, and its value told: that needs no new timestamp.
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
-      const how = { ...wait, waitMs, forUpdateTs }
+      const how = { deadline: wait.deadline, unchangedSince: wait.unchangedSince, waitMs, forUpdateTs }
       const round = await (conflicts < conflictsMax ? this.#ask(wanted, primary, how, taken) : this.#askEach(wanted, primary, how, taken))
       const locks: LockInfo[] = []
       for (const error of round.errors) {

@@ -61,7 +61,7 @@ export class SnapshotReads implements Passes {
   async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {
     const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined)
     const backoff = this.#calls.backoff()
-    for (let wanted: readonly number[] = Array.from(keys, (_, at) => at); wanted.length > 0;) {
+    for (let wanted: readonly number[] = keys.map((_, at) => at); wanted.length > 0;) {
       const round = wanted
       const errors: KeyError[] = []
       const again: number[] = []

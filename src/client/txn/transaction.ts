@@ -1,3 +1,4 @@
+import type { ByteSlab } from '../../common/byte-slab.js'
 import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
@@ -56,6 +57,8 @@ export interface LockOptions extends ReadOptions {
 /** What one attempt of `transact` leaves to the next. */
 export interface Attempts {
   count: number
+  /** Monotonic: the end of all of them. */
+  readonly untilMs?: number
   /**
    * Wire keys, in order, that the last one wanted to write when somebody was faster. The next one locks them before it reads, so that it
    * has its turn and is not overtaken for ever.
@@ -65,6 +68,7 @@ export interface Attempts {
 
 export interface TxnServices extends TxnContext {
   readonly keeper: Keeper
+  readonly slab: ByteSlab
   readonly background: Background
 }
 
@@ -72,6 +76,8 @@ export interface TxnServices extends TxnContext {
 const pessimisticTtlMs = 20_000
 const commitTtlMs = 3_000
 const idleMsDefault = 60_000
+/** The first values of a transaction share memory with those of others; a large one would pin too much of it. */
+const slabBytesMax = 8 << 10
 
 /**
  * A transaction: what it reads is a snapshot with its own writes on top, and its writes come all together or not at all. Its snapshot
@@ -112,7 +118,7 @@ export class Transaction {
     this.#options = options
     this.#isPessimistic = options.pessimistic ?? false
     this.#startedAtMs = this.#usedAtMs = services.calls.nowMs
-    this.#latestMs = options.withinMs === undefined ? Infinity : this.#startedAtMs + options.withinMs
+    this.#latestMs = attempts.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
   }
 
   /** undefined before the first read, lock or commit. */
@@ -127,7 +133,7 @@ export class Transaction {
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined> {
     return this.#use(options, async deadline => {
       const wire = this.#key(key)
-      const own = this.#buffer.isEmpty ? undefined : this.#buffer.get(wire)
+      const own = this.#buffer.get(wire)
       return own?.isKnown ? own.value : await (await this.#at(deadline)).get(wire, deadline)
     })
   }
@@ -176,7 +182,7 @@ export class Transaction {
   #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): void {
     this.#check()
     const wire = this.#key(key)
-    const bytes = toBytes(value, 'a value')
+    const bytes = toBytes(value, 'a value', this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined)
     checkEntry(wire, bytes.length)
     write(wire, bytes)
     this.#usedAtMs = this.#services.calls.nowMs

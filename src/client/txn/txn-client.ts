@@ -1,3 +1,4 @@
+import { ByteSlab } from '../../common/byte-slab.js'
 import type { Env } from '../../common/env.js'
 import { ts as toTs } from '../../common/ids.js'
 import { tsMax } from '../../common/ts-codec.js'
@@ -56,7 +57,7 @@ export class TxnClient {
     const background = new Background()
     this.#env = parts.env
     const [resolver, keeper] = [new LockResolver(calls, background), new Keeper(calls)]
-    this.#services = { ...defaults, calls, background, resolver, keeper }
+    this.#services = { ...defaults, calls, background, resolver, keeper, slab: new ByteSlab() }
     this.#feeds = new WatchFeeds(this.#services, new WatchBarrier(parts.env, parts.pd))
   }
 
@@ -85,8 +86,8 @@ export class TxnClient {
     const { withinMs = transactMsDefault, onRetry } = options
     const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
     const backoff = calls.backoff()
-    for (const attempts: Attempts = { count: 1, contended: [] }; ; attempts.count++) {
-      const txn = this.begin({ ...options, withinMs: Math.max(1, whole.atMs - calls.nowMs) }, attempts)
+    for (const attempts: Attempts = { count: 1, untilMs: whole.atMs, contended: [] }; ; attempts.count++) {
+      const txn = this.begin(options, attempts)
       try {
         const value = await body(txn)
         if (txn.isOpen) await txn.commit()

@@ -30,7 +30,7 @@ export class WriteBuffer {
   #sorted: readonly Entry[] | undefined
   #bytes = 0
 
-  get(key: Uint8Array): Entry | undefined { return this.#entries.get(textKey(key)) }
+  get(key: Uint8Array): Entry | undefined { return this.isEmpty ? undefined : this.#entries.get(textKey(key)) }
   /** In the order in which they came. */
   all(): Entry[] { return [...this.#entries.values()] }
   get isEmpty(): boolean { return this.#entries.size === 0 }
