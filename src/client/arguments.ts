@@ -176,6 +176,15 @@ export function toTimeoutMs(timeoutMs: number, name = 'timeoutMs'): number {
   return Math.ceil(timeoutMs)
 }
 
+/** `low` gives way: its writes wait while a store is half as busy as makes others wait. `high` is served as `normal`. */
+export type Priority = 'low' | 'normal' | 'high'
+
+/** @throws InvalidArgumentError */
+export function checkPriority(priority: unknown): void {
+  if (priority === undefined || priority === 'low' || priority === 'normal' || priority === 'high') return
+  throw new InvalidArgumentError('priority is low, normal or high')
+}
+
 /** `follower`: any replica may answer, as new as the leader would. `nearest`: the one whose store shares most of the client's labels. */
 export type ReadFrom = 'leader' | 'follower' | 'nearest'
 const readFroms: readonly unknown[] = [undefined, 'leader', 'follower', 'nearest'] satisfies readonly (ReadFrom | undefined)[]

@@ -8,7 +8,7 @@ import type { AbortWatch } from '../transport/abort-watch.js'
 import type { CallFailure, CallResult, RpcChannel } from '../transport/api.js'
 import { noExtras } from '../wire/context.js'
 import type { RequestContext, RequestExtras, RpcName, Requests, Responses } from '../wire/messages.js'
-import type { ReadFrom } from './arguments.js'
+import type { Priority, ReadFrom } from './arguments.js'
 import { Backoff } from './backoff.js'
 import type { BackoffKind } from './backoff.js'
 import {
@@ -36,7 +36,8 @@ export interface CallSettings {
   /** Of what may be repeated: who says nothing for this long is asked no more, and somebody else is. Default: 2 s for reads, else none. */
   readonly attemptMs?: number
   /** Of reads of transactions. A follower that cannot answer costs a round trip: then the leader is asked. Default: the leader. */
-  readonly readFrom?: ReadFrom
+  readonly readFrom?: ReadFrom | undefined
+  readonly priority?: Priority | undefined
 }
 
 /** The request for one region, or undefined when this region is not what the caller planned for. */
@@ -61,6 +62,8 @@ const readAttemptMs = 2000
 /** With less time than this left nothing is sent any more: a write cut off so short would only end in doubt. */
 const attemptMsMin = 10
 const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
+const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> =
+  { normal: undefined, low: { ...noExtras, priority: 'low' }, high: { ...noExtras, priority: 'high' } }
 /** What says nothing of the region but that this replica cannot answer now. */
 const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
   'ReadIndexNotReady', 'DataIsNotReady', 'ServerIsBusy', 'RegionNotInitialized', 'StaleCommand', 'MaxTimestampNotSynced', 'MismatchPeerId',
@@ -176,7 +179,8 @@ export class RegionCall<N extends RpcName> {
     const attemptMs = this.#attemptMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)
-    const request = this.#build(this.#replica === undefined ? context : { ...context, extras: ofReplica }, route)
+    const extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
+    const request = this.#build(extras === undefined ? context : { ...context, extras }, route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
     channel.send(this.#name, request, signal ? { timeoutMs, signal } : { timeoutMs }, result => {

@@ -15,7 +15,7 @@ import type { RequestContext, RpcName, Requests } from '../../src/wire/messages.
  * was carried out, `broken`: before; `twice`: the network makes a copy that comes late.
  */
 export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice'
-export type Meddle = (name: RpcName) => Fate
+export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
 export const pause = (ms: number): Promise<void> => new Promise(resolve => { setTimeout(resolve, ms) })
@@ -33,7 +33,7 @@ class MeddlingChannel implements RpcChannel {
   }
 
   send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void {
-    const fate = name.startsWith('Kv') ? this.meddle(name) : 'served'
+    const fate = name.startsWith('Kv') ? this.meddle(name, (request as Requests['KvGet']).context) : 'served'
     const fail = (kind: 'ConnectionLost' | 'Timeout' | 'Aborted'): void => {
       done({ answered: false, failure: { kind, sent: true, reason: 'meddled with' } })
     }

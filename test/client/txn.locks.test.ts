@@ -227,6 +227,20 @@ t.test('a commit that is aborted with its outcome open is brought to an end by i
   }
 })
 
+t.test('the priority of a transaction goes with its reads, locks and commit', async t => {
+  const sent = new Set<string>()
+  await world.client((name, { extras }) => {
+    sent.add(`${name} ${extras?.priority}`)
+    return 'served'
+  }).transact(async txn => {
+    await txn.get('low/read')
+    await txn.getForUpdate('low/locked')
+    txn.put('low/locked', 'v')
+  }, { pessimistic: true, priority: 'low', onePc: false, asyncCommit: false })
+  t.same([...sent], ['KvGet low', 'KvPessimisticLock low', 'KvPrewrite low', 'KvCommit low'])
+  t.throws(() => begin({ priority: 'urgent' as 'high' }), /priority is low, normal or high/)
+})
+
 t.test('a wait for a lock may be longer than the time-out that operations have by default', async t => {
   const holder = begin()
   await holder.getForUpdate('long wait')

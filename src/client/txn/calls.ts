@@ -8,7 +8,7 @@ import { engineKeyOf } from '../../rawkv/codec.js'
 import type { AbortWatch } from '../../transport/abort-watch.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'
-import type { ReadFrom } from '../arguments.js'
+import type { Priority, ReadFrom } from '../arguments.js'
 import { Backoff } from '../backoff.js'
 import { Batch } from '../batch.js'
 import type { BatchShape } from '../batch.js'
@@ -26,6 +26,8 @@ export interface Deadline {
   /** What the caller had given, for the error. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
+  /** Of all requests that are made for it. */
+  readonly priority?: Priority | undefined
 }
 
 export interface TxnParts {
@@ -61,22 +63,22 @@ export class TxnCalls {
   /** About what PD would say now: good enough to tell whether it is worth asking somebody. */
   get about(): Ts { return this.#last + (BigInt(Math.floor(this.nowMs - this.#lastAtMs)) << tsLogicalBits) as Ts }
 
-  deadline(timeoutMs: number, signal?: AbortSignal, latestMs = Infinity): Deadline {
-    return { atMs: Math.min(this.nowMs + timeoutMs, latestMs), timeoutMs, signal }
+  deadline(timeoutMs: number, signal?: AbortSignal, latestMs = Infinity, priority?: Priority): Deadline {
+    return { atMs: Math.min(this.nowMs + timeoutMs, latestMs), timeoutMs, signal, priority }
   }
 
   /** @throws AbortedError, TimeoutError */
-  settings(kind: CallKind, { atMs, timeoutMs: given, signal }: Deadline, obstacle = 'no time was left'): CallSettings {
+  settings(kind: CallKind, { atMs, timeoutMs: given, signal, priority }: Deadline, obstacle = 'no time was left'): CallSettings {
     if (signal?.aborted) throw new AbortedError({ cause: signal.reason })
     const timeoutMs = Math.ceil(atMs - this.nowMs)
     if (timeoutMs <= 0) throw new TimeoutError(given, obstacle)
-    return { kind, timeoutMs, signal, attemptMs }
+    return { kind, timeoutMs, signal, attemptMs, priority, readFrom: undefined }
   }
 
   /** @throws AbortedError, TimeoutError */
   reading(deadline: Deadline, readFrom: ReadFrom | undefined, kind: CallKind = 'read'): CallSettings {
     const settings = this.settings(kind, deadline)
-    return readFrom === undefined ? settings : { kind, timeoutMs: settings.timeoutMs, signal: deadline.signal, attemptMs, readFrom }
+    return readFrom === undefined ? settings : { ...settings, readFrom }
   }
 
   /** To the region of `key`, a wire key. */

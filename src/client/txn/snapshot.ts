@@ -2,7 +2,7 @@ import { tsLogicalBits, ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { Labels } from '../../common/labels.js'
 import { checkList, checkOptions, checkSignal, toTimeoutMs } from '../arguments.js'
-import type { KeyRangeInput, ReadFrom, TxnKeyInput } from '../arguments.js'
+import type { KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -32,11 +32,13 @@ export interface SnapshotOptions {
 
 /** @param own  of the transaction: what an operation does not say itself */
 export function deadlineOf(
-  { calls, timeoutMs }: TxnContext, options: ReadOptions | undefined, own: ReadOptions = {}, latestMs = Infinity,
+  { calls, timeoutMs }: TxnContext, options: ReadOptions | undefined, own: ReadOptions & { readonly priority?: Priority } = {},
+  latestMs = Infinity,
 ): Deadline {
   checkOptions(options)
   checkSignal(options?.signal)
-  return calls.deadline(toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs), options?.signal ?? own.signal, latestMs)
+  const signal = options?.signal ?? own.signal
+  return calls.deadline(toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs), signal, latestMs, own.priority)
 }
 
 /**

@@ -4,7 +4,7 @@ import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
 import { checkEntry, checkList, timeoutMsMax, toBytes, toTimeoutMs } from '../arguments.js'
-import type { Bytes, KeyRangeInput, ReadFrom, TxnKeyInput } from '../arguments.js'
+import type { Bytes, KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
@@ -37,6 +37,8 @@ export interface TxnOptions {
   readonly onePc?: boolean
   /** Others may see it in another order than unrelated transactions that ended before; saves a round trip. Default false. */
   readonly causal?: boolean
+  /** Default `normal`. What follows the decision of a commit is always that: others wait for it. */
+  readonly priority?: Priority
   /** Of every operation that brings no time-out of its own. */
   readonly timeoutMs?: number
   /** For everything from `begin` to the end of `commit`. Default: no bound. */

@@ -2,7 +2,7 @@ import { ByteSlab } from '../../common/byte-slab.js'
 import type { Env } from '../../common/env.js'
 import { ts as toTs } from '../../common/ids.js'
 import { tsMax } from '../../common/ts-codec.js'
-import { checkOptions, toReadFrom, toTimeoutMs } from '../arguments.js'
+import { checkOptions, checkPriority, toReadFrom, toTimeoutMs } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { Background } from './background.js'
@@ -63,6 +63,7 @@ export class TxnClient {
 
   begin(options: TxnOptions = {}, attempts?: Attempts): Transaction {
     checkLife(options)
+    checkPriority(options.priority)
     const { withinMs, isolation, readFrom } = options
     toReadFrom(readFrom, this.#services.labels)
     if (withinMs !== undefined) toTimeoutMs(withinMs, 'withinMs')
