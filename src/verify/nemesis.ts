@@ -1,19 +1,21 @@
 import type { Connection } from '../server/connection.js'
 import { equalBytes } from '../common/bytes.js'
 import { peerId } from '../common/ids.js'
-import { leaderNode, transferTo } from './cluster-access.js'
+import { leaderNode, storeIdOf, transferTo } from './cluster-access.js'
 import type { HistoryRecorder } from './history.js'
 import { isAlive, isPaused } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
-export const faultKinds = ['kill', 'kill-leader', 'kill-all', 'kill-pd', 'pause', 'pause-leader', 'transfer', 'split'] as const
+export const faultKinds = [
+  'kill', 'kill-leader', 'kill-all', 'kill-pd', 'pause', 'pause-leader', 'partition', 'partition-leader', 'transfer', 'split',
+] as const
 export type FaultKind = (typeof faultKinds)[number]
 
 export interface FaultReport {
   readonly kind: FaultKind
   readonly nodes: readonly string[]
-  /** The system confirms it: the process died of our signal, or stood still. */
+  /** The system confirms it: the process died of our signal, stood still, or had bytes held up. */
   readonly bit: boolean
   /** By performance.now(): when the signals were sent. */
   readonly struckAtMs: number
@@ -30,8 +32,10 @@ export interface NemesisOptions {
 
 /** What takes longer did not bite. */
 const reshapeMsMax = 15_000
+/** Added to the drawn time: most partitions then outlast an election. */
+const partitionMsMin = 1_500
 
-/** Kills, pauses and restarts the processes of one cluster, one fault at a time, and says whether it bit. */
+/** Kills, pauses, cuts off and restarts the processes of one cluster, one fault at a time, and says whether it bit. */
 export class Nemesis {
   readonly #options: NemesisOptions
 
@@ -44,7 +48,8 @@ export class Nemesis {
     const names = nodes.map(node => `${node.kind}-${node.index}`)
     this.#note(kind, names)
     const struckAtMs = performance.now()
-    const bit = kind.startsWith('pause') ? await this.#pause(nodes, outageMs) : await this.#kill(nodes, outageMs)
+    const bit = kind.startsWith('pause') ? await this.#pause(nodes, outageMs)
+      : kind.startsWith('partition') ? await this.#partition(nodes[0]!, outageMs) : await this.#kill(nodes, outageMs)
     this.#note(`${kind}-over`, names)
     return { kind, nodes: names, bit, struckAtMs }
   }
@@ -82,9 +87,9 @@ export class Nemesis {
 
   async #targets(kind: FaultKind): Promise<readonly NodeProcess[]> {
     const { cluster, random } = this.#options
-    if (kind === 'kill-pd') return [cluster.pd]
+    if (kind === 'kill-pd') return [await this.#pdLeader()]
     if (kind === 'kill-all') return cluster.stores
-    if (kind === 'kill-leader' || kind === 'pause-leader') return [await this.leader()]
+    if (kind.endsWith('-leader')) return [await this.leader()]
     const node = cluster.stores[Math.floor(random() * cluster.stores.length)]
     return node === undefined ? [] : [node]
   }
@@ -92,6 +97,21 @@ export class Nemesis {
   async leader(): Promise<NodeProcess> {
     const { cluster, connection, keys } = this.#options
     return await waitFor('a leader that runs', patienceMs, () => leaderNode(cluster, connection, keys[0]!))
+  }
+
+  #pdLeader(): Promise<NodeProcess> {
+    const { cluster, connection } = this.#options
+    return waitFor('a leader of PD', patienceMs, async () => {
+      const name = (await connection.pd.getMembers()).find(member => member.isLeader)?.name
+      return cluster.members.find(node => `pd-${node.index}` === name)
+    })
+  }
+
+  async #partition(node: NodeProcess, outageMs: number): Promise<boolean> {
+    const { cluster: { relays }, connection } = this.#options
+    relays.isolate({ address: node.address, storeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node)) })
+    await sleep(partitionMsMin + outageMs)
+    return relays.heal()
   }
 
   async #kill(nodes: readonly NodeProcess[], outageMs: number): Promise<boolean> {

@@ -3,6 +3,7 @@ import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from './free-ports.js'
+import { Relays } from './relays.js'
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 
@@ -22,6 +23,10 @@ export interface ProcessClusterOptions {
   /** Data and logs. */
   readonly folder: string
   readonly stores: number
+  /** Members of PD. Default 1. */
+  readonly members?: number
+  /** Stores advertise the addresses of relays, which can cut them off from each other. */
+  readonly hasRelays?: boolean
   /** Extra flags of every store, and of PD. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
@@ -54,8 +59,8 @@ export class ProcessCluster {
   }
 
   private constructor(
-    readonly folder: string, readonly pd: NodeProcess, readonly stores: readonly NodeProcess[],
-    readonly environment: Readonly<Record<string, string>>, readonly program: string,
+    readonly folder: string, readonly members: readonly NodeProcess[], readonly stores: readonly NodeProcess[],
+    readonly environment: Readonly<Record<string, string>>, readonly program: string, readonly relays: Relays,
   ) {
     process.on('exit', this.#endAll)
   }
@@ -69,7 +74,8 @@ export class ProcessCluster {
   /** Ports and folders; nothing runs yet. */
   static async prepare(options: ProcessClusterOptions): Promise<ProcessCluster> {
     mkdirSync(options.folder, { recursive: true })
-    const ports = await freePorts(2 + options.stores * 2)
+    const { members: memberCount = 1, hasRelays = false } = options
+    const ports = await freePorts(memberCount * 2 + options.stores * 3)
     const address = (at: number): string => `127.0.0.1:${ports[at]}`
     const node = (kind: 'pd' | 'store', index: number, at: number, args: readonly string[]): NodeProcess => {
       const dataDir = join(options.folder, `${kind}-${index}`)
@@ -78,17 +84,25 @@ export class ProcessCluster {
         args: [kind, ...args, '--data-dir', dataDir],
       }
     }
-    const pd = node('pd', 0, 0, ['--name', 'pd-0', '--client-urls', `http://${address(0)}`, '--peer-urls', `http://${address(1)}`,
-      ...(options.pdFlags ?? [])])
-    const stores = Array.from({ length: options.stores }, (_, index) => {
-      const at = 2 + index * 2
-      return node('store', index, at, ['--addr', address(at), '--status-addr', address(at + 1), '--pd', address(0),
+    const group = Array.from({ length: memberCount }, (_, index) => `pd-${index}=http://${address(index * 2 + 1)}`)
+    const members = group.map((_, index) => node('pd', index, index * 2, [
+      '--name', `pd-${index}`, '--client-urls', `http://${address(index * 2)}`, '--peer-urls', `http://${address(index * 2 + 1)}`,
+      ...(memberCount > 1 ? ['--initial-cluster', group.join()] : []), ...(options.pdFlags ?? [])]))
+    const relays = new Relays()
+    const stores = await Promise.all(Array.from({ length: options.stores }, async (_, index) => {
+      const at = memberCount * 2 + index * 3
+      if (hasRelays) await relays.open(address(at), address(at + 2))
+      const door = hasRelays ? ['--addr', address(at + 2), '--advertise-addr', address(at)] : ['--addr', address(at)]
+      return node('store', index, at, [...door, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),
         ...(options.flags ?? [])])
-    })
-    return new ProcessCluster(options.folder, pd, stores, options.environment ?? {}, options.program ?? program)
+    }))
+    return new ProcessCluster(options.folder, members, stores, options.environment ?? {}, options.program ?? program, relays)
   }
 
-  get nodes(): readonly NodeProcess[] { return [this.pd, ...this.stores] }
+  /** The first member of PD. */
+  get pd(): NodeProcess { return this.members[0]! }
+  get pdAddresses(): readonly string[] { return this.members.map(member => member.address) }
+  get nodes(): readonly NodeProcess[] { return [...this.members, ...this.stores] }
   get dead(): readonly NodeProcess[] { return this.nodes.filter(node => !isAlive(node)) }
   get pids(): readonly number[] { return this.nodes.flatMap(node => node.child?.pid ?? []) }
 
@@ -144,6 +158,7 @@ export class ProcessCluster {
   /** Kills everything, for good. Idempotent. */
   async close(): Promise<void> {
     await this.stopAll()
+    this.relays.close()
     process.off('exit', this.#endAll)
   }
 

@@ -1,6 +1,7 @@
 import { connectTo, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import { checkBank } from './isolation/bank.js'
+import { checkExactReads } from './isolation/exact-reads.js'
 import type { Finding } from './isolation/history.js'
 import { checkListAppend } from './isolation/list-append.js'
 import { countWriteSkews } from './isolation/write-skew.js'
@@ -11,7 +12,9 @@ import { seededRandom } from './random.js'
 import { faultsMeanwhile } from './register-run.js'
 import type { RunOptions } from './register-run.js'
 import type { RegisterTotals } from './register-workload.js'
-import { openTxnClient } from './transactions/open.js'
+import type { TxnSource } from './transactions/api.js'
+import { librarySource } from './transactions/library-client.js'
+import { lockTtlMs, openTxnClient } from './transactions/open.js'
 import { SkewWorkload } from './transactions/skew-workload.js'
 import { engineKeyOf } from './transactions/txn-keys.js'
 import { AppendWorkload, BankWorkload } from './transactions/workloads.js'
@@ -68,8 +71,9 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
   const history = new RecordedHistory(recorder)
   const broken: string[] = []
   const onBroken = (error: unknown): void => { broken.push(error instanceof Error ? error.stack ?? error.message : String(error)) }
-  const sources = Array.from({ length: Math.min(options.clients, 4) }, () => openTxnClient(options.pdAddresses, operationMsMax, onBroken))
-  const source = (at: number): (typeof sources)[number]['client'] => sources[at % sources.length]!.client
+  const sources = Array.from({ length: 2 }, () => openTxnClient(options.pdAddresses, operationMsMax, onBroken))
+  const library = librarySource(connection.client, lockTtlMs)
+  const source = (at: number): TxnSource => at % 2 === 1 ? library : sources[at / 2 % sources.length]!.client
   const workload = workloadOf(options, history)
   const state = { isOver: false }
   try {
@@ -133,7 +137,7 @@ function conclude(options: TxnRunOptions, { lines }: HistoryRecorder, operations
   broken: readonly string[], seconds: number): Judgement & Pick<TxnRun, 'writeSkews'> {
   const calls = lines.filter(({ process: who }) => who !== 'nemesis')
   const findings: readonly Finding[] = options.workload === 'bank' ? checkBank(calls, { accounts: keysOf(options), balance })
-    : checkListAppend(calls).findings
+    : [...checkListAppend(calls).findings, ...checkExactReads(calls)]
   const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
   const writeSkews = options.workload === 'skew' ? countWriteSkews(calls) : undefined
   const judgement = judge({

@@ -11,6 +11,7 @@ import { checkRegister } from './linearizability/register.js'
 import { faultKinds } from './nemesis.js'
 import type { FaultKind, FaultReport } from './nemesis.js'
 import { ProcessCluster } from './process-cluster.js'
+import type { ProcessClusterOptions } from './process-cluster.js'
 import { runRegisterCheck } from './register-run.js'
 import type { RunOptions } from './register-run.js'
 import { runTimestampsCheck } from './timestamps-run.js'
@@ -124,7 +125,7 @@ function common(command: Command): Command {
 const optionsOf = (
   flags: RegisterFlags, cluster: ProcessCluster | undefined, faults: readonly FaultKind[], seed: number,
 ): Omit<RunOptions, 'keys' | 'okPerSecondMin'> => ({
-  pdAddresses: flags.pd ?? [cluster?.pd.address ?? ''], cluster, seconds: flags.seconds, rounds: flags.rounds, everyMs: flags.every,
+  pdAddresses: flags.pd ?? cluster?.pdAddresses ?? [], cluster, seconds: flags.seconds, rounds: flags.rounds, everyMs: flags.every,
   clients: flags.clients, faults: flags.faults ?? (cluster === undefined ? [] : faults), seed, historyPath: flags.history,
   ...progress(flags),
 })
@@ -223,10 +224,14 @@ const collecting = {
   pdFlags: ['--set', 'gc.life-time=5s'],
 }
 
+/** PD has somebody to fail over to where its death is asked for, and stores stand behind relays where they are to be cut off. */
+const shapeFor = ({ faults = [], targets = [] }: Partial<RegisterFlags & KillFlags>): Partial<ProcessClusterOptions> =>
+  ({ members: faults.includes('kill-pd') ? 3 : 1, hasRelays: [...faults, ...targets].some(kind => kind.startsWith('partition')) })
+
 async function withCluster<T>(flags: CommonFlags, isOwn: boolean, run: (cluster: ProcessCluster | undefined) => Promise<T>): Promise<T> {
   if (!isOwn) return await run(undefined)
   const folder = flags.folder ?? mkdtempSync(join(tmpdir(), 'karst-verify-'))
-  const cluster = await ProcessCluster.start({ folder, stores: 3, ...collecting })
+  const cluster = await ProcessCluster.start({ folder, stores: 3, ...shapeFor(flags), ...collecting })
   const isKept = flags.keep === true || flags.folder !== undefined
   let isGood = false
   try {

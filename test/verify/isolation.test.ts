@@ -2,6 +2,7 @@
 import t from 'tap'
 import type { Ts } from '../../src/common/ids.js'
 import { checkBank } from '../../src/verify/isolation/bank.js'
+import { checkExactReads } from '../../src/verify/isolation/exact-reads.js'
 import type { TxnLine } from '../../src/verify/isolation/history.js'
 import { checkListAppend } from '../../src/verify/isolation/list-append.js'
 import { checkTimestamps } from '../../src/verify/isolation/timestamps.js'
@@ -140,4 +141,14 @@ t.test('what is stored, against what clients were told', async t => {
   t.equal(found({}, stored.slice(0, 1)), 'lost-write')
   t.equal(found({ fate: { kind: 'failed', reason: '' } }), 'G1a')
   t.equal(found({ floorTs: ts(6) }), 'timestamps')
+})
+
+t.test('exact reads: what is committed at or below the start timestamp, and nothing else', async t => {
+  const judged = (startTs: number, read: string): string => checkExactReads([
+    { process: 0, type: 'ok', f: 'txn', value: micros('x: x+1 x:1'), start_ts: '5', commit_ts: '10' },
+    { process: 1, type: 'ok', f: 'txn', value: micros(read), start_ts: String(startTs) },
+  ]).map(({ text }) => text).join()
+  t.same([judged(9, 'x:'), judged(10, 'x:1'), judged(9, 'x!1'), judged(11, 'x:1,2')], ['', '', '', ''])
+  t.equal(judged(10, 'x:'), 'a read of x at 10 lacks 1, which was committed at 10')
+  t.equal(judged(9, 'x:1'), 'a read of x at 9 shows 1, which was committed at 10')
 })

@@ -1,13 +1,14 @@
 import { HistoryError } from '../linearizability/operations.js'
 import type { HistoryOrder } from '../linearizability/operations.js'
 import { checkBank } from './bank.js'
+import { checkExactReads } from './exact-reads.js'
 import type { Finding, TxnLine } from './history.js'
 import { checkListAppend } from './list-append.js'
 import { checkTimestamps } from './timestamps.js'
 
 /** @returns undefined: there are no transactions in it. @throws HistoryError */
 export function checkTransactions(lines: readonly TxnLine[], order: HistoryOrder): readonly Finding[] | undefined {
-  if (lines.some(({ f }) => f === 'txn')) return checkListAppend(lines, order).findings
+  if (lines.some(({ f }) => f === 'txn')) return [...checkListAppend(lines, order).findings, ...checkExactReads(lines)]
   if (lines.some(({ f }) => f === 'tso')) return checkTimestamps(lines, order)
   return lines.some(({ f }) => f === 'transfer') ? checkBank(lines, rulesOf(lines), order) : undefined
 }

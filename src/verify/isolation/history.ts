@@ -9,6 +9,9 @@ export interface TxnLine {
   readonly value?: unknown
   readonly time_ns?: string | number
   readonly pessimistic?: boolean
+  /** Decimal. */
+  readonly start_ts?: string
+  readonly commit_ts?: string
 }
 
 /** What one client did, from its request to its answer. */

@@ -8,7 +8,7 @@ import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import { TxnClient } from './txn-client.js'
 
-const lockTtlMs = 3_000
+export const lockTtlMs = 3_000
 
 /**
  * A client over real sockets.

@@ -1,0 +1,45 @@
+import type { Micro } from '../transactions/workloads.js'
+import type { Finding, TxnLine } from './history.js'
+
+const findingsMax = 8
+
+interface Append { readonly element: number; readonly commitTs: bigint }
+
+/**
+ * Exactness of timestamps, in a history of lists: a snapshot read shows an element if, and only if, it was committed at or below the
+ * reader's start timestamp (Percolator §2.2). The order of `list-append` may hold while timestamps lie; watches and reads of the past
+ * stand on them. Lines without timestamps, and elements whose commit nobody heard of, are not judged.
+ */
+export function checkExactReads(lines: readonly TxnLine[]): Finding[] {
+  const done = lines.filter(({ f, type, value }) => f === 'txn' && type === 'ok' && Array.isArray(value))
+  const appends = appendsOf(done)
+  const findings: Finding[] = []
+  for (const { value, start_ts: startTs } of done) {
+    if (startTs === undefined) continue
+    const written = new Set<string>()
+    for (const [kind, key, list] of value as readonly Micro[]) {
+      if (kind !== 'r') written.add(key)
+      if (kind !== 'r' || written.has(key)) continue
+      const seen = new Set(list)
+      const wrong = appends.get(key)?.find(({ element, commitTs }) => seen.has(element) !== commitTs <= BigInt(startTs))
+      if (wrong === undefined) continue
+      const text = `a read of ${key} at ${startTs} ${seen.has(wrong.element) ? 'shows' : 'lacks'} ${wrong.element}, `
+        + `which was committed at ${wrong.commitTs}`
+      if (findings.push({ kind: 'inexact-read', text }) === findingsMax) return findings
+    }
+  }
+  return findings
+}
+
+function appendsOf(done: readonly TxnLine[]): ReadonlyMap<string, readonly Append[]> {
+  const appends = new Map<string, Append[]>()
+  for (const { value, commit_ts: commitTs } of done) {
+    for (const [kind, key, element] of value as readonly Micro[]) {
+      if (kind !== 'append' || commitTs === undefined) continue
+      const known = appends.get(key) ?? []
+      known.push({ element, commitTs: BigInt(commitTs) })
+      appends.set(key, known)
+    }
+  }
+  return appends
+}

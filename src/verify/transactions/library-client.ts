@@ -1,0 +1,57 @@
+import type { KarstClient } from '../../client/client.js'
+import { KarstError } from '../../client/errors.js'
+import type { Transaction } from '../../client/txn/transaction.js'
+import { fromUtf8 } from '../../common/bytes.js'
+import { ts } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import type { CheckedTxn, Fate, TxnSource } from './api.js'
+import { certain } from './txn-tools.js'
+
+/** Transactions of the client that programs use. It is judged in the same histories as the small one, whose locks it meets. */
+export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource => ({
+  begin: ({ isPessimistic, mode }) => Promise.resolve(new LibraryTxn(client.begin({
+    pessimistic: isPessimistic, asyncCommit: mode !== '2pc', onePc: mode === '1pc', lockTtlMs,
+  }))),
+})
+
+class LibraryTxn implements CheckedTxn {
+  constructor(readonly txn: Transaction) {}
+
+  /** Known from the first read, lock or commit on. */
+  get startTs(): Ts { return ts(this.txn.startTs ?? 0n) }
+
+  async get(keys: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const values = await certain(() => this.txn.batchGet(keys))
+    return new Map(values.flatMap((value, at) => value === undefined ? [] : [[keys[at]!, fromUtf8(value)]]))
+  }
+
+  async scan(start: string, end: string, isReverse: boolean): Promise<ReadonlyMap<string, string>> {
+    const rows = await certain(() => this.txn[isReverse ? 'reverseScan' : 'scan']({ start, end }).toArray())
+    return new Map(rows.map(({ key, value }) => [fromUtf8(key), fromUtf8(value)]))
+  }
+
+  async getForUpdate(key: string): Promise<string | undefined> {
+    const value = await certain(() => this.txn.getForUpdate(key))
+    return value && fromUtf8(value)
+  }
+
+  /** The library refuses a write once it knows that its locks are lost: that is told by `commit`. */
+  readonly #writes = new Map<string, string | undefined>()
+  put(key: string, value: string): void { this.#writes.set(key, value) }
+  delete(key: string): void { this.#writes.set(key, undefined) }
+
+  async commit(): Promise<Fate> {
+    try {
+      for (const [key, value] of this.#writes) {
+        if (value === undefined) this.txn.delete(key)
+        else this.txn.put(key, value)
+      }
+      return { kind: 'committed', commitTs: ts(await this.txn.commit()) }
+    } catch (error) {
+      if (!(error instanceof KarstError)) throw error
+      return { kind: error.isUndetermined ? 'unknown' : 'failed', reason: error.message }
+    }
+  }
+
+  rollback(): Promise<void> { return this.txn.rollback() }
+}
