@@ -36,6 +36,8 @@ Examples:
   karst ctl placement                               which replicas are to stand where; 'set FILE' takes PD's JSON
   karst ctl placement check                         regions that do not, and why
   karst ctl member                                  members of PD
+  karst ctl member transfer-leader pd-2             let it lead PD
+  karst ctl member remove pd-2                      take it out; 'karst pd --join' adds one
   karst ctl member replace pd-2                     a lost member out, an empty one in under its name
   karst ctl recover-pd --stores 10.0.0.2:20160      PD's data is gone: make it anew; a dry run without --yes
   karst ctl mvcc hello                              versions and lock of a transactional key

@@ -27,7 +27,10 @@ For when the data of PD is gone: of its only member, or of all. Where one has it
      says what would be made, and what is missing or contradictory; one store is enough if it knows the others
   3. the same with --yes makes it, in an empty folder
   4. start \`karst pd\` as ever, and its other members, if there were any, with empty folders
-Ids and timestamps go on above all that was ever given away. What comes back of the old PD is obeyed by no store.`
+Ids and timestamps go on above all that was ever given away. What comes back of the old PD is obeyed by no store.
+Placement rules are lost: until they are set again, replicas move to where max-replicas alone wants them.`
+
+const lost = ['placement rules', 'barriers against garbage collection']
 
 interface RecoverOptions extends NodeOptions {
   readonly stores: readonly string[]
@@ -113,6 +116,7 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
     return printJson({
       done: isDone, dataDir: resolve(dataDir), clusterId: parts.clusterId.toString(), idsAbove: parts.idBound, regions: regionCount,
       timestampsFrom: new Date(parts.tsoBoundMs).toISOString(), stores: parts.stores, doubts, silent: Object.fromEntries(silent),
+      lost,
     })
   }
   printLine(`cluster     ${parts.clusterId}`)
@@ -122,7 +126,7 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
   printLine(`ids         above ${parts.idBound}`)
   printLine(`timestamps  from ${new Date(parts.tsoBoundMs).toISOString()}`)
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)
-  printLine('Placement rules that were set are gone, since no store knows them: set them again as soon as PD runs.')
+  printLine(`No store knows these, so they are gone; set them again as soon as PD runs: ${lost.join(', ')}.`)
   printLine(isDone ? `Made in ${resolve(dataDir)}. Start it: karst pd --name ${name} --data-dir ${dataDir}, and all else as ever.`
     : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} makes this PD in ${resolve(dataDir)}.`)
 }

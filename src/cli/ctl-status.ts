@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { addressOf } from '../client/pd-client.js'
+import { addressOf } from '../client/pd-leader.js'
 import { PdUnavailableError } from '../pd/api.js'
 import type { Connection } from '../server/connection.js'
 import type { ClusterHealth, Member, StoreMeta } from '../wire/messages.js'

@@ -1,5 +1,5 @@
 import { unreachable } from '../common/assert.js'
-import type { Env, LogFields } from '../common/env.js'
+import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
@@ -7,46 +7,25 @@ import type { Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { GcBarrierWish, PdClient, StoreBearer } from '../pd/api.js'
-import type { RpcChannel } from '../transport/api.js'
 import type {
   ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Requests, Responses, RouteAnswer,
   RpcName, StoreMeta,
   StoreStats,
 } from '../wire/messages.js'
+import { PdLeader } from './pd-leader.js'
+import type { PdLeaderOptions } from './pd-leader.js'
 
-export interface PdClientOptions {
-  readonly env: Env
-  /** Any members' client addresses, `host:port` or URLs; the rest is learnt from them. */
-  readonly addresses: readonly string[]
-  /** One channel per address; the client closes those that it asked for. */
-  readonly channelFor: (address: string) => RpcChannel
+export interface PdClientOptions extends PdLeaderOptions {
   /** How long a call tries before it rejects. Default 15 s. */
   readonly deadlineMs?: number
-  /** How long one attempt waits for its answer. Default 3 s. */
-  readonly attemptMs?: number
-  /**
-   * A leader was found, for the first time or after one was lost, also when it is the same as before: it may have
-   * restarted and know nothing of regions and of who lives. Stores then send all heartbeats.
-   */
-  readonly onLeaderFound?: (address: string) => void
-  /** The highest generation of PD that was obeyed before; a lower one is no PD of this cluster any more. */
-  readonly generation?: number
-  /** PD was made anew since. */
-  readonly onGeneration?: (generation: number) => void
 }
 
 const defaultDeadlineMs = 15_000
 const defaultAttemptMs = 3_000
-const searchMsMax = 1_000
 const backoffMsMin = 20
-/** What goes on happening is said again after so long. */
-const warnAgainMs = 30_000
 const backoffMsMax = 250
 /** As TiKV's clients: more per request gains nothing. */
 const tsoBatchMax = 10_000
-
-/** `http://host:port/` → `host:port` */
-export const addressOf = (url: string): string => url.replace(/^[a-z]+:\/\//, '').replace(/\/.*$/, '')
 
 type Attempt<N extends RpcName> =
   | { readonly kind: 'answer'; readonly value: Responses[N] }
@@ -68,20 +47,9 @@ export function createPdClient(options: PdClientOptions): PdClient { return new 
  */
 class RemotePdClient implements PdClient {
   readonly #env: Env
-  readonly #options: PdClientOptions
   readonly #deadlineMs: number
   readonly #attemptMs: number
-  readonly #channels = new Map<string, RpcChannel>()
-  #addresses: string[]
-  #leader: string | undefined
-  /** Believed last when several are named: a member that is cut off from the others still thinks that it leads. */
-  #failedLeader: string | undefined
-  #clusterId = 0n
-  #generation: number
-  #warnedOtherAtMs = Number.NEGATIVE_INFINITY
-  #search: Promise<boolean> | undefined
-  /** Members that answered the last search, whatever they said. */
-  #answering = new Set<string>()
+  readonly #leader: PdLeader
   #isClosed = false
   #onClose = new Set<() => void>()
   #tsoWaiting: TsoWaiter[] = []
@@ -89,22 +57,15 @@ class RemotePdClient implements PdClient {
   #lastTs = 0n as Ts
 
   constructor(options: PdClientOptions) {
-    this.#options = options
     this.#env = options.env
     this.#deadlineMs = options.deadlineMs ?? defaultDeadlineMs
     this.#attemptMs = options.attemptMs ?? defaultAttemptMs
-    this.#generation = options.generation ?? 0
-    this.#addresses = [...new Set(options.addresses.map(addressOf))]
-    if (this.#addresses.length === 0) throw new Error('no PD address was given')
+    this.#leader = new PdLeader(options)
   }
 
-  get clusterId(): bigint { return this.#clusterId }
-
-  #channel(address: string): RpcChannel {
-    let channel = this.#channels.get(address)
-    if (channel === undefined) this.#channels.set(address, channel = this.#options.channelFor(address))
-    return channel
-  }
+  get clusterId(): bigint { return this.#leader.clusterId }
+  answering(clusterId: bigint): Promise<readonly string[]> { return this.#leader.answering(clusterId) }
+  obey(generation: number): void { this.#leader.obey(generation) }
 
   get #nowMs(): number { return this.#env.clock.monotonicMs() }
 
@@ -114,33 +75,30 @@ class RemotePdClient implements PdClient {
     const deadlineMs = this.#nowMs + this.#deadlineMs
     let reason: string | undefined
     for (let failures = 0; !this.#isClosed;) {
-      const leader = this.#leader
+      const leader = this.#leader.address
       const attempt: Attempt<N> = leader === undefined
         ? { kind: 'retry', reason: '', lostLeader: false }
         : await this.#attempt(leader, name, request, deadlineMs)
       if (attempt.kind === 'answer') return attempt.value
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
       if (leader !== undefined) reason = attempt.reason
-      if (attempt.lostLeader) this.#forget(leader)
+      if (attempt.lostLeader) this.#leader.forget(leader)
       if (this.#nowMs >= deadlineMs) break
-      if (this.#leader === undefined && await this.#findLeader() && failures === 0) {
+      if (this.#leader.address === undefined && await this.#leader.find() && failures === 0) {
         failures++
         continue
       }
       await this.#sleep(Math.min(this.#backoffMs(failures++), deadlineMs - this.#nowMs))
     }
-    throw new PdUnavailableError(this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#whyNoLeader}`)
-  }
-
-  get #whyNoLeader(): string {
-    return this.#answering.size === 0 ? 'no PD member answers' : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
+    throw new PdUnavailableError(this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`)
   }
 
   async #attempt<N extends RpcName>(
     address: string, name: N, request: Requests[N], deadlineMs: number,
   ): Promise<Attempt<N>> {
     const timeoutMs = Math.max(1, Math.min(this.#attemptMs, deadlineMs - this.#nowMs))
-    const answer = await this.#channel(address).call(name, request, { timeoutMs })
+    const answer = await this.#leader.begin(address).call(name, request, { timeoutMs })
+    this.#leader.end(answer.answered)
     if (!answer.answered) {
       return { kind: 'retry', reason: `${address}: ${answer.failure.kind} ${answer.failure.reason}`, lostLeader: true }
     }
@@ -165,101 +123,6 @@ class RemotePdClient implements PdClient {
       const timer = this.#env.setTimer(Math.max(1, delayMs), wake)
       this.#onClose.add(wake)
     })
-  }
-
-  // —— the leader
-
-  /** Only if it is still the one that failed: somebody may have found a new one meanwhile. */
-  #forget(leader: string | undefined): void {
-    if (this.#leader !== leader) return
-    this.#leader = undefined
-    this.#failedLeader = leader
-  }
-
-  /** One search at a time, for whoever needs it. @returns was one found? */
-  #findLeader(): Promise<boolean> {
-    this.#search ??= this.#searchLeader().finally(() => { this.#search = undefined })
-    return this.#search
-  }
-
-  /** Asks all known members at once; the first answer that names a leader counts, but for the one that just failed. */
-  async #searchLeader(): Promise<boolean> {
-    const asked = [...this.#addresses]
-    const timeoutMs = Math.min(this.#attemptMs, searchMsMax)
-    const answering = this.#answering = new Set()
-    return await new Promise<boolean>(resolve => {
-      let left = asked.length
-      let second: string | undefined
-      for (const address of asked) {
-        this.#channel(address).send('GetMembers', {}, { timeoutMs }, answer => {
-          const named = !this.#isClosed && answer.answered && answer.result.ok
-            ? this.#learn(address, answer.result.value)
-            : undefined
-          left--
-          if (answer.answered) answering.add(address)
-          if (named !== undefined && named !== this.#failedLeader) this.#follow(named)
-          else second ??= named
-          if (left === 0 && second !== undefined) this.#follow(second)
-          if (this.#leader !== undefined) resolve(true)
-          else if (left === 0) resolve(false)
-        })
-      }
-    })
-  }
-
-  #follow(address: string): void {
-    if (this.#leader !== undefined) return
-    this.#leader = address
-    this.#options.onLeaderFound?.(address)
-  }
-
-  /** @returns the leader's address, if the answer names one */
-  #learn(from: string, answer: Responses['GetMembers']): string | undefined {
-    // A group without an id has not had a leader yet.
-    if (answer.clusterId === 0n) return undefined
-    if (this.#clusterId !== 0n && this.#clusterId !== answer.clusterId) {
-      this.#warnOther(from, 'pd-client.other-cluster', { ours: this.#clusterId, theirs: answer.clusterId })
-      return undefined
-    }
-    if (answer.generation < this.#generation) {
-      this.#warnOther(from, 'pd-client.older-pd', { ours: this.#generation, theirs: answer.generation })
-      return undefined
-    }
-    this.#clusterId = answer.clusterId
-    this.obey(answer.generation)
-    for (const member of answer.members) {
-      for (const url of member.clientUrls) {
-        if (!this.#addresses.includes(addressOf(url))) this.#addresses.push(addressOf(url))
-      }
-    }
-    const leader = answer.members.find(member => member.isLeader)
-    if (leader === undefined) return undefined
-    const urls = leader.clientUrls.map(addressOf)
-    // A sole member that does not know its own address is where we asked.
-    return urls.includes(from) ? from : urls[0] ?? (answer.members.length === 1 ? from : undefined)
-  }
-
-  /** Members are asked several times a second while there is no leader. */
-  #warnOther(address: string, event: string, fields: LogFields): void {
-    const isDue = this.#nowMs - this.#warnedOtherAtMs >= warnAgainMs
-    if (isDue) this.#warnedOtherAtMs = this.#nowMs
-    this.#env.log(isDue ? 'warn' : 'debug', event, { address, ...fields })
-  }
-
-  async answering(clusterId: bigint): Promise<readonly string[]> {
-    const answers = await Promise.all(this.#addresses.map(async address => {
-      const answer = await this.#channel(address).call('GetMembers', {}, { timeoutMs: searchMsMax })
-      const found = answer.answered && answer.result.ok ? answer.result.value : undefined
-      return found?.clusterId === clusterId && found.generation >= this.#generation ? [address] : []
-    }))
-    return answers.flat()
-  }
-
-  obey(generation: number): void {
-    if (generation <= this.#generation) return
-    this.#generation = generation
-    this.#forget(this.#leader)
-    this.#options.onGeneration?.(generation)
   }
 
   // —— timestamps
@@ -369,6 +232,10 @@ class RemotePdClient implements PdClient {
     return (await this.#call('ReplaceMember', { name, peerUrls })).memberId
   }
 
+  async addMember(name: string): Promise<number> { return (await this.#call('AddMember', { name })).memberId }
+  async removeMember(memberId: number): Promise<void> { await this.#call('RemoveMember', { memberId }) }
+  async transferPdLeader(memberId: number): Promise<void> { await this.#call('TransferPdLeader', { memberId }) }
+
   async addOperator(operator: Operator): Promise<void> { await this.#call('AddOperator', { operator }) }
 
   async getHealth(): Promise<ClusterHealth> { return await this.#call('GetHealth', {}) }
@@ -391,7 +258,7 @@ class RemotePdClient implements PdClient {
     if (this.#isClosed) return
     this.#isClosed = true
     for (const wake of [...this.#onClose]) wake()
-    for (const channel of this.#channels.values()) channel.close()
+    this.#leader.close()
   }
 }
 

@@ -6,6 +6,9 @@ import type {
   StoreStats,
 } from '../wire/messages.js'
 
+/** A client asks for PD's members so often, also while it has nothing else to ask. */
+export const memberRefreshMs = 5_000
+
 /** PD could not be asked or did not answer in time; nothing is known of the outcome unless the call is idempotent. */
 export class PdUnavailableError extends Error {
   override readonly name = 'PdUnavailableError'
@@ -75,6 +78,12 @@ export interface PdClient {
   getHealth(): Promise<ClusterHealth>
   /** A lost PD member out, a new one awaited under its name. @returns the new member's id */
   replaceMember(name: string, peerUrls: readonly string[]): Promise<number>
+  /** One more member is awaited; it votes when it has started and caught up. @returns its id */
+  addMember(name: string): Promise<number>
+  /** Resolves when it is out of the group and may be stopped. A leader hands over first. */
+  removeMember(memberId: number): Promise<void>
+  /** Resolves when that member leads. */
+  transferPdLeader(memberId: number): Promise<void>
   getGcStatus(): Promise<GcStatus>
   /**
    * Keeps what can be read at `ts` and above, for `ttlMs` from now on: whoever needs it longer sets it again, before that is over.

@@ -11,6 +11,7 @@ import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { IdAllocator } from './core/id-allocator.js'
+import { Lockout } from './core/lockout.js'
 import { newPeersOf, wishPlan } from './core/operator-steps.js'
 import type { OperatorPlan } from './core/operator-steps.js'
 import type { Operators } from './core/operators.js'
@@ -56,6 +57,7 @@ const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', re
 /** All that a leader knows beyond the replicated state. Made when a term's leader is ready, dropped with it. */
 export class Leadership {
   readonly tree = new RegionTree()
+  readonly lockout = new Lockout()
   readonly liveness: StoreLiveness
   readonly scheduler: ReplicaScheduler
   readonly silent: SilentRegions
@@ -100,7 +102,7 @@ export class Leadership {
     this.#waitingTso = new WaitQueue('pd.tso', port.config.waitingMax)
     this.#waitingIds = new WaitQueue('pd.ids', port.config.waitingMax)
     this.#patrolAtMs = nowMs + port.config.patrolMs
-    this.#tso.begin(port.state().tsoBoundMs, this.#now(), port.sinceHeardMs)
+    this.#tso.begin(port.state().tsoBoundMs, this.#now(), port.sinceHeardMs, port.state().tsoResumeMs)
     this.gc = new GcKeeper({
       config, state, notLeader: port.notLeader, propose: port.propose, tsoMs: () => this.#tso.clockMs(this.#now()),
       monotonicMs: () => this.#nowMs,

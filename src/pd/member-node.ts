@@ -5,6 +5,8 @@ import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import type { Leadership, Proposed } from './leadership.js'
+import type { MemberDirectory } from './member-directory.js'
+import type { RaftGroup } from './raft-group.js'
 
 /** What PD's services know of the member that they run on. PdNode tells what each means. */
 export interface MemberNode {
@@ -17,8 +19,11 @@ export interface MemberNode {
   readonly leadership: Leadership | undefined
   readonly isLeader: boolean
   readonly hasLease: boolean
+  readonly group: Pick<RaftGroup, 'isHeard' | 'answers' | 'handOver' | 'areMembersSettled' | 'stalledMs'>
+  readonly directory: MemberDirectory
+  /** What another member has said that it understands; undefined: not heard. */
+  featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
-  isHeard(memberId: number): boolean
   notLeader(): ServerError
   propose(command: PdCommand, done: (result: Proposed) => void): void
   isOutdated(storeId: number, boundMs: number): void

@@ -1,8 +1,8 @@
-import type { Random } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import type { Result } from '../common/result.js'
 import { err, ok } from '../common/result.js'
 import type { Member, Requests, Responses } from '../wire/messages.js'
+import { drawMemberId, MemberChanges } from './member-changes.js'
 import type { MemberNode } from './member-node.js'
 
 /**
@@ -11,14 +11,12 @@ import type { MemberNode } from './member-node.js'
  *   founder   we have one, and began it knowing this very folder
  *   granted   the group awaits it, under the member id that comes with this
  *   refused   the group knows another folder under this name; `reason` says what the operator can do
- *   unsure    we have a history, and nobody leads here who could decide
+ *   unsure    we have a history, and nobody leads here who could decide now; `members` may name who does
  */
 export type JoinVerdict = 'fresh' | 'founder' | 'granted' | 'refused' | 'unsure'
 export type JoinAnswer = Responses['JoinMember']
 export type JoinQuestion = Requests['JoinMember']
 
-/** Ids of members that the group began with are 32-bit hashes of their names: these are above. */
-export const drawMemberId = (random: Random): number => 2 ** 32 + random.below(2 ** 20) * 2 ** 30 + random.below(2 ** 30)
 const heardBackoffMs = 500
 
 const quoted = (urls: readonly string[]): string => urls.map(url => url.replace(/^[a-z]+:\/\//, '')).join(',')
@@ -26,12 +24,14 @@ const quoted = (urls: readonly string[]): string => urls.map(url => url.replace(
 /** Takes a member out and lets another one in, and tells those without a history who they are. For members that have one. */
 export class Membership {
   readonly #node: MemberNode
+  readonly changes: MemberChanges
   /** Tokens of the folders that this member began the group with, by name; older folders do not know any. */
   readonly #tokens: ReadonlyMap<string, number>
   readonly #own: { readonly name: string; readonly token: number }
 
   constructor(node: MemberNode, own: { readonly name: string; readonly token: number }, tokens: ReadonlyMap<string, number>) {
     this.#node = node
+    this.changes = new MemberChanges(node)
     this.#own = own
     this.#tokens = tokens
   }
@@ -48,13 +48,22 @@ export class Membership {
       return
     }
     if (!node.isLeader || !node.hasLease) {
-      respond(ok(this.#verdict('unsure')))
+      respond(ok(this.#verdict('unsure', { members: this.#reachable() })))
       return
     }
     const tooOld = node.leadership?.features.refusal(`member ${asked.name}`, from.features, node.state)
     if (tooOld !== undefined) return respond(ok(this.#verdict('refused', { reason: tooOld })))
     const awaited = [...node.state.awaitedMembers.keys()].find(id => node.state.members.get(id)?.name === asked.name)
     const member = awaited === undefined ? undefined : node.state.members.get(awaited)
+    if (asked.isJoining && !node.members().some(one => one.name === asked.name)) {
+      this.changes.add(asked.name, added => {
+        if (added.ok) return this.join(asked, respond, from)
+        const { error } = added
+        const reason = 'reason' in error ? error.reason : ''
+        respond(ok(this.#verdict(error.kind === 'InvalidArgument' ? 'refused' : 'unsure', { reason })))
+      })
+      return
+    }
     if (member === undefined) {
       respond(ok(this.#refusal(asked.name)))
       return
@@ -82,7 +91,7 @@ export class Membership {
       reason: isKnown
         ? `the group of ${names} knows a member ${name}, whose history is not in this folder: what it had voted for is gone. `
           + `Replace it:  karst ctl member replace ${name} --pd ${pd}  and start this one again with an empty --data-dir.`
-        : `the group of ${names} (--pd ${pd}) has no member ${name} and awaits none.`,
+        : `the group of ${names} (--pd ${pd}) has no member ${name} and awaits none. To add it, start it with --join.`,
     })
   }
 
@@ -91,7 +100,6 @@ export class Membership {
     const node = this.#node
     const members = node.members().filter(member => !node.state.retiredMembers.has(member.memberId))
     const old = members.find(member => member.name === name)
-      ?? [...node.state.awaitedMembers.keys()].map(id => node.state.members.get(id)).find(member => member?.name === name)
     const refuse = (reason: string): void => { respond(err({ kind: 'InvalidArgument', reason })) }
     if (old === undefined) return refuse(`PD has no member ${name}; it has ${members.map(member => member.name).join(', ')}`)
     if (node.state.awaitedMembers.get(old.memberId) === 0) return respond(ok({ memberId: old.memberId }))
@@ -99,7 +107,7 @@ export class Membership {
       return refuse(`${name} is PD alone: nobody else could let a new one in`)
     }
     if (old.memberId === node.memberId) return refuse(`${name} leads PD and has all its history. Stop it first if it must go.`)
-    if (node.isHeard(old.memberId)) {
+    if (node.group.isHeard(old.memberId)) {
       const reason = `${name} answers, or did a moment ago. Stop it first; what it had voted for is lost with it`
       return respond(err({ kind: 'ServerIsBusy', reason, backoffMs: heardBackoffMs }))
     }

@@ -2,16 +2,19 @@ import type { Env } from '../common/env.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { RaftLog } from '../engine/api.js'
-import type { RaftLinks } from '../transport/api.js'
+import type { RaftLinks, RpcChannel } from '../transport/api.js'
 import { describeFeatures, ownFeatures } from '../wire/features.js'
 import type { Member, RaftEnvelope } from '../wire/messages.js'
+import { memberRefreshMs } from './api.js'
 import { checkPdConfig, defaultPdConfig } from './config.js'
 import type { PdConfig, PdMember } from './config.js'
 import { ClusterState } from './core/cluster-state.js'
 import { decodeProposal, encodeProposal, tooOld } from './core/commands.js'
 import type { PdCommand } from './core/commands.js'
+import { Greetings } from './greetings.js'
 import { Leadership } from './leadership.js'
 import type { Proposed } from './leadership.js'
+import { MemberDirectory } from './member-directory.js'
 import type { MemberNode } from './member-node.js'
 import { PdServer } from './pd-server.js'
 import type { PdOrigin } from './pd-server.js'
@@ -32,6 +35,8 @@ export interface PdDependencies {
   readonly origin?: PdOrigin
   /** Raft messages to other members; a member id stands where a store id is asked for. */
   readonly peerLinks: RaftLinks
+  /** To a member's peer URL, for what members ask each other outside raft. Absent: nothing is asked. */
+  readonly openChannel?: (url: string) => RpcChannel
   readonly config?: Partial<PdConfig>
   /** The process must end: a broken invariant or a broken disk. This node has stopped already. */
   readonly onFatal: (error: Error) => void
@@ -42,12 +47,17 @@ export interface PdDependencies {
 /** This PD has come back older than it was. */
 export class OutdatedPdError extends Error { override readonly name = 'OutdatedPdError' }
 
+/** This member is out of the group for good. */
+export class RemovedMemberError extends Error { override readonly name = 'RemovedMemberError' }
+
 interface Pending {
   readonly done: (result: Proposed) => void
 }
 
 /** Milliseconds between two attempts to have our own URLs recorded. */
 const announceMs = 1_000
+/** A removed member still names the others for so long: an idle client may know no other address yet. */
+const lingerMs = memberRefreshMs + 2_000
 
 /** @throws Error when the configuration cannot work, StorageError when the log cannot be read, OutdatedError */
 export function createPdNode(deps: PdDependencies): PdNode { return new PdNode(deps) }
@@ -61,6 +71,8 @@ export class PdNode implements MemberNode {
   readonly #env: Env
   readonly config: PdConfig
   readonly #group: RaftGroup
+  readonly directory: MemberDirectory
+  readonly #greetings: Greetings
   readonly #incarnation: number
   #state = new ClusterState()
   #sequence = 0
@@ -96,9 +108,14 @@ export class PdNode implements MemberNode {
         deps.onFatal(error)
       },
     })
-    this.server = new PdServer(this, deps.origin ?? { name: deps.name, token: 0, tokens: new Map() })
+    this.directory = new MemberDirectory(deps.members, () => this.#state.members)
+    this.directory.told(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
+    this.#greetings = new Greetings(this, deps.openChannel)
+    this.#memberFeatures.set(deps.memberId, this.#features)
+    this.server = new PdServer(this, deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }, this.#greetings)
   }
 
+  get group(): MemberNode['group'] { return this.#group }
   get env(): Env { return this.#env }
   get state(): ClusterState { return this.#state }
   /** 0n until the first leader has drawn it. */
@@ -117,6 +134,7 @@ export class PdNode implements MemberNode {
   onRaft(envelope: RaftEnvelope): void { this.#group.onMessage(envelope) }
   /** @param features  of the other member, from its Hello */
   onLinkUp(memberId: number, features: bigint): void { this.#memberFeatures.set(memberId, features) }
+  featuresOf(memberId: number): bigint | undefined { return this.#memberFeatures.get(memberId) }
   onLinkDown(memberId: number): void { this.#group.onLinkDown(memberId) }
 
   /** Hands leadership over if there is somebody to take it, at most for timeoutMs; then nothing happens any more. */
@@ -157,6 +175,7 @@ export class PdNode implements MemberNode {
   #close(): void {
     this.#isStopped = true
     this.#group.stop()
+    this.#greetings.close()
     this.#endLeadership()
     this.#failPending()
   }
@@ -164,21 +183,15 @@ export class PdNode implements MemberNode {
   members(): readonly Member[] {
     const { leaderId } = this.#group
     const leader = leaderId === this.#deps.memberId && !this.hasLease ? 0 : leaderId
-    return this.#group.memberIds.map(memberId => {
-      const configured = this.#deps.members.find(member => member.memberId === memberId)
-      const recorded = this.#state.members.get(memberId)
-      return {
-        name: configured?.name ?? recorded?.name ?? `${memberId}`, memberId,
-        clientUrls: configured !== undefined && configured.clientUrls.length > 0 ? configured.clientUrls : recorded?.clientUrls ?? [],
-        peerUrls: this.peerUrlsOf(memberId), isLeader: memberId === leader,
-      }
-    })
+    return [...new Set([...this.#group.memberIds, ...this.#state.awaitedMembers.keys()])]
+      .map(id => ({ ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }))
   }
 
-  /** Configured ones first: the ports of a playground are others each time. */
-  peerUrlsOf(memberId: number): readonly string[] {
-    const configured = this.#deps.members.find(member => member.memberId === memberId)
-    return configured?.peerUrls ?? this.#state.members.get(memberId)?.peerUrls ?? []
+  /** Who votes is in raft's configuration, and recorded nowhere else. */
+  #roleOf(id: number): string {
+    if (this.#state.retiredMembers.has(id)) return 'leaving'
+    if (this.describe().voters.includes(id)) return 'voter'
+    return this.#state.awaitedMembers.get(id) === 0 ? 'awaited' : 'learner'
   }
 
   notLeader(): ServerError {
@@ -244,13 +257,14 @@ export class PdNode implements MemberNode {
     this.#leadership = new Leadership({
       env: this.#env, config: this.config, state: () => this.#state,
       hasLease: () => this.#group.hasLease, sinceHeardMs: this.#group.sinceHeardMs, notLeader: () => this.notLeader(),
-      ownFeatures: this.#features, memberFeatures: () => this.#othersFeatures(),
+      ownFeatures: this.#features, memberFeatures: () => this.#membersFeatures(),
       propose: (command, done) => { this.propose(command, done) },
     }, this.#group.term)
   }
 
-  #othersFeatures(): readonly (bigint | undefined)[] {
-    return this.#group.memberIds.filter(id => id !== this.memberId).map(id => this.#memberFeatures.get(id))
+  #membersFeatures(): readonly (bigint | undefined)[] {
+    // Who has never started is asked when it does.
+    return this.#group.memberIds.filter(id => this.#state.awaitedMembers.get(id) !== 0).map(id => this.#memberFeatures.get(id))
   }
 
   #endLeadership(): void {
@@ -265,9 +279,6 @@ export class PdNode implements MemberNode {
     for (const { done } of failed.values()) done(undefined)
   }
 
-  /** As the leader sees it: did it answer within an election time-out? */
-  isHeard(memberId: number): boolean { return this.#group.isHeard(memberId) }
-
   get memberId(): number { return this.#deps.memberId }
   get founderIds(): readonly number[] {
     return this.#deps.founderIds ?? this.#deps.members.map(member => member.memberId)
@@ -275,14 +286,19 @@ export class PdNode implements MemberNode {
 
   #onTick(): void {
     this.#leadership?.onTick()
-    if (this.#state.retiredMembers.size > 0) this.#group.reconcile(this.#state.retiredMembers, this.#state.awaitedMembers)
+    const { retiredMembers, awaitedMembers } = this.#state
+    if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
+    this.#greetings.onTick()
+    if (this.#env.clock.monotonicMs() - (this.#greetings.removedAtMs ?? Infinity) < lingerMs) return
+    throw new RemovedMemberError(`${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`)
   }
 
   /** Has our URLs recorded, so that every member can tell clients where the leader is. Goes to it by raft. */
   #announce(): void {
     const own = this.#deps.members.find(member => member.memberId === this.#deps.memberId)
     if (own === undefined || own.clientUrls.length === 0 || this.#group.leaderId === 0) return
+    if (this.#state.retiredMembers.has(own.memberId)) return
     const recorded = this.#state.members.get(own.memberId)
     if (recorded !== undefined && recorded.name === own.name && sameUrls(recorded.clientUrls, own.clientUrls)
       && sameUrls(recorded.peerUrls, own.peerUrls)) return

@@ -7,6 +7,7 @@ import type { Operator, RegionRoute, Requests, Responses, RouteAnswer, RpcName, 
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/region-record.js'
 import { logicalMax } from './core/tso.js'
+import type { Greetings } from './greetings.js'
 import type { Leadership } from './leadership.js'
 import { Membership } from './membership.js'
 import type { MemberNode } from './member-node.js'
@@ -41,7 +42,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 }
 
 /**
- * PD's side of the RPCs. Only GetMembers and Ping are answered by every member; all others by the leader while
+ * PD's side of the RPCs. Only GetMembers, Ping and greetings are answered by every member; all others by the leader while
  * it holds its lease, and by the rest with NotLeader (region 1 stands for PD's own group).
  */
 export class PdServer {
@@ -49,10 +50,11 @@ export class PdServer {
   readonly #membership: Membership
   readonly handlers: RpcHandlers
 
-  constructor(node: MemberNode, origin: PdOrigin) {
+  constructor(node: MemberNode, origin: PdOrigin, greetings: Greetings) {
     this.#node = node
     this.#membership = new Membership(node, origin, origin.tokens)
-    this.handlers = { ...this.#clusterHandlers(), ...this.#storeHandlers(), ...this.#regionHandlers(), ...this.#gcHandlers(),
+    this.handlers = { ...this.#memberHandlers(greetings),
+      ...this.#clusterHandlers(), ...this.#storeHandlers(), ...this.#regionHandlers(), ...this.#gcHandlers(),
       ...this.#placementHandlers() }
   }
 
@@ -67,6 +69,7 @@ export class PdServer {
       if (leadership === undefined || !this.#node.hasLease || this.#node.clusterId === 0n) {
         respond(err(this.#node.notLeader()))
       } else {
+        if (context.role === 'store') leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs)
         handle(leadership, request, respond, context)
       }
     }
@@ -80,15 +83,29 @@ export class PdServer {
     })
   }
 
-  #clusterHandlers(): RpcHandlers {
+  #memberHandlers(greetings: Greetings): RpcHandlers {
+    const { changes } = this.#membership
     return {
-      GetMembers: (_request, respond) => {
+      GetMembers: (_request, respond, { role, nodeId }) => {
+        if (role === 'store') greetings.onSearch(nodeId)
         respond(ok({ clusterId: this.#node.clusterId, members: this.#node.members(), generation: this.#node.state.generation }))
       },
       JoinMember: (request, respond, context) => { this.#membership.join(request, respond, context) },
       ReplaceMember: this.#asLeader<'ReplaceMember'>((_leadership, request, respond) => {
         this.#membership.replace(request, respond)
       }),
+      AddMember: this.#asLeader<'AddMember'>((_leadership, { name }, respond) => { changes.add(name, respond) }),
+      RemoveMember: this.#asLeader<'RemoveMember'>((_leadership, { memberId }, respond) => { changes.remove(memberId, respond) }),
+      TransferPdLeader: this.#asLeader<'TransferPdLeader'>((_leadership, { memberId }, respond) => {
+        const error = changes.transfer(memberId)
+        respond(error === undefined ? ok(empty) : err(error))
+      }),
+      GreetMember: greetings.answer,
+    }
+  }
+
+  #clusterHandlers(): RpcHandlers {
+    return {
       Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs })) },
       IsBootstrapped: this.#asLeader<'IsBootstrapped'>((_leadership, _request, respond) => {
         respond(ok({ bootstrapped: this.#node.state.isBootstrapped }))

@@ -58,6 +58,8 @@ export interface RaftGroupStatus {
 const noEpoch = { confVer: 0, version: 0 }
 const mebibyte = 1 << 20
 const snapshotTicksMax = 10
+/** A leader whose log has made no durable progress for so long hands over to a member whose log has; later it serves nobody. */
+const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
 
 export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId: storeId(id), role: 'voter' })
 
@@ -91,6 +93,13 @@ export class RaftGroup {
   #heardAtMs: number | undefined
   /** From outside, and impossible. */
   #refused = 0
+  /** When each other member last sent something, as long as the link to it stands. */
+  readonly #answeredAtMs = new Map<number, number>()
+  /** The last entry of the log when the latest change of members was applied. */
+  #changedAtIndex = 0
+  #syncsPending = 0
+  /** Ticks for which a sync has been under way and none has ended. Ticks, not time: a paused process has no stalled disk. */
+  #stalledTicks = 0
 
   constructor(deps: RaftGroupDependencies) {
     this.#deps = deps
@@ -120,7 +129,14 @@ export class RaftGroup {
   /** Leader, and everything that was ever acknowledged is applied here. */
   get isReadyLeader(): boolean { return this.isLeader && this.#appliedTerm === this.#node.term }
   /** Nobody else can lead before the lease ends. */
-  get hasLease(): boolean { return this.isReadyLeader && this.#driver.leadsAlone(this.#isSole) }
+  get hasLease(): boolean { return this.isReadyLeader && this.stalledMs < stall.leaseMs && this.#driver.leadsAlone(this.#isSole) }
+  /** For how long the log has had something to sync and has synced nothing. */
+  get stalledMs(): number { return this.#stalledTicks * this.#deps.config.tickMs }
+  /**
+   * Of a leader: an entry is applied that left after the last change of members was committed. So a majority has that commit on disk,
+   * and no restart makes the vote of a removed member necessary again.
+   */
+  get areMembersSettled(): boolean { return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex) }
   /** undefined: no leader was heard since this member started. */
   get sinceHeardMs(): number | undefined {
     return this.#heardAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#heardAtMs
@@ -141,6 +157,12 @@ export class RaftGroup {
     return this.#node.status().progress.get(peerId(memberId))?.recentActive === true
   }
 
+  /** Of a leader: is it this one, or was it heard within an election time-out, over a link that has not broken since? */
+  answers(memberId: number): boolean {
+    const { electionTicks, tickMs } = this.#deps.config
+    return memberId === this.#node.id || this.#driver.now() - (this.#answeredAtMs.get(memberId) ?? -Infinity) < electionTicks * tickMs
+  }
+
   /**
    * The leader takes the next step towards a group without `retired` and with all of `awaited`: out and in as learners in
    * one joint step, which leaves itself; a learner becomes a voter once it has what we have. So an empty newcomer
@@ -150,6 +172,8 @@ export class RaftGroup {
     if (!this.isReadyLeader || this.#node.pendingConfIndex > this.#applied) return
     const { voters, learners, votersOutgoing } = this.#node.confState
     if (votersOutgoing.length > 0) return
+    if (retired.has(this.#node.id)) return void this.handOver()
+    if (this.#changedAtIndex === this.#node.lastIndex) this.propose(emptyBytes)
     const present = new Set<number>([...voters, ...learners])
     const changes: ConfChangeSingle[] = []
     for (const id of present) if (retired.has(id)) changes.push({ type: 'removeNode', nodeId: peerId(id) })
@@ -190,6 +214,7 @@ export class RaftGroup {
       this.#guarded(() => {
         this.#retryPreVote(this.#driver.tick())
         this.#forgetLostSnapshots()
+        this.#watchDisk()
         if (this.isLeader) this.#confirmLease()
         this.#deps.onTick()
       })
@@ -220,6 +245,15 @@ export class RaftGroup {
     }
   }
 
+  /** Heartbeats need no disk, so nobody else would ever campaign. Where all disks are as slow, the leader stays. */
+  #watchDisk(): void {
+    if (this.#syncsPending > 0) this.#stalledTicks++
+    if (this.stalledMs < stall.handOverMs || !this.isLeader || this.#node.leadTransferee !== 0) return
+    const { progress } = this.#node.status()
+    const durable = progress.get(this.#node.id)?.match ?? 0
+    if (this.handOver(id => progress.get(peerId(id))!.match > durable)) this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
+  }
+
   #confirmLease(): void {
     if (this.#isSole) return
     // Rounds that are older than a lease bring none.
@@ -241,6 +275,7 @@ export class RaftGroup {
     this.#guarded(() => {
       const mistake = this.#node.receive(envelope.message)
       if (mistake !== undefined) return this.#refuse(envelope, mistake)
+      this.#answeredAtMs.set(envelope.message.from, this.#driver.now())
       if (envelope.message.from === this.#node.lead) this.#heardAtMs = this.#env.clock.monotonicMs()
     })
   }
@@ -253,16 +288,17 @@ export class RaftGroup {
   onLinkDown(memberId: number): void {
     if (this.#isStopped) return
     this.#guarded(() => {
+      this.#answeredAtMs.delete(memberId)
       this.#node.reportUnreachable(peerId(memberId))
       if (memberId === this.#node.lead) this.#campaignSoon(3)
     })
   }
 
-  /** Hands leadership to the most advanced other member. Our lease is void from now on in this term. */
-  handOver(): boolean {
+  /** Hands leadership to the most advanced other voter that is wanted. Our lease is void from now on in this term. */
+  handOver(isWanted: (memberId: number) => boolean = () => true): boolean {
     if (!this.isLeader || this.#isSole) return false
     const others = [...this.#node.status().progress.values()]
-      .filter(one => one.id !== this.#node.id && !one.isLearner && one.recentActive)
+      .filter(one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id))
     const heir = others.sort((left, right) => right.match - left.match || left.id - right.id)[0]
     if (heir === undefined) return false
     this.#guarded(() => { this.#node.transferLeader(heir.id) })
@@ -348,7 +384,10 @@ export class RaftGroup {
     if (work.entries.length > 0) batch.entries(pdRegionId, work.entries)
     if (work.term !== 0) batch.hardState(pdRegionId, { term: work.term, vote: work.vote, commit: work.commit })
     const sync = mustSync || snapshot !== undefined || work.responses.length > 0
+    if (sync) this.#syncsPending++
     raftLog.append(batch, sync, () => {
+      if (sync) this.#syncsPending--
+      this.#stalledTicks = 0
       this.#guarded(() => {
         if (snapshot !== undefined) this.#restore(snapshot)
         this.#deliver(work.responses)
@@ -394,6 +433,7 @@ export class RaftGroup {
     const change = decodeConfChange(entry.type, entry.data)
     assert(change !== undefined, 'a committed configuration change cannot be read')
     this.#node.applyConfChange(change)
+    this.#changedAtIndex = this.#node.lastIndex
   }
 
   #record(): StateRecord {

@@ -34,6 +34,8 @@ interface IdentityFile {
   readonly lives?: readonly number[]
   /** There as well: the highest generation of PD that this store has obeyed. */
   readonly pdGeneration?: number
+  /** And where PD's members were last: all that `--pd` names may have left since. */
+  readonly pdAddresses?: readonly string[]
 }
 
 const storeRecord = regionId(0)
@@ -135,6 +137,13 @@ export class IdentityKeeper {
   async obeyPd(generation: number): Promise<void> {
     const record = this.#readRecord()
     if (record !== undefined && generation > this.pdGeneration) await this.#writeRecord({ ...record, pdGeneration: generation })
+  }
+
+  get pdAddresses(): readonly string[] { return this.#readRecord()?.pdAddresses ?? [] }
+
+  async rememberPd(pdAddresses: readonly string[]): Promise<void> {
+    const record = this.#readRecord()
+    if (record !== undefined && pdAddresses.join() !== this.pdAddresses.join()) await this.#writeRecord({ ...record, pdAddresses })
   }
 
   async #writeLives(lives: readonly number[]): Promise<void> { await this.#writeRecord({ ...this.#readRecord()!, lives }) }

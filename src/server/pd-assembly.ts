@@ -1,5 +1,4 @@
 import type { Env } from '../common/env.js'
-import type { StoreId } from '../common/ids.js'
 import { createPdNode } from '../pd/pd-node.js'
 import type { PdNode } from '../pd/pd-node.js'
 import type { RaftLinks, RpcHandlers } from '../transport/api.js'
@@ -7,12 +6,14 @@ import { Bearers } from '../transport/bearers.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import type { ServerBudgets } from '../transport/limits.js'
 import { createRaftLinks } from '../transport/raft-links.js'
+import { openChannel } from '../transport/rpc-channel.js'
 import { listenRpc } from '../transport/rpc-server.js'
 import type { RpcServer } from '../transport/rpc-server.js'
 import { ownFeatures, spoken } from '../wire/features.js'
 import type { Hello } from '../wire/messages.js'
 import { Closers } from './closers.js'
-import { pdRequests, RpcDoor } from './rpc-door.js'
+import { withoutScheme } from './config/fields.js'
+import { memberRequests, pdRequests, RpcDoor } from './rpc-door.js'
 
 /** What the place has to give in which a member lives: a machine, a test, the simulator. */
 export interface PdPlace {
@@ -25,12 +26,13 @@ export interface PdPlace {
   readonly onSuperseded?: () => void
 }
 
-type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks'>
+type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' | 'openChannel'>
 
 /** One member of PD, put together: its sockets, and the node behind them. Production and simulator use this one. */
 export class PdAssembly {
   readonly #place: PdPlace
   readonly #door = new RpcDoor(pdRequests)
+  readonly #peerDoor = new RpcDoor(memberRequests)
   readonly #bearers = new Bearers()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
@@ -54,8 +56,14 @@ export class PdAssembly {
     return this.#listen({ address, handlers: { ...this.#door.handlers, ...more } })
   }
 
+  /** Clients and members at one address. */
+  listenToAll(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
+    return this.listenToPeers(address, { ...this.#door.handlers, ...more })
+  }
+
   /** The other members. */
-  listenToPeers(address: string, handlers: RpcHandlers = {}): Promise<RpcServer> {
+  listenToPeers(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
+    const handlers = { ...this.#peerDoor.handlers, ...more }
     return this.#listen({ address, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })
   }
 
@@ -68,24 +76,30 @@ export class PdAssembly {
     return server
   }
 
-  /** @param addressOf  of another member's peer port */
-  create(options: NodeOptions, addressOf: (node: PdNode, to: StoreId) => string | undefined): PdNode {
+  create(options: NodeOptions): PdNode {
     const { env, secret, worsen, onSuperseded } = this.#place
     const links = this.#links = createRaftLinks({
-      env, secret, hello: this.hello, bearers: this.#bearers, addressOf: to => this.node && addressOf(this.node, to),
+      env, secret, hello: this.hello, bearers: this.#bearers,
+      addressOf: to => {
+        const url = this.node?.directory.urlOf(to)
+        return url === undefined ? undefined : withoutScheme(url)
+      },
       onUp: (to, { features }) => { this.node?.onLinkUp(to, features ?? 0n) },
       onDown: to => { this.node?.onLinkDown(to) },
       ...(onSuperseded !== undefined && { onSuperseded }),
     })
     this.#closers.add(() => { links.close() })
     this.memberId = options.memberId
-    this.node = createPdNode({ ...options, env, peerLinks: worsen?.(links) ?? links })
+    this.node = createPdNode({
+      ...options, env, peerLinks: worsen?.(links) ?? links,
+      openChannel: url => openChannel({ env, address: withoutScheme(url), hello: this.hello, secret }),
+    })
     return this.node
   }
 
   serve(): void {
     this.node!.start()
-    this.#door.open(this.node!.server.handlers)
+    for (const door of [this.#door, this.#peerDoor]) door.open(this.node!.server.handlers)
   }
 
   metrics(): Record<string, number> { return this.#links?.metrics() ?? {} }

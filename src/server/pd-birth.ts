@@ -3,6 +3,7 @@ import { ok } from '../common/result.js'
 import { memberIdOf } from '../pd/config.js'
 import type { JoinAnswer } from '../pd/membership.js'
 import type { RpcChannel, RpcHandler } from '../transport/api.js'
+import { withoutScheme } from './config/fields.js'
 import type { PdIdentity, PdIdentityKeeper } from './pd-identity.js'
 import { StartupError } from './startup-error.js'
 
@@ -32,7 +33,7 @@ const logAgainMs = 10_000
  * durable before anybody hears it, and takes no part until the others have answered:
  *
  *   every other one is fresh too, or began the group knowing this token    begin it, and keep all tokens that were heard
- *   the group's leader awaits a member of this name                        be that one, under the new id
+ *   the group's leader awaits this name, or adds it (--join)               be that one, under the new id
  *   the group's leader knows another folder under this name                end, and say how it is replaced
  *   anything else, also no answer                                          wait
  *
@@ -71,8 +72,13 @@ export class MemberBirth {
     const channels = others.map(address => this.#options.openChannel(address))
     try {
       for (;;) {
-        const identity = this.#decide(fresh, await this.#ask(channels))
+        const answers = await this.#ask(channels)
+        const identity = this.#decide(fresh, answers)
         if (identity !== undefined) return await this.#born(identity)
+        // Only the leader can let it in, and may be none of those that it was given.
+        const leader = answers.flatMap(answer => answer?.members ?? []).find(member => member.isLeader)?.clientUrls.map(withoutScheme)[0]
+        const isNew = isJoining && leader !== undefined && !channels.some(channel => channel.address === leader)
+        if (isNew) channels.push(this.#options.openChannel(leader))
         if (this.#options.isStopped()) throw new StartupError('stopped', 'stopped while it waited for the other members of PD')
         await new Promise<void>(resolve => { env.setTimer(askAgainMs, resolve) })
       }
@@ -88,8 +94,8 @@ export class MemberBirth {
   }
 
   async #ask(channels: readonly RpcChannel[]): Promise<readonly (JoinAnswer | undefined)[]> {
-    const { name, peerUrls, clientUrls } = this.#options
-    const question = { name, token: this.#token, peerUrls, clientUrls: clientUrls() }
+    const { name, peerUrls, clientUrls, isJoining } = this.#options
+    const question = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
     return await Promise.all(channels.map(async channel => {
       const answer = await channel.call('JoinMember', question, { timeoutMs: answerMsMax })
       return answer.answered && answer.result.ok ? answer.result.value : undefined
@@ -118,7 +124,7 @@ export class MemberBirth {
   }
 
   #sayWhatIsMissing(answers: readonly (JoinAnswer | undefined)[]): void {
-    const { env, others, isJoining } = this.#options
+    const { env, others } = this.#options
     const nowMs = env.clock.monotonicMs()
     if (nowMs - this.#saidAtMs < logAgainMs) return
     // Members are started one after another: the first look says nothing.
@@ -127,7 +133,8 @@ export class MemberBirth {
     if (isFirst) return
     const silent = others.filter((_address, at) => answers[at] === undefined)
     const hint = silent.length > 0 ? 'a member with an empty folder takes no part before it has heard of every other one'
-      : isJoining ? 'it was not let in yet: `karst ctl member replace NAME`' : 'the group has a history, and no leader now who could decide'
+      : answers.find(answer => answer !== undefined && answer.reason !== '')?.reason
+        ?? 'the group has a history, and no leader now who could decide'
     env.log('warn', 'pd.waits-for-members', { silent: silent.join(','), hint })
   }
 }

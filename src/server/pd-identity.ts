@@ -62,7 +62,7 @@ export class PdIdentityKeeper {
     if (own.members !== undefined && known.members.length > 0 && known.members.join() !== own.members.join()) {
       throw new StartupError('config', `${folder} was made for the members ${known.members.join(', ')}, but initial-cluster names `
         + `${own.members.join(', ')}. Members cannot be changed this way: start with the same initial-cluster; \`karst ctl member `
-        + 'replace NAME\` puts a new member in the place of a lost one.')
+        + 'replace NAME\` puts a new member in the place of a lost one, `karst pd --join` adds one.')
     }
     if (file === undefined && known.memberId !== 0) this.#write(known)
     return known

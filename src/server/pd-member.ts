@@ -4,7 +4,7 @@ import { createPdClient } from '../client/pd-client.js'
 import { LockCleaner } from '../client/txn/lock-cleaner.js'
 import { parseInitialCluster } from '../pd/config.js'
 import type { PdMember } from '../pd/config.js'
-import { OutdatedPdError } from '../pd/pd-node.js'
+import { OutdatedPdError, RemovedMemberError } from '../pd/pd-node.js'
 import type { PdNode } from '../pd/pd-node.js'
 import type { RpcChannel, RpcHandler } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
@@ -156,8 +156,10 @@ export class PdProcess implements PdFace {
       handler(request, respond, context)
     }
     const [clients, peers] = [settings.clientUrls, settings.peerUrls].map(urls => urls.map(withoutScheme))
-    for (const address of clients!) this.#servers.push(await listening(this.#assembly.listen(address, { JoinMember: join })))
     const isGroup = isJoining || configured.length > 1
+    for (const address of clients!) {
+      this.#servers.push(await listening(this.#assembly[isGroup ? 'listen' : 'listenToAll'](address, { JoinMember: join })))
+    }
     if (isGroup) for (const address of peers!) await listening(this.#assembly.listenToPeers(address, { JoinMember: join }))
     this.#goOn()
     const identity = known === undefined || known.memberId === 0 ? await birth.run(known) : known
@@ -169,13 +171,11 @@ export class PdProcess implements PdFace {
     const node = this.#assembly.create({
       name: this.name, memberId: this.memberId, raftLog: storage.raftLog, members, config: settings.config,
       onFatal: error => {
-        onFatal(error instanceof OutdatedPdError ? new StartupError('memberRefused', error.message, { cause: error }) : error)
+        const isRefused = error instanceof OutdatedPdError || error instanceof RemovedMemberError
+        onFatal(isRefused ? new StartupError('memberRefused', error.message, { cause: error }) : error)
       },
       ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
-    }, (pd, to) => {
-      const url = pd.peerUrlsOf(to)[0]
-      return url === undefined ? undefined : withoutScheme(url)
     })
     await this.#openStatus(isGroup)
     this.#goOn()
@@ -218,10 +218,11 @@ export class PdProcess implements PdFace {
     const others = identity.peers?.map(peer => ({
       ...peer, clientUrls: [], peerUrls: configured.find(member => member.name === peer.name)?.peerUrls ?? peer.peerUrls,
     })) ?? configured
-    const configuredOwn = configured.find(member => member.memberId === identity.memberId)
+    // One that was begun alone serves HTTP at its peer URL: members that join it reach it where clients do.
+    const advertised = configured.length === 1 ? own.clientUrls : configured.find(member => member.memberId === identity.memberId)?.peerUrls
     return [
       ...others.filter(member => member.memberId !== identity.memberId),
-      configuredOwn === undefined ? own : { ...configuredOwn, clientUrls: own.clientUrls },
+      { ...own, peerUrls: advertised ?? peerUrls },
     ]
   }
 

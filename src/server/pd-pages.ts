@@ -59,16 +59,28 @@ function pdReady({ node, state }: PdFace): readonly ReadyCheck[] {
   return checks
 }
 
-function pdFigures(node: PdNode): Record<string, number> {
+export function pdFigures(node: PdNode): Record<string, number> {
   const raft = node.describe()
   const { leadership } = node
   return {
     pd_is_leader: node.isLeader ? 1 : 0, pd_has_lease: node.hasLease ? 1 : 0, pd_raft_term: raft.term,
     pd_raft_committed_index: raft.committed, pd_raft_applied_index: raft.applied, pd_raft_log_entries: raft.last - raft.first + 1,
-    pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound,
+    pd_disk_stalled_seconds: node.group.stalledMs / 1_000,
+    // What is true of the whole cluster is told by one member, so that sums over all of them are right.
     ...(leadership && {
+      pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
       pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs, ...regionFigures(leadership), ...storeFigures(node, leadership),
     }),
+  }
+}
+
+function memberFigures(node: PdNode, { lockout }: Leadership): Record<string, number> {
+  const members = node.members()
+  return {
+    ...Object.fromEntries(['voter', 'learner', 'awaited', 'leaving']
+      .map(role => [`pd_members{role="${role}"}`, members.filter(member => member.role === role).length])),
+    pd_members_silent: members.filter(member => !node.group.answers(member.memberId)).length,
+    pd_stores_locked_out: lockout.count(node.env.clock.monotonicMs()),
   }
 }
 

@@ -13,10 +13,13 @@ export const storeRequests = [
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Ping',
 ] as const satisfies readonly RpcName[]
+/** Between members of PD. */
+export const memberRequests = ['GreetMember'] as const satisfies readonly RpcName[]
 export const pdRequests = [
   'GetMembers', 'IsBootstrapped', 'Bootstrap', 'AllocId', 'PutStore', 'GetStores', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit',
   'ReportSplit', 'GetRegion', 'GetPreviousRegion', 'GetRegionById', 'ScanRegions', 'Tso', 'AddOperator', 'GetHealth',
   'JoinMember', 'ReplaceMember', 'GetGcStatus', 'SetGcBarrier', 'RaiseSafePoint', 'Ping',
+  'AddMember', 'RemoveMember', 'TransferPdLeader', ...memberRequests,
   'GetPlacement', 'SetPlacement', 'CheckPlacement', 'SetStoreLabels',
 ] as const satisfies readonly RpcName[]
 

@@ -154,6 +154,8 @@ export class StoreAssembly {
     const pd = this.pd = createPdClient({
       env, addresses: pdAddresses, deadlineMs: pdDeadlineMs, generation: keeper.pdGeneration,
       onGeneration: generation => { void keeper.obeyPd(generation) },
+      remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
+      onMembers: addresses => { if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one))) },
       channelFor: address => openChannel({ env, address, hello, secret }),
       onLeaderFound: () => { this.store?.onPdForgot() },
     })

@@ -25,6 +25,8 @@ export const features = {
   placement: 1n << 7n,
   /** Regions become part of their neighbours. */
   merge: 1n << 6n,
+  /** Members are added to PD and removed from it; before, one could only take the place of another. */
+  pdMembers: 1n << 8n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -12,9 +12,10 @@ import type { Result } from '../common/result.js'
 import type { Message } from '../raft/types.js'
 import type { PackedRows } from '../common/rows.js'
 import type { RequestContext, RequestExtras } from './context.js'
+import type { Member, MemberRequests, MemberResponses } from './member-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 
-export type { LockQueue, RequestContext, RequestExtras }
+export type { LockQueue, Member, RequestContext, RequestExtras }
 
 export interface Empty { readonly kind?: undefined }
 
@@ -218,14 +219,6 @@ export interface PlacementReport {
   readonly violationCount: number
 }
 
-export interface Member {
-  readonly name: string
-  readonly memberId: number
-  readonly clientUrls: readonly string[]
-  readonly peerUrls: readonly string[]
-  readonly isLeader: boolean
-}
-
 export interface SplitIds {
   readonly regionId: RegionId
   /** One per peer of the split region, in the order of its peers. */
@@ -269,7 +262,7 @@ export interface StoreSurvey {
 }
 
 /** Request of each RPC. A response frame has the same request id and answers Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests {
+export interface Requests extends TxnRequests, MemberRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
   RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
@@ -313,10 +306,6 @@ export interface Requests extends TxnRequests {
   Tso: { readonly count: number }
   AddOperator: { readonly operator: ReceivedOperator }
   GetHealth: Empty
-  JoinMember: {
-    readonly name: string; readonly token: number; readonly clientUrls: readonly string[]; readonly peerUrls: readonly string[]
-  }
-  ReplaceMember: { readonly name: string; readonly peerUrls: readonly string[] }
   GetGcStatus: Empty
   /** ttlMs 0: the owner's barrier goes. */
   SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
@@ -340,7 +329,7 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses {
+export interface Responses extends TxnResponses, MemberResponses {
   RawGet: { readonly value: Uint8Array | undefined }
   RawPut: Empty
   RawDelete: Empty
@@ -398,12 +387,6 @@ export interface Responses extends TxnResponses {
   Tso: { readonly physicalMs: number; readonly logical: number; readonly count: number }
   AddOperator: Empty
   GetHealth: ClusterHealth
-  /** `verdict` is one of JoinVerdict; a reader that does not know it waits. */
-  JoinMember: {
-    readonly verdict: string; readonly reason: string; readonly name: string; readonly token: number; readonly memberId: number
-    readonly members: readonly Member[]; readonly founders: readonly number[]
-  }
-  ReplaceMember: { readonly memberId: number }
   GetGcStatus: GcStatus
   SetGcBarrier: GcStatus
   RaiseSafePoint: GcStatus
@@ -466,7 +449,8 @@ export const FrameKind = {
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,
-  JoinMember: 81, ReplaceMember: 82, GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
+  JoinMember: 81, ReplaceMember: 82, AddMember: 83, RemoveMember: 84, TransferPdLeader: 85, GreetMember: 86,
+  GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
   GetPlacement: 92, SetPlacement: 93, CheckPlacement: 94, SetStoreLabels: 95,
   Ping: 96,
   KvGet: 100, KvScan: 101, KvPrewrite: 102, KvPessimisticLock: 103, KvPessimisticRollback: 104, KvTxnHeartBeat: 105, KvCheckTxnStatus: 106,

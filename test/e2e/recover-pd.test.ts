@@ -58,7 +58,7 @@ t.test('everything is served again, no id or timestamp comes twice, and what is 
     const run = await recover(pd.dataDir, '--yes', '--json')
     return run.code === 0 ? run : undefined
   })
-  t.match(JSON.parse(done.out), { done: true, regions: 2, doubts: [], clusterId: `${before.clusterId}` })
+  t.match(JSON.parse(done.out), { done: true, regions: 2, lost: ['placement rules'], doubts: [], clusterId: `${before.clusterId}` })
   const again = await recover(pd.dataDir, '--yes')
   t.match([again.code, again.err], [1, /has the data of a PD member: start `karst pd` with it/])
 

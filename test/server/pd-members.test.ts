@@ -12,6 +12,7 @@ import { noLog } from '../../src/server/logging.js'
 import { loopbackPorts } from '../../src/server/loopback-ports.js'
 import { PdProcess } from '../../src/server/pd-member.js'
 import { openLogOnDisk } from '../../src/server/storage.js'
+import { karst } from '../cli/kit.js'
 
 /** Members of PD as `karst pd` makes them, each on a folder of its own. */
 class Members {
@@ -208,4 +209,19 @@ t.test('a member that is cut off from the others does not say that it leads', as
   const impatient = openConnection({ name: 'test', log: noLog, pdAddresses: leader.clientAddresses, timeoutMs: 500 })
   t.teardown(() => { impatient.close() })
   await t.rejects(impatient.pd.tso(1), { message: /answers, but no member of PD leads/ })
+})
+
+t.test('members join one that was begun alone; ctl hands over, removes the leader, and says what it cannot do', async t => {
+  const members = await Members.create(t, 3)
+  const first = await members.start('pd-1', { 'initial-cluster': '', 'status-addr': '' })
+  for (const name of ['pd-2', 'pd-3']) await members.start(name, { 'initial-cluster': '', join: [members.clients.get('pd-1')] })
+  await until('all vote', () => first.node.describe().voters.length === 3)
+  const ctl = async (...words: string[]): Promise<unknown> => {
+    const { code, out } = await karst(['ctl', 'member', ...words, '--pd', first.clientAddresses[0]!, '--timeout', '60s', '--json'])
+    return { code, ...JSON.parse(out) as object }
+  }
+  t.match(await ctl('transfer-leader', 'pd-2'), { code: 0, ok: true })
+  t.match(await ctl('remove', 'pd-2'), { code: 0, voters: ['pd-1', 'pd-3'] })
+  t.match(await ctl('remove', 'pd-2'), { code: 1, error: { code: 'NotFound', message: 'PD has no member pd-2; it has pd-1, pd-3' } })
+  t.match(await ctl(), { members: [{ name: 'pd-1', role: 'voter' }, { name: 'pd-3', role: 'voter' }] })
 })

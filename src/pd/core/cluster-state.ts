@@ -60,12 +60,14 @@ export class ClusterState {
   /** All ids up to here are given away. */
   #idBound = 0
   #tsoBoundMs = 0
+  /** Not encoded: a member that does not know it begins at the bound, which is as safe. */
+  #tsoReleasedMs: number | undefined
   #bootstrap: { readonly storeId: StoreId; readonly region: Region } | undefined
   readonly #stores = new Map<StoreId, StoreMeta>()
   readonly #members = new Map<number, PdMember>()
-  /** Members that came in the place of others, and the token of who took the id; 0: nobody yet. */
+  /** Members that came after the founders, and the token of who took the id; 0: nobody yet. */
   readonly #awaited = new Map<number, number>()
-  /** Members that were replaced: their ids are never in the group again. */
+  /** Members that were replaced or removed: their ids are never in the group again. */
   readonly #retired = new Set<number>()
 
   /** Which life of a store bears its id. Stores that never said one are absent. */
@@ -108,6 +110,8 @@ export class ClusterState {
   get idBound(): number { return this.#idBound }
   /** Every timestamp that was ever issued has a physical part below this. */
   get tsoBoundMs(): number { return this.#tsoBoundMs }
+  /** Where the next leader may begin: the bound, unless the last one gave a part of its window back. */
+  get tsoResumeMs(): number { return this.#tsoReleasedMs ?? this.#tsoBoundMs }
   get isBootstrapped(): boolean { return this.#bootstrap !== undefined }
   /** The very first region, as it was at the start of the cluster. */
   get firstRegion(): Region | undefined { return this.#bootstrap?.region }
@@ -134,13 +138,19 @@ export class ClusterState {
       case 'putStore': return this.#applyPutStore(command.store)
       case 'registerStore': return this.#applyRegister(command.store, command.incarnation, command.previous)
       case 'setStoreState': return this.#applyStoreState(command.storeId, command.state)
+      case 'tsoRelease':
+        this.#tsoReleasedMs = command.fromMs
+        return ok(0)
       case 'tsoWindow':
+        this.#tsoReleasedMs = undefined
         if (command.boundMs > this.#tsoBoundMs) this.#tsoBoundMs = command.boundMs
         return ok(command.boundMs)
       case 'putMember':
         if (!this.#retired.has(command.member.memberId)) this.#members.set(command.member.memberId, command.member)
         return ok(0)
       case 'replaceMember': return this.#applyReplaceMember(command.oldId, command.member)
+      case 'addMember': return this.#applyAddMember(command.member)
+      case 'removeMember': return this.#applyRemoveMember(command.memberId)
       case 'claimMember': return this.#applyClaimMember(command.token, command.member)
       case 'enableFeatures':
         this.#features |= command.features
@@ -245,9 +255,19 @@ export class ClusterState {
   #applyReplaceMember(oldId: number, member: PdMember): CommandResult {
     if (this.#retired.has(oldId)) return invalid(`member ${oldId} was replaced already`)
     if (member.memberId === oldId || this.#members.has(member.memberId)) return invalid(`member id ${member.memberId} is taken`)
-    this.#retired.add(oldId)
-    this.#members.delete(oldId)
-    this.#awaited.delete(oldId)
+    this.#applyRemoveMember(oldId)
+    return this.#applyAddMember(member)
+  }
+
+  #applyRemoveMember(id: number): CommandResult {
+    this.#retired.add(id)
+    this.#members.delete(id)
+    this.#awaited.delete(id)
+    return ok(0)
+  }
+
+  #applyAddMember(member: PdMember): CommandResult {
+    if (this.#members.has(member.memberId) || this.#retired.has(member.memberId)) return invalid(`member id ${member.memberId} is taken`)
     this.#awaited.set(member.memberId, 0)
     this.#members.set(member.memberId, member)
     return ok(0)
@@ -267,7 +287,7 @@ export class ClusterState {
     const version = hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
       : this.#features !== 0n ? stateVersions.features
-      : this.#retired.size + this.#incarnations.size === 0 ? stateVersions.first : stateVersions.bearers
+      : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0 ? stateVersions.first : stateVersions.bearers
     const writer = new ByteWriter('varint').u8(version).u64(this.#clusterId).uint(this.#idBound).uint(this.#tsoBoundMs)
     writer.u8(this.#bootstrap === undefined ? 0 : 1)
     if (this.#bootstrap !== undefined) {

@@ -47,12 +47,18 @@ export type PdCommand =
   | { readonly kind: 'changePlacement'; readonly changes: readonly PlacementChange[] }
   /** People say where a store stands; '' takes a label away (core/store-labels.ts). Of feature `placement`. */
   | { readonly kind: 'labelStore'; readonly storeId: StoreId; readonly labels: StoreMeta['labels'] }
+  /** One more member is awaited. Of feature `pdMembers`. */
+  | { readonly kind: 'addMember'; readonly member: PdMember }
+  /** It is out for good. Of feature `pdMembers`. */
+  | { readonly kind: 'removeMember'; readonly memberId: number }
+  /** Nothing was issued from `fromMs` on, nor will be before the next tsoWindow. Of feature `pdMembers`. */
+  | { readonly kind: 'tsoRelease'; readonly fromMs: number }
 
 const commandVersion = 1
 const kinds: readonly PdCommand['kind'][] =
   ['initCluster', 'bootstrap', 'allocIds', 'putStore', 'setStoreState', 'tsoWindow', 'putMember', 'replaceMember',
     'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
-    'changePlacement', 'labelStore']
+    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease']
 
 export const tooOld = 'the others of this cluster run a newer version of karst; start this member with that one'
 
@@ -81,6 +87,9 @@ export function encodeProposal(id: ProposalId, command: PdCommand): Uint8Array {
       break
     case 'setStoreState': writer.uint(command.storeId).u8(storeStateCode(command.state)); break
     case 'tsoWindow': writer.uint(command.boundMs); break
+    case 'tsoRelease': writer.uint(command.fromMs); break
+    case 'removeMember': writer.uint(command.memberId); break
+    case 'addMember':
     case 'putMember': writeMember(writer, command.member); break
     case 'replaceMember':
       writer.uint(command.oldId)
@@ -132,6 +141,9 @@ function readCommand(reader: ByteReader, kind: PdCommand['kind']): PdCommand {
     }
     case 'setStoreState': return { kind, storeId: storeId(reader.uint()), state: readStoreState(reader) }
     case 'tsoWindow': return { kind, boundMs: reader.uint() }
+    case 'tsoRelease': return { kind, fromMs: reader.uint() }
+    case 'removeMember': return { kind, memberId: reader.uint() }
+    case 'addMember':
     case 'putMember': return { kind, member: readMember(reader) }
     case 'replaceMember': return { kind, oldId: reader.uint(), member: readMember(reader) }
     case 'claimMember': return { kind, token: reader.uint(), member: readMember(reader) }

@@ -76,14 +76,15 @@ export class TsoOracle {
    * We lead, and everything committed before is applied: `durableBoundMs` is final. Issues nothing before saved().
    * @param sinceHeardMs monotonic time since this member heard a leader, or was it; undefined: not since it started, so
    * that it cannot tell how long nobody led
+   * @param resumeMs  what release() told the leader before
    */
-  begin(durableBoundMs: number, now: TsoNow, sinceHeardMs?: number): void {
+  begin(durableBoundMs: number, now: TsoNow, sinceHeardMs?: number, resumeMs = durableBoundMs): void {
     const isFirst = durableBoundMs === 0
     const believableMs = isFirst || sinceHeardMs === undefined ? Number.POSITIVE_INFINITY
       : durableBoundMs + sinceHeardMs + this.config.forwardJumpMsMax
     this.#isLeading = true
     this.#isWallRefused = now.wallMs > believableMs
-    this.#clockMs = Math.max(durableBoundMs, Math.min(now.wallMs, believableMs))
+    this.#clockMs = Math.max(resumeMs, Math.min(now.wallMs, believableMs))
     this.#clockAtMs = now.monotonicMs
     this.#physicalMs = Math.floor(this.#clockMs)
     this.#logical = 0
@@ -110,6 +111,16 @@ export class TsoOracle {
   }
 
   saveFailed(): void { this.#savingMs = 0 }
+
+  /**
+   * Gives the rest of the window up: nothing is issued before another one is saved.
+   * @returns a physical part above all that were issued; undefined: not while a window is being saved
+   */
+  release(): number | undefined {
+    if (this.#savingMs !== 0) return undefined
+    this.#boundMs = 0
+    return Math.max(this.#physicalMs, Math.floor(this.#clockMs)) + 1
+  }
 
   /** @returns undefined when the durable bound must rise first */
   issue(count: number, now: TsoNow): TsoBatch | undefined {

@@ -42,7 +42,7 @@ const memberFields: readonly Field[] = [
   },
   {
     key: 'join', kind: 'urls', default: [], flag: 'join',
-    doc: 'Client URLs of members of a group that awaits this one (karst ctl member replace), instead of initial-cluster.',
+    doc: 'Client URLs of members of a running PD, instead of initial-cluster: this one is added, catches up, and then votes.',
   },
   {
     key: 'data-dir', kind: 'text', default: './karst-data/pd', flag: 'data-dir',

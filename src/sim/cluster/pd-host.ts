@@ -41,8 +41,7 @@ export class PdHost {
     })
     const onFatal = (error: Error): void => { world.fatal(node, env, error) }
     this.pd = assembly.create(
-      { name: node.name, memberId, raftLog: disk.openLog(env, onFatal), members, config: world.plan.pd, onFatal },
-      (pd, to) => pd.peerUrlsOf(to)[0]?.replace('http://', ''))
+      { name: node.name, memberId, raftLog: disk.openLog(env, onFatal), members, config: world.plan.pd, onFatal })
     await assembly.listen(`${node.name}:${pdClientPort}`)
     if (members.length > 1) await assembly.listenToPeers(`${node.name}:${pdPeerPort}`)
     assembly.serve()

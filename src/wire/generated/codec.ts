@@ -898,7 +898,9 @@ export function writeMember(w: FrameWriter, v: Member): number {
   w.setU64(t + 4, v.memberId)
   w.strings(t + 16, v.clientUrls)
   w.strings(t + 20, v.peerUrls)
-  w.setU8(t + 24, v.isLeader ? 1 : 0)
+  w.setU8(t + 28, v.isLeader ? 1 : 0)
+  if (v.role === undefined) w.absent(t, 14)
+  else w.string(t + 24, v.role)
   return t
 }
 
@@ -910,6 +912,7 @@ export function readMember(r: BodyReader, t: number): Member {
     clientUrls: r.strings(t, vt, 8),
     peerUrls: r.strings(t, vt, 10),
     isLeader: r.fieldU8(t, vt, 12) !== 0,
+    role: r.stringOrNone(t, vt, 14),
   }
 }
 
@@ -1397,6 +1400,7 @@ export function writeJoinMemberRequest(w: FrameWriter, v: Requests['JoinMember']
   w.setU64(t + 4, v.token)
   w.strings(t + 16, v.clientUrls)
   w.strings(t + 20, v.peerUrls)
+  w.setU8(t + 24, v.isJoining ? 1 : 0)
   return t
 }
 
@@ -1407,6 +1411,7 @@ export function readJoinMemberRequest(r: BodyReader, t: number): Requests['JoinM
     token: r.fieldU64(t, vt, 6) as never,
     clientUrls: r.strings(t, vt, 8),
     peerUrls: r.strings(t, vt, 10),
+    isJoining: r.fieldU8(t, vt, 12) !== 0,
   }
 }
 
@@ -1612,6 +1617,68 @@ export function readSetStoreLabelsRequest(r: BodyReader, t: number): Requests['S
   return {
     storeId: r.fieldU64(t, vt, 4) as never,
     labels: r.record(t, vt, 6, readLabel),
+  }
+}
+
+export function writeAddMemberRequest(w: FrameWriter, v: Requests['AddMember']): number {
+  const t = w.table(layouts.addMemberRequestLayout)
+  w.string(t + 4, v.name)
+  return t
+}
+
+export function readAddMemberRequest(r: BodyReader, t: number): Requests['AddMember'] {
+  const vt = r.vtable(t)
+  return {
+    name: r.string(t, vt, 4),
+  }
+}
+
+export function writeMemberRequest(w: FrameWriter, v: Requests['RemoveMember']): number {
+  const t = w.table(layouts.memberRequestLayout)
+  w.setU64(t + 4, v.memberId)
+  return t
+}
+
+export function readMemberRequest(r: BodyReader, t: number): Requests['RemoveMember'] {
+  const vt = r.vtable(t)
+  return {
+    memberId: r.fieldU64(t, vt, 4) as never,
+  }
+}
+
+export function writeGreetMemberRequest(w: FrameWriter, v: Requests['GreetMember']): number {
+  const t = w.table(layouts.greetMemberRequestLayout)
+  w.strings(t + 4, v.peerUrls)
+  w.u64s(t + 8, v.searchingStoreIds)
+  return t
+}
+
+export function readGreetMemberRequest(r: BodyReader, t: number): Requests['GreetMember'] {
+  const vt = r.vtable(t)
+  return {
+    peerUrls: r.strings(t, vt, 4),
+    searchingStoreIds: r.u64s(t, vt, 6) as never,
+  }
+}
+
+export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMember']): number {
+  const t = w.table(layouts.greetMemberResponseLayout)
+  w.absent(t, 4)
+  w.setU64(t + 4, v.memberId)
+  {
+    const list = w.offsetVector(t + 16, v.members.length)
+    for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
+  }
+  w.setU8(t + 20, v.isRemoved ? 1 : 0)
+  return t
+}
+
+export function readGreetMemberResponse(r: BodyReader, t: number): Responses['GreetMember'] {
+  const vt = r.vtable(t)
+  return {
+    memberId: r.fieldU64(t, vt, 6) as never,
+    members: r.tables(t, vt, 8, readMember),
+    isRemoved: r.fieldU8(t, vt, 10) !== 0,
   }
 }
 
@@ -3151,6 +3218,30 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.replaceMemberRequestLayout, responseLayout: layouts.replaceMemberResponseLayout,
     writeRequest: writeReplaceMemberRequest, readRequest: readReplaceMemberRequest,
     writeResponse: writeReplaceMemberResponse, readResponse: readReplaceMemberResponse,
+  },
+  AddMember: {
+    name: 'AddMember', kind: 83,
+    requestLayout: layouts.addMemberRequestLayout, responseLayout: layouts.replaceMemberResponseLayout,
+    writeRequest: writeAddMemberRequest, readRequest: readAddMemberRequest,
+    writeResponse: writeReplaceMemberResponse, readResponse: readReplaceMemberResponse,
+  },
+  RemoveMember: {
+    name: 'RemoveMember', kind: 84,
+    requestLayout: layouts.memberRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeMemberRequest, readRequest: readMemberRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  TransferPdLeader: {
+    name: 'TransferPdLeader', kind: 85,
+    requestLayout: layouts.memberRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeMemberRequest, readRequest: readMemberRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  GreetMember: {
+    name: 'GreetMember', kind: 86,
+    requestLayout: layouts.greetMemberRequestLayout, responseLayout: layouts.greetMemberResponseLayout,
+    writeRequest: writeGreetMemberRequest, readRequest: readGreetMemberRequest,
+    writeResponse: writeGreetMemberResponse, readResponse: readGreetMemberResponse,
   },
   GetGcStatus: {
     name: 'GetGcStatus', kind: 88,

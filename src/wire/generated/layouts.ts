@@ -610,13 +610,14 @@ export const operatorLayout: Layout = {
 }
 
 export const memberLayout: Layout = {
-  name: 'Member', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 4, 16, 20, 24],
+  name: 'Member', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 4, 16, 20, 28, 24],
   fields: [
     { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'clientUrls', slot: 8, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'peerUrls', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isLeader', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'role', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -866,12 +867,13 @@ export const healthResponseLayout: Layout = {
 }
 
 export const joinMemberRequestLayout: Layout = {
-  name: 'JoinMemberRequest', isResponse: false, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  name: 'JoinMemberRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 4, 16, 20, 24],
   fields: [
     { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'token', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'clientUrls', slot: 8, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'peerUrls', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isJoining', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -976,6 +978,38 @@ export const setStoreLabelsRequestLayout: Layout = {
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'labels', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => labelLayout },
+  ],
+}
+
+export const addMemberRequestLayout: Layout = {
+  name: 'AddMemberRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const memberRequestLayout: Layout = {
+  name: 'MemberRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  fields: [
+    { path: 'memberId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const greetMemberRequestLayout: Layout = {
+  name: 'GreetMemberRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'peerUrls', slot: 4, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'searchingStoreIds', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const greetMemberResponseLayout: Layout = {
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'members', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => memberLayout },
+    { path: 'isRemoved', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

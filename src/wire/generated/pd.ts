@@ -965,8 +965,15 @@ isLeader():boolean {
   return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
+role():string|null
+role(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+role(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
 static startMember(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addName(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset) {
@@ -1013,19 +1020,24 @@ static addIsLeader(builder:flatbuffers.Builder, isLeader:boolean) {
   builder.addFieldInt8(4, +isLeader, +false);
 }
 
+static addRole(builder:flatbuffers.Builder, roleOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, roleOffset, 0);
+}
+
 static endMember(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // name
   return offset;
 }
 
-static createMember(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, memberId:bigint, clientUrlsOffset:flatbuffers.Offset, peerUrlsOffset:flatbuffers.Offset, isLeader:boolean):flatbuffers.Offset {
+static createMember(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, memberId:bigint, clientUrlsOffset:flatbuffers.Offset, peerUrlsOffset:flatbuffers.Offset, isLeader:boolean, roleOffset:flatbuffers.Offset):flatbuffers.Offset {
   Member.startMember(builder);
   Member.addName(builder, nameOffset);
   Member.addMemberId(builder, memberId);
   Member.addClientUrls(builder, clientUrlsOffset);
   Member.addPeerUrls(builder, peerUrlsOffset);
   Member.addIsLeader(builder, isLeader);
+  Member.addRole(builder, roleOffset);
   return Member.endMember(builder);
 }
 
@@ -3443,8 +3455,13 @@ peerUrlsLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+isJoining():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
 static startJoinMemberRequest(builder:flatbuffers.Builder) {
-  builder.startObject(4);
+  builder.startObject(5);
 }
 
 static addName(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset) {
@@ -3487,18 +3504,23 @@ static startPeerUrlsVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(4, numElems, 4);
 }
 
+static addIsJoining(builder:flatbuffers.Builder, isJoining:boolean) {
+  builder.addFieldInt8(4, +isJoining, +false);
+}
+
 static endJoinMemberRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // name
   return offset;
 }
 
-static createJoinMemberRequest(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, token:bigint, clientUrlsOffset:flatbuffers.Offset, peerUrlsOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createJoinMemberRequest(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, token:bigint, clientUrlsOffset:flatbuffers.Offset, peerUrlsOffset:flatbuffers.Offset, isJoining:boolean):flatbuffers.Offset {
   JoinMemberRequest.startJoinMemberRequest(builder);
   JoinMemberRequest.addName(builder, nameOffset);
   JoinMemberRequest.addToken(builder, token);
   JoinMemberRequest.addClientUrls(builder, clientUrlsOffset);
   JoinMemberRequest.addPeerUrls(builder, peerUrlsOffset);
+  JoinMemberRequest.addIsJoining(builder, isJoining);
   return JoinMemberRequest.endJoinMemberRequest(builder);
 }
 

@@ -1,0 +1,39 @@
+/** Messages about PD's own group. schemas/pd_members.fbs describes each field. */
+import type { StoreId } from '../common/ids.js'
+
+export interface Member {
+  readonly name: string
+  readonly memberId: number
+  readonly clientUrls: readonly string[]
+  readonly peerUrls: readonly string[]
+  readonly isLeader: boolean
+  /** voter, learner, awaited or leaving. Older versions do not tell. */
+  readonly role?: string | undefined
+}
+
+interface Done { readonly kind?: undefined }
+
+export interface MemberRequests {
+  JoinMember: {
+    readonly name: string; readonly token: number; readonly clientUrls: readonly string[]; readonly peerUrls: readonly string[]
+    readonly isJoining: boolean
+  }
+  ReplaceMember: { readonly name: string; readonly peerUrls: readonly string[] }
+  AddMember: { readonly name: string }
+  RemoveMember: { readonly memberId: number }
+  TransferPdLeader: { readonly memberId: number }
+  GreetMember: { readonly peerUrls: readonly string[]; readonly searchingStoreIds: readonly StoreId[] }
+}
+
+export interface MemberResponses {
+  /** `verdict` is one of JoinVerdict; a reader that does not know it waits. */
+  JoinMember: {
+    readonly verdict: string; readonly reason: string; readonly name: string; readonly token: number; readonly memberId: number
+    readonly members: readonly Member[]; readonly founders: readonly number[]
+  }
+  ReplaceMember: { readonly memberId: number }
+  AddMember: { readonly memberId: number }
+  RemoveMember: Done
+  TransferPdLeader: Done
+  GreetMember: { readonly memberId: number; readonly members: readonly Member[]; readonly isRemoved: boolean }
+}
