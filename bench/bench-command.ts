@@ -87,7 +87,7 @@ export function register(program: Command): void {
     .option('--scan-rows <n>', 'rows of a scan', parse.scanRows, 100)
     .option('--theta <n>', 'skew of the zipf workloads', parse.theta, 0.99)
     .option('--seed <n>', 'of keys and values', parse.seed, 1)
-    .option('--client <list>', 'typescript, native, 1 or n connections; all if not given', parse.client, [])
+    .option('--client <list>', 'typescript, native, 1 or n connections: all of these if not given; go: client-go through gRPC', parse.client, [])
     .option('--regions <n>', 'failover, startup, idle: cut the data into so many regions', parse.regions, 1)
     .option('--pd <addresses>', 'a cluster that runs already', parse.address)
     .option('--keyspace <id>', 'where the keys go', parse.keyspace, 1_000)

@@ -53,6 +53,7 @@ export class Comparison {
     this.progress.begin(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`, seconds)
     const settings = { ...this.settings, seconds, stamp: stampOf(++this.#runs), seed: this.settings.seed + this.#runs }
     try {
+      await system.prepare?.(cell, settings)
       const pids = system.serverPids()
       const cpu = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
       const before = cpu()
@@ -85,7 +86,7 @@ export class Comparison {
 
 /** karst, etcd, karst, …: clients of one system do not follow each other while the other has some left. */
 function turnsOf(plan: Plan, cell: Cell, note: (text: string) => void): Turn[] {
-  const wanted = (driver: Driver): boolean => plan.clients.length === 0 || plan.clients.some(name => driver.client.includes(name))
+  const wanted = (driver: Driver): boolean => plan.clients.length === 0 ? driver.sharing !== 'go' : plan.clients.some(name => driver.client.includes(name))
   const lists = plan.systems.map(system => system.drivers.flatMap(driver => {
     if (!wanted(driver)) return []
     const reason = driver.skips(cell)

@@ -4,6 +4,7 @@ import { utf8 } from '../src/common/bytes.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { EtcdCluster, gateway } from './etcd.js'
 import { BenchError, figuresOf, type LoadFigures } from './figures.js'
+import { goDriver } from './go-load.js'
 import { run, runNative, scratchFolder } from './native-load.js'
 import { inParallel, pause } from './processes.js'
 import { frame } from './protobuf.js'
@@ -38,6 +39,7 @@ export class EtcdSystem implements System {
       connections('N connections, native', 'separate', inFlight => inFlight),
       { client: '1 process, TypeScript', sharing: 'shared', skips: cell => isTxn(cell.work) ? undefined : '',
         run: (cell, settings) => this.#typescript(cell, settings) },
+      goDriver('etcd', async () => (await cluster.leader()).url),
       { client: '4 connections, h2load', sharing: 'shared', skips: skipsH2load, run: (cell, settings) => this.#h2load(cell, settings) },
     ]
   }

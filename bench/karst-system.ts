@@ -1,7 +1,9 @@
 import { equalBytes, utf8 } from '../src/common/bytes.js'
+import { freePorts } from '../src/verify/free-ports.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { valueMaker } from './client-target.js'
 import { BenchError, type LoadFigures } from './figures.js'
+import { goDriver } from './go-load.js'
 import { KarstCluster, type KarstOptions } from './karst-cluster.js'
 import { runNative } from './native-load.js'
 import { inParallel } from './processes.js'
@@ -15,11 +17,18 @@ const preloadBytesMax = 256 << 10
 const preloadLanes = 4
 const auditKeys = 1_000
 
+/** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
+function withDoors(options: KarstOptions, pdDoor: string): KarstOptions {
+  if (options.pd.length > 0) throw new BenchError('--client go runs on a cluster of its own: leave --pd away')
+  const { flags = [], pdFlags = [] } = options
+  return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdDoor] }
+}
+
 export class KarstSystem implements System {
   readonly drivers: readonly Driver[]
   #hasTxnRecords = false
 
-  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess) {
+  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, door: string | undefined) {
     const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
       client: name, sharing,
       skips: cell => cell.work.mix === undefined ? 'only the TypeScript client runs it' : isWide && cell.inFlight === 1 ? '' : undefined,
@@ -29,14 +38,17 @@ export class KarstSystem implements System {
       { client: '1 process, TypeScript', sharing: 'shared', skips: () => undefined, run: (cell, settings) => this.#typescript(cell, settings) },
       native('1 connection, native', 'shared', false),
       native('N connections, native', 'separate', true),
+      ...door === undefined ? [] : [goDriver('karst', () => Promise.resolve(door))],
     ]
   }
 
-  static async start(options: KarstOptions, name = 'karst'): Promise<KarstSystem> {
+  static async start(given: KarstOptions & { readonly hasDoors?: boolean }, name = 'karst'): Promise<KarstSystem> {
+    const door = given.hasDoors === true ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
+    const options = door === undefined ? given : withDoors(given, door)
     const cluster = await KarstCluster.open(options)
     try {
       await cluster.replicated(keyOf(0))
-      return new KarstSystem(name, cluster, await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace))
+      return new KarstSystem(name, cluster, await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace), door)
     } catch (error) {
       await cluster.stop()
       throw error
@@ -107,8 +119,11 @@ export class KarstSystem implements System {
     }
   }
 
-  async #typescript(cell: Cell, settings: RunSettings): Promise<LoadFigures> {
+  async prepare(cell: Cell, settings: RunSettings): Promise<void> {
     if (isTxn(cell.work) && !this.#hasTxnRecords) await this.#writeTxnRecords(settings)
+  }
+
+  async #typescript(cell: Cell, settings: RunSettings): Promise<LoadFigures> {
     return await this.client.run(jobOf(cell, settings), settings.signal)
   }
 

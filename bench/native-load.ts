@@ -2,7 +2,7 @@ import { execFile, execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { accessSync, constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { BenchError, figuresOf, type LoadFigures } from './figures.js'
 import { temporaryFolder } from './processes.js'
@@ -99,13 +99,19 @@ const graceSeconds = 30
 
 /** One run of a native client. Rejects with BenchError when the client gives up. */
 export async function runNative(plan: NativePlan, signal?: AbortSignal): Promise<LoadFigures> {
-  const program = buildLoader(plan.program)
+  const [host = '', port = ''] = plan.address.split(':')
+  return await runLoader(buildLoader(plan.program), folder => [host, port, writePlan(plan, folder)], plan.seconds, signal)
+}
+
+/** @param prepare  writes the plan into a folder, where the program leaves `latencies`; returns its arguments */
+export async function runLoader(
+  program: string, prepare: (folder: string) => readonly string[], seconds: number, signal?: AbortSignal,
+): Promise<LoadFigures> {
   const scratch = scratchFolder()
   const folder = scratch.path
   try {
-    const [host = '', port = ''] = plan.address.split(':')
-    const output = await run(program, [host, port, writePlan(plan, folder)], plan.seconds + graceSeconds, signal)
-    if (output === '') throw new BenchError(`${plan.program}-load ended without a word`)
+    const output = await run(program, prepare(folder), seconds + graceSeconds, signal)
+    if (output === '') throw new BenchError(`${basename(program)} ended without a word`)
     const said = JSON.parse(output) as { operations: number; failed: number; seconds: number; cpuSeconds: number; firstError: string }
     const bytes = readFileSync(join(folder, 'latencies'))
     return figuresOf(new Uint32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2).slice().sort(), said)

@@ -91,9 +91,9 @@ export const parse = {
     throw new InvalidArgumentError('etcd, ws, keep, or the folder of another checkout of karst that is set up (npm run bootstrap)')
   },
   client: listOf(text => {
-    const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', '1': '1 connection', n: 'N connections' }
+    const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', go: 'Go', '1': '1 connection', n: 'N connections' }
     const name = known[text.toLowerCase()]
-    if (name === undefined) throw new InvalidArgumentError(`typescript, native, 1 (one connection) or n (as many connections as in flight)`)
+    if (name === undefined) throw new InvalidArgumentError(`typescript, native, go, 1 (one connection) or n (as many connections as in flight)`)
     return name
   }),
   address: listOf(text => {

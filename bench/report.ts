@@ -1,11 +1,12 @@
 import Table from 'cli-table3'
 import { median, type LoadFigures } from './figures.js'
+import type { Sharing } from './subject.js'
 
 /** One run: a workload at one concurrency, driven one way, in one round. */
 export interface Measurement extends LoadFigures {
   readonly system: string
   readonly client: string
-  readonly sharing: 'shared' | 'separate'
+  readonly sharing: Sharing
   readonly work: string
   readonly inFlight: number
   readonly rate: number
@@ -22,7 +23,7 @@ export interface Summary extends Readonly<Record<FigureName, number>> {
   readonly rate: number
   readonly system: string
   readonly client: string
-  readonly sharing: 'shared' | 'separate'
+  readonly sharing: Sharing
   readonly rounds: number
   /** Lowest and highest rate of a round. */
   readonly perSecondMin: number

@@ -5,6 +5,7 @@ import type { RunContext } from './bench-command.js'
 import { Comparison, secondsOf, type Plan } from './comparison.js'
 import { EtcdSystem } from './etcd-system.js'
 import { BenchError } from './figures.js'
+import { buildGoLoader } from './go-load.js'
 import type { KarstOptions } from './karst-cluster.js'
 import { KarstSystem } from './karst-system.js'
 import { describe, machineFacts, type Machine } from './machine.js'
@@ -22,6 +23,8 @@ const openLoopInFlight = 1_024
 /** What is compared with is called so in tables. */
 const peerOf = (vs: string): string => vs === 'etcd' || vs in variants ? vs : 'before'
 
+const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
+
 type Variant = Pick<KarstOptions, 'flags' | 'pdFlags'>
 
 /** This karst beside itself with another setting. */
@@ -37,12 +40,13 @@ const variants: Readonly<Record<string, { readonly own: Variant; readonly other:
 export async function runWorkloads(works: readonly Workload[], options: BenchOptions, context: RunContext): Promise<void> {
   const missing = options.vs === 'etcd' ? missingForEtcd() : []
   if (missing.length > 0) throw new BenchError(`--vs etcd needs ${missing.join(' and ')}`)
+  if (wantsGo(options)) await buildGoLoader(context.signal)
   const folder = resolve(options.dir)
   const machine = machineFacts(folder)
   const systems: System[] = []
   try {
     systems.push(await KarstSystem.start({
-      pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace,
+      pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
       ...variants[options.vs ?? '']?.own,
     }))
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
@@ -55,9 +59,10 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
 }
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */
-async function startOther(vs: string, folder: string, { keyspace }: BenchOptions): Promise<System> {
+async function startOther(vs: string, folder: string, options: BenchOptions): Promise<System> {
+  const [{ keyspace }, hasDoors] = [options, wantsGo(options)]
   const other = variants[vs]?.other ?? { program: programOf(vs) }
-  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, ...other }, peerOf(vs))
+  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasDoors, ...other }, peerOf(vs))
 }
 
 async function measure(works: readonly Workload[], systems: readonly System[], options: BenchOptions, { signal }: RunContext): Promise<Comparison> {

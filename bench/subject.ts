@@ -17,11 +17,14 @@ export interface RunSettings extends WorkloadSettings {
   readonly signal: AbortSignal
 }
 
+/** Of connections. `go`: as the Go clients do it, which run only when they are named. */
+export type Sharing = 'shared' | 'separate' | 'go'
+
 /** One way to load a system. Rows of the same way of sharing are compared. */
 export interface Driver {
   /** `1 process, TypeScript` */
   readonly client: string
-  readonly sharing: 'shared' | 'separate'
+  readonly sharing: Sharing
   /** undefined: it can run this cell; '' : it cannot, and that is no news; else the reason. */
   skips(cell: Cell): string | undefined
   run(cell: Cell, settings: RunSettings): Promise<LoadFigures>
@@ -36,6 +39,8 @@ export interface System {
   serverPids(): readonly number[]
   /** Writes all records once. */
   preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void>
+  /** Before a cell is run, and not counted: what it needs beyond that. */
+  prepare?(cell: Cell, settings: RunSettings): Promise<void>
   /** @returns what is wrong when the puts that a run claims are not to be found */
   audit(cell: Cell, settings: RunSettings, figures: LoadFigures): Promise<string | undefined>
   stop(): Promise<void>

@@ -1,0 +1,123 @@
+// The transactions of `karst bench`, through TiKV's Go client or through etcd's (bench/go-load.ts starts it):
+//
+//	load PLAN.json
+//
+// It prints one JSON object, and leaves the latencies of what succeeded in a file: u32 microseconds each, little-endian.
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"math/rand"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/pingcap/log"
+)
+
+// A TxnOperation of bench/workloads.ts.
+type operation struct {
+	Does   string
+	Keys   []string
+	Commit struct{ AsyncCommit, OnePc *bool }
+}
+
+type plan struct {
+	System, Address, Latencies string
+	Seconds                    float64
+	InFlight, ValueBytes       int
+	// Taken in turn, and from the beginning again.
+	Operations []operation
+}
+
+type account struct {
+	Operations int     `json:"operations"`
+	Failed     int     `json:"failed"`
+	Seconds    float64 `json:"seconds"`
+	CPUSeconds float64 `json:"cpuSeconds"`
+	FirstError string  `json:"firstError"`
+}
+
+// One attempt. Not done and no error: somebody was faster.
+type attempt func(ctx context.Context, op operation, value func() []byte) (isDone bool, err error)
+
+const operationTimeout = 20 * time.Second
+
+func must(err error) {
+	if err != nil {
+		os.Stderr.WriteString(err.Error())
+		os.Exit(1)
+	}
+}
+
+func cpuSeconds() float64 {
+	var usage syscall.Rusage
+	must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
+}
+
+func carryOut(try attempt, op operation, value func() []byte) error {
+	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+	defer cancel()
+	for {
+		if isDone, err := try(ctx, op, value); isDone || err != nil {
+			return err
+		}
+	}
+}
+
+func measure(p plan, try attempt) (total account, latencies []byte) {
+	pool := make([]byte, 1<<20+p.ValueBytes)
+	rand.New(rand.NewSource(1)).Read(pool)
+	value := func() []byte { return pool[rand.Intn(1<<20):][:p.ValueBytes] }
+	// Connections and routes are not what is measured.
+	must(carryOut(try, p.Operations[0], value))
+	var lanes sync.WaitGroup
+	var guard sync.Mutex
+	var next atomic.Int64
+	started, cpuBefore := time.Now(), cpuSeconds()
+	for range p.InFlight {
+		lanes.Add(1)
+		go func() {
+			defer lanes.Done()
+			for begun := time.Now(); begun.Sub(started).Seconds() < p.Seconds; begun = time.Now() {
+				err := carryOut(try, p.Operations[int(next.Add(1))%len(p.Operations)], value)
+				took := time.Since(begun)
+				guard.Lock()
+				if err == nil {
+					total.Operations++
+					latencies = binary.LittleEndian.AppendUint32(latencies, uint32(took.Microseconds()))
+				} else if total.Failed++; total.Failed == 1 {
+					total.FirstError = err.Error()
+				}
+				guard.Unlock()
+			}
+		}()
+	}
+	lanes.Wait()
+	total.Seconds, total.CPUSeconds = time.Since(started).Seconds(), cpuSeconds()-cpuBefore
+	return total, latencies
+}
+
+func main() {
+	logger, properties, err := log.InitLogger(&log.Config{Level: "fatal"})
+	must(err)
+	log.ReplaceGlobals(logger, properties)
+	text, err := os.ReadFile(os.Args[1])
+	must(err)
+	var p plan
+	must(json.Unmarshal(text, &p))
+	open := openKarst
+	if p.System == "etcd" {
+		open = openEtcd
+	}
+	total, latencies := measure(p, open(p.Address))
+	// Secondary keys are still being committed: the next run would meet their locks.
+	time.Sleep(300 * time.Millisecond)
+	must(os.WriteFile(p.Latencies, latencies, 0o600))
+	must(json.NewEncoder(os.Stdout).Encode(total))
+}
