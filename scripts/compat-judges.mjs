@@ -4,6 +4,9 @@ import { cpSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import grpc from '@grpc/grpc-js'
+import { encodeBytes } from '../dist/src/common/memcomparable.js'
+import { codecOf } from '../dist/src/gateway/proto-codec.js'
 
 const compat = join(dirname(fileURLToPath(import.meta.url)), '..', 'test', 'compat')
 const missingExitCode = 3
@@ -29,9 +32,10 @@ function buildGo(name, folder, what) {
 function goClusters(program, { api, withFaults, args }) {
   const runs = more => pd => [{ program, args: ['-pd', pd, ...more, ...(withFaults ? ['-faults'] : []), ...args] }]
   if (api !== '1') return [{ runs: runs([]) }]
+  const borders = [...'bcdefghijklmnoprstw'].map(letter => Buffer.from(letter))
   return [
-    { settings: ['storage.api-version=1', 'storage.enable-ttl=true'], runs: runs(['-api', '1', '-keys', 'raw']) },
-    { settings: ['storage.api-version=1'], runs: runs(['-api', '1', '-keys', 'txn']) },
+    { settings: ['storage.api-version=1', 'storage.enable-ttl=true'], prepare: pd => split(pd, borders), runs: runs(['-api', '1', '-keys', 'raw']) },
+    { settings: ['storage.api-version=1'], prepare: pd => split(pd, borders.map(encodeBytes)), runs: runs(['-api', '1', '-keys', 'txn']) },
   ]
 }
 
@@ -92,15 +96,15 @@ const rustClusters = (programs, { args }) => [{
  */
 const splits = 40
 
-async function splitWidely(pd) {
-  const { default: grpc } = await import('@grpc/grpc-js')
-  const [{ codecOf }, { encodeBytes }] = await Promise.all(
-    ['gateway/proto-codec.js', 'common/memcomparable.js'].map(file => import(`../dist/src/${file}`)))
-  const splitKeys = Array.from({ length: splits }, (_, at) => {
+function splitWidely(pd) {
+  return split(pd, Array.from({ length: splits }, (_, at) => {
     const key = Buffer.from('x\0\0\0\0\0\0\0')
     key.writeUInt32BE(Math.floor(at * 2 ** 32 / splits), 4)
     return encodeBytes(key)
-  })
+  }))
+}
+
+async function split(pd, splitKeys) {
   const client = new grpc.Client(pd.split(',')[0].replace('http://', ''), grpc.credentials.createInsecure())
   const request = codecOf('pdpb.SplitRegionsRequest')
   const ask = () => new Promise((resolve, reject) => {

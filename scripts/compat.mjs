@@ -4,14 +4,16 @@
 //   npm run compat -- client-rust [--faults] [NAME …]
 //   npm run compat -- go-ycsb [--workload a…f] [-p KEY=VALUE]
 // It builds the program, starts a playground on free ports, runs every case, and ends with the program's exit code.
-// --faults: three members of PD; a store is killed every 10 s, a member of PD once a minute, and started again 3 s later.
-// --api 1: on clusters without keyspaces, one for raw keys and one for transactions.
-import { spawn } from 'node:child_process'
+// --faults: three members of PD; a store is killed every 10 s, PD's leader after 5 s and then once a minute; each is started again 3 s later.
+// --api 1: on clusters without keyspaces, of 20 regions each, one for raw keys and one for transactions.
+import { execFile, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { fail, judges } from './compat-judges.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -28,23 +30,38 @@ async function startPlayground(folder, members, settings) {
   return fail('the playground did not start', 1)
 }
 
+async function leaderOf(pd) {
+  const args = [join(root, 'bin', 'karst.mjs'), 'ctl', 'member', '--json', '--pd', pd.map(({ address }) => address).join()]
+  const { members } = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
+  return pd.find(({ name }) => members.some(member => member.isLeader && member.name === name))
+}
+
 /** Kills nodes in turn, and starts each again as it was. @returns what ends it, and those that it has started */
 function killInTurn({ pd, stores }) {
   const own = new Set()
-  const turns = [[stores.map(({ pid }) => pid), 10_000], [pd.map(({ pid }) => pid), 60_000]]
-  const timers = turns.map(([pids, everyMs]) => setInterval(() => {
-    const pid = pids.shift()
-    const [program, ...args] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1)
-    process.kill(pid, 'SIGKILL')
-    setTimeout(() => {
-      const node = spawn(program, args, { stdio: ['pipe', 'ignore', 'ignore'] })
-      own.add(node)
-      pids.push(node.pid)
-    }, 3_000)
-  }, everyMs))
+  const over = new AbortController()
+  const goesOnAfter = ms => sleep(ms, true, { signal: over.signal }).catch(() => false)
+  const downMs = 3_000
+  const strike = async (victim, firstMs, everyMs) => {
+    let kills = 0
+    while (await goesOnAfter(kills === 0 ? firstMs : everyMs - downMs)) {
+      const node = await victim(kills)
+      if (node === undefined) continue
+      const [program, ...args] = readFileSync(`/proc/${node.pid}/cmdline`, 'utf8').split('\0').slice(0, -1)
+      process.kill(node.pid, 'SIGKILL')
+      kills++
+      await sleep(downMs)
+      const again = spawn(program, args, { stdio: ['pipe', 'ignore', 'ignore'] })
+      own.add(again)
+      node.pid = again.pid
+    }
+    return kills
+  }
+  const strikes = [strike(kills => stores[kills % stores.length], 2_000, 10_000), strike(() => leaderOf(pd), 5_000, 60_000)]
   return async () => {
-    for (const timer of timers) clearInterval(timer)
-    await new Promise(resolve => { setTimeout(resolve, 3_500) })
+    over.abort()
+    const [ofStores, ofPd] = await Promise.all(strikes)
+    console.log(`# killed meanwhile: stores ${ofStores} times, PD's leader ${ofPd}`)
     await Promise.all([...own].filter(node => node.exitCode === null && node.signalCode === null).map(node => {
       node.stdin.end()
       return new Promise(resolve => { node.once('exit', resolve) })
