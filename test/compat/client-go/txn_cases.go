@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	tikverr "github.com/tikv/client-go/v2/error"
@@ -336,7 +337,16 @@ func destroyRanges(ctx context.Context, on *cluster) error {
 			_, err := on.txn.DeleteRange(ctx, []byte("gone/1"), []byte("gone/8"), 2)
 			return err
 		},
-		"unsafe destroy range": func() error { return on.txn.UnsafeDestroyRange(ctx, []byte("gone/1"), []byte("gone/8")) },
+		"unsafe destroy range": func() error {
+			// The client asks every store once, dead ones too; its caller, TiDB's GC worker, comes again.
+			for {
+				err := on.txn.UnsafeDestroyRange(ctx, []byte("gone/1"), []byte("gone/8"))
+				if err == nil || !on.withFaults || ctx.Err() != nil || !strings.Contains(err.Error(), "code = Unavailable") {
+					return err
+				}
+				time.Sleep(500 * time.Millisecond)
+			}
+		},
 	}
 	for what, run := range destroy {
 		pairs := map[string]string{}
