@@ -6,7 +6,7 @@
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
 //   merges = true                                   … where regions are merged (`karst sim --merges`)
 //   [[change]]                                      one or more, made in this order
-//   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator
+//   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc_* by its differential test
 //   find = '''exact text that is there once'''
 //   put = '''what stands there instead'''           absent: nothing
 import { build } from 'esbuild'
@@ -48,7 +48,7 @@ function readPlant(path) {
 }
 
 /** @returns path from the root → its text with the plant in it. What does not fit is added to the plant's mistakes. */
-function plantedFiles(plant) {
+export function plantedFiles(plant) {
   const texts = new Map()
   for (const { file, find, put } of plant.changes) {
     const path = join(root, file)

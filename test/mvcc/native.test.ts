@@ -27,8 +27,10 @@ const flagOf = (name: string): number | undefined => {
   return word === undefined ? undefined : Number(word.slice(name.length + 3))
 }
 const firstSeed = flagOf('seed') ?? 1
-const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? 2_000 : 1)
-const historiesInEngine = 1_000
+/** Each of one key; a seed draws up to twelve. */
+const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? 100_000 : 1)
+const seedsInEngine = 1_000
+let historiesDrawn = 0
 
 const rowText = (row: Row | undefined): string => row === undefined ? '-' : `${bytesText(row.key)}=${bytesText(row.value)}`
 
@@ -129,6 +131,7 @@ function tryHistory(engine: RocksEngine, seed: number): string | undefined {
   const random = seededRandom(seed)
   const room = new Room(seed)
   const written = randomHistories(random)
+  historiesDrawn += written.length
   // Now and then a record is gone that others point to.
   const records = recordsOf(written.map(each => room.history(each))).filter(({ cf }) => cf !== Cf.Write || random.below(30) > 0)
   if (random.below(4) === 0) {
@@ -151,24 +154,24 @@ function tryHistory(engine: RocksEngine, seed: number): string | undefined {
 t.setTimeout(24 * 3_600_000)
 
 void t.test('random reads of random histories', { timeout: 24 * 3_600_000 }, async t => {
-  for (let seed = firstSeed; seed < firstSeed + histories && t.passing();) {
-    const end = Math.min(seed + historiesInEngine, firstSeed + histories)
+  for (let seed = firstSeed; historiesDrawn < histories && t.passing();) {
+    const end = seed + seedsInEngine
     await withEngine(async engine => {
-      for (; seed < end && t.passing(); seed++) {
+      for (; seed < end && historiesDrawn < histories && t.passing(); seed++) {
         const found = tryHistory(engine, seed)
         if (found !== undefined) t.fail(`--seed=${seed}: ${found}`)
         if (seed % 500 === 0) await flushed(engine)
       }
     })
   }
-  t.pass(`${histories} histories`)
+  t.pass(`${historiesDrawn} histories`)
 })
 
 /** More keys and locks than the native reader takes in one go. */
 const crowd = 90
 
 void t.test('long scans over the histories of a crowd', { timeout: 24 * 3_600_000 }, async t => {
-  for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 300) && t.passing(); seed++) {
+  for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 10_000) && t.passing(); seed++) {
     await withEngine(engine => {
       const random = seededRandom(seed)
       const rooms = Array.from({ length: crowd }, (_, at) => new Room(at))

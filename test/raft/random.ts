@@ -12,6 +12,6 @@ export function seededRandom(seed: number): Random {
   return {
     float: () => next() / 2 ** 32,
     below: bound => Math.floor(next() / 2 ** 32 * bound),
-    bytes: count => Uint8Array.from({ length: count }, () => next() & 0xff),
+    bytes: count => new Uint8Array(count).map(next),
   }
 }
