@@ -150,7 +150,7 @@ export class Nemesis {
         disk.stuckUntil = 0
         disk.failNextSync = false
         disk.stalledUntil = 0
-        disk.quality = { ...disk.quality, syncMeanMs: 0.5, flushMeanMs: 4, stallChance: 0 }
+        disk.quality = { ...disk.quality, syncMeanMs: 0.5, flushMeanMs: 4, stallChance: 0, slowReadChance: 0 }
       }
       node.resume()
       if (!node.isAlive) this.targets.restart(node)
@@ -318,11 +318,13 @@ export class Nemesis {
     return `${how} ${what ?? 'nothing'}, clocks back by ${back.toFixed(0)} ms`
   }
 
-  /** From the other targets, not from bystanders: clients still reach it. */
+  /** From the other targets, not from bystanders: clients still reach it. Now and then PD's leader does, too. */
   #cutOff(node: SimNode, ms: number, shape: PartitionShape = this.random.chance(0.3) ? 'isolate' : 'deafen'): void {
     const { links, nodes } = this.targets
     if (this.#isStopped || links.cutCount > 0) return
-    const names = [node.name, ...nodes.filter(other => other !== node).map(other => other.name)]
+    const pd = this.targets.leadingPd()
+    const spared = pd !== undefined && this.random.chance(0.4) ? pd : undefined
+    const names = [node.name, ...nodes.filter(other => other !== node && other !== spared).map(other => other.name)]
     partition(links, names, shape, this.random)
     this.scheduler.after(ms, () => { links.healPartitions() })
     // Whoever is alone for a while finds its clock corrected.

@@ -22,6 +22,8 @@ export interface DiskQuality {
   /** Probability that a batch finds the engine stalled, and for how long: it and all behind it wait on the apply thread. */
   readonly stallChance: number
   readonly stallMeanMs: number
+  /** Probability that a read which left the loop takes seconds: the safe point moves, and compactions run meanwhile. */
+  readonly slowReadChance: number
 }
 
 interface Pending {
@@ -31,6 +33,7 @@ interface Pending {
 
 /** Of the reads of a service so many are in no cache, and take about as long as a flush. */
 const coldReadChance = 0.2
+const slowReadMsMax = 3_000
 /** Of a record, to be in the files that a compaction works on. */
 const metChance = 0.8
 
@@ -41,7 +44,9 @@ const stallMsMax = 8_000
 const ampleBytes = 1e11
 const capacityBytes = 1e12
 
-export const calmDisk: DiskQuality = { syncMeanMs: 0.6, flushMeanMs: 4, inlineBytesMax: 16 << 10, stallChance: 0, stallMeanMs: 0 }
+export const calmDisk: DiskQuality = {
+  syncMeanMs: 0.6, flushMeanMs: 4, inlineBytesMax: 16 << 10, stallChance: 0, stallMeanMs: 0, slowReadChance: 0,
+}
 
 /** Told of everything a log is asked to keep, in order. `log` shows it already. */
 export type LogObserver = (disk: SimDisk, ops: readonly LogOp[]) => void
@@ -186,11 +191,17 @@ export class SimDisk {
       versions: versionRules,
       onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => { this.onPut?.(cf, key, value) },
       isCompacted: () => this.#random.chance(metChance),
-      deferRead: (run: () => void) => { env.post(0.05 + this.#random.exponential(this.quality.flushMeanMs), run) },
+      deferRead: (run: () => void) => { env.post(this.#readMs(), run) },
     }
     if (this.#engine === undefined) this.rot = new Rot(this.#engine = new MemEngine(options))
     else this.#engine.reopen(options)
     return this.#engine
+  }
+
+  #readMs(): number {
+    const { slowReadChance, flushMeanMs } = this.quality
+    if (slowReadChance > 0 && this.#stalls.chance(slowReadChance)) return this.#stalls.between(slowReadMsMax / 3, slowReadMsMax)
+    return 0.05 + this.#random.exponential(flushMeanMs)
   }
 
   /** Asked for each batch: some find that the engine has stalled. */

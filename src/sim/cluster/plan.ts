@@ -19,6 +19,7 @@ export interface ClusterPlan {
     readonly persistChance: number
     readonly stallChance: number
     readonly stallMeanMs: number
+    readonly slowReadChance: number
   }
   readonly diskFaults: DiskFaultPlan
   readonly raft: RaftNoise
@@ -183,10 +184,11 @@ const describeTransactions = ({ clients, workload, keys, thinkMs, lockTtlMs, dea
   clients === 0 ? 'no transactions'
     : `${clients} clients of ${workload} over ${keys} think=${thinkMs}ms ttl=${lockTtlMs}ms death=${death} nap=${nap}`
 
-/** Most engines stall now and then: for a moment often, or for seconds. */
-function drawStalls(random: SimRandom): { readonly stallChance: number; readonly stallMeanMs: number } {
+/** Most engines stall now and then: for a moment often, or for seconds. Some take seconds for a read. */
+function drawStalls(random: SimRandom): Pick<ClusterPlan['disk'], 'stallChance' | 'stallMeanMs' | 'slowReadChance'> {
   const stallMeanMs = random.pick([5, 80, 1_000, 3_000])!
-  return { stallChance: random.chance(0.6) ? random.pick([1, 8, 30])! / (stallMeanMs * 10) : 0, stallMeanMs }
+  const stallChance = random.chance(0.6) ? random.pick([1, 8, 30])! / (stallMeanMs * 10) : 0
+  return { stallChance, stallMeanMs, slowReadChance: random.pick([0, 0, 0.01])! }
 }
 
 /** Some clusters hold regions of a few keys. */
@@ -214,7 +216,8 @@ export function describeCluster(plan: ClusterPlan): string {
   return `${plan.pds} pd, ${plan.stores} stores, ${plan.safetyMs} ms; ${describePlan(plan.faults)}; ` +
     `raft loss=${raft.loss} dup=${raft.duplicate} late=${raft.lateMs}ms; message=${store.raftMessageBytesMax}B ` +
     `inflight=${store.raftInflightMessagesMax} gc=${store.logGcCountLimit}/${store.logGcTickMs}ms flush=${store.idleFlushMs}ms ` +
-    `chunk=${store.snapshotChunkBytes}B persist=${plan.disk.persistChance} stall=${plan.disk.stallChance}/${plan.disk.stallMeanMs}ms; ` +
+    `chunk=${store.snapshotChunkBytes}B persist=${plan.disk.persistChance} stall=${plan.disk.stallChance}/${plan.disk.stallMeanMs}ms ` +
+    `slow-reads=${plan.disk.slowReadChance}; ` +
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.enableRegionMerge === true ? plan.pd.mergeScheduleLimit : 'off'} barriers=${plan.barrierMs}ms ` +

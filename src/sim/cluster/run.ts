@@ -52,6 +52,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     if (!isCut()) {
       world.transactions.check(world.book, world.oracles.safety.regionIds)
       world.book.checkKept(world.ledRanges(), world.oracles.safety.regionIds)
+      world.replicaProber.check(versionsIn(world.book))
       world.watcher?.check(versionsIn(world.book), world.oracles.safety.regionIds)
     }
     state.phase = 'done'

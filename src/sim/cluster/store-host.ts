@@ -1,4 +1,6 @@
-import type { StoreId } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { tsZero } from '../../common/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
 import type { RaftLog } from '../../engine/api.js'
 import { IdentityKeeper } from '../../server/identity.js'
@@ -36,6 +38,7 @@ export class StoreHost {
   get identity(): StoreIdentity | undefined { return this.#assembly?.identity }
   get spooledFiles(): number { return this.#spool.files }
   get address(): string { return `${this.node.name}:${firstPort + this.#generation}` }
+  safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region.regionId) ?? tsZero }
 
   /** The process is gone. Others still know who it was. */
   ended(): void { if (this.#assembly !== undefined) this.#assembly.store = undefined }

@@ -13,7 +13,8 @@ import type { Finding, TxnLine } from '../../verify/isolation/history.js'
 import { checkListAppend } from '../../verify/isolation/list-append.js'
 import { checkStoredVersions } from '../../verify/isolation/stored-versions.js'
 import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
-import { TxnRuleBroken } from '../../verify/transactions/api.js'
+import { TxnFailed, TxnRuleBroken } from '../../verify/transactions/api.js'
+import type { CheckedTxn } from '../../verify/transactions/api.js'
 import { RecordBook } from '../../verify/transactions/recorded-txn.js'
 import { TxnClient } from '../../verify/transactions/txn-client.js'
 import { SkewWorkload } from '../../verify/transactions/skew-workload.js'
@@ -33,6 +34,9 @@ const file = 'sim/cluster/transactions.ts'
 const timeoutMs = 4_000
 const balance = 100
 const napMeanMs = 1_500
+/** Between two transactions that come late, and how late they come. */
+const lateEveryMs = 2_500
+const lateMsMax = 12_000
 /** After its time to live, until somebody has seen to a lock. */
 const lockMsMax = 15_000
 
@@ -116,6 +120,7 @@ export class Transactions {
 
   start(): void {
     if (this.world.plan.transactions.isCut) this.#cut()
+    this.#beginLate()
     if (this.#workload instanceof BankWorkload) this.#openBank(this.#workload)
     else for (const at of this.#clients.keys()) this.#think(at)
   }
@@ -129,6 +134,27 @@ export class Transactions {
     const region = this.world.leaders().find(info => regionContains(info.region, key))?.region
     if (region === undefined) return
     this.world.askPd({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [key] })
+  }
+
+  /** A transaction is rolled back by a visitor, and its prewrite arrives when the record of that may have been collected. */
+  #beginLate(): void {
+    const { client } = this.#clients[0]!
+    this.#once(this.#random.exponential(lateEveryMs), async () => {
+      this.#beginLate()
+      const txn = await client.begin({ isPessimistic: false, mode: '2pc' })
+      const key = `late/${txn.startTs}`
+      txn.put(key, 'late')
+      await client.resolver.end(txn.startTs, key, [key])
+      this.#once(this.#random.between(0, lateMsMax), () => mustNotCommit(txn))
+    })
+  }
+
+  /** Not repeated when the cluster fails it, or its client dies. */
+  #once(afterMs: number, act: () => Promise<void>): void {
+    const attempt = (): Promise<void> => act().catch((error: unknown) => {
+      if (!(error instanceof TxnFailed) && !isTrouble(error)) throw error
+    })
+    this.world.scheduler.after(afterMs, () => { if (!this.#isStopped) this.#run(0, attempt, () => {}) })
   }
 
   #openBank(bank: BankWorkload): void {
@@ -217,6 +243,11 @@ export class Transactions {
     for (const { type } of this.#history.lines) if (type !== 'invoke') counts[type]++
     return counts
   }
+}
+
+async function mustNotCommit(txn: CheckedTxn): Promise<void> {
+  const fate = await txn.commit()
+  if (fate.kind === 'committed') throw new TxnRuleBroken(`${txn.startTs} was rolled back, and is committed at ${fate.commitTs}`)
 }
 
 const everything = { rowsMax: 1_000_000, bytesMax: Infinity } as const

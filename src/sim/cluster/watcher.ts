@@ -27,6 +27,8 @@ export class Watcher {
   readonly #client: KarstClient
   readonly #random: SimRandom
   #told: Change[] = []
+  /** What it had heard, each time that it had to begin again. */
+  readonly #earlier: { readonly told: readonly Change[]; readonly fromTs: bigint; readonly mark: bigint }[] = []
   #watch: Watch | undefined
   /** Where it began, and up to where it has heard all. */
   #fromTs = 0n
@@ -38,6 +40,8 @@ export class Watcher {
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): ReturnType<typeof openChannel> => openChannel({ env, address, hello })
     const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor: open, deadlineMs: 3_000 })
+    // Its barrier moves three times a minute: with it, hardly anything is collected within a run.
+    if (this.#random.chance(0.75)) pd.setGcBarrier = () => Promise.reject(new Error('this watcher holds nothing back'))
     this.#client = new KarstClient({ env, pd, openChannel: open })
   }
 
@@ -73,6 +77,8 @@ export class Watcher {
       const text = `it is at ${this.#mark}, and old versions are collected up to ${safeTs}`
       this.world.guarded(() => { throw new OracleFailure('a watch is refused only what may be gone', file, text) })
     }
+    const mark = this.#watch!.resolvedTs > this.#mark ? this.#watch!.resolvedTs : this.#mark
+    this.#earlier.push({ told: this.#told.filter(({ commitTs }) => commitTs <= mark), fromTs: this.#fromTs, mark })
     this.#told = []
     this.#fromTs = this.#mark = safeTs
   }
@@ -129,7 +135,10 @@ export class Watcher {
   }
 
   check(versions: readonly StoredVersion[], regions: readonly number[]): void {
-    const [finding] = checkWatch(this.#told, versions, this.#fromTs)
+    const [finding] = [
+      ...this.#earlier.flatMap(({ told, fromTs, mark }) => checkWatch(told, versions.filter(({ commitTs }) => commitTs <= mark), fromTs)),
+      ...checkWatch(this.#told, versions, this.#fromTs),
+    ]
     if (finding !== undefined) throw new OracleFailure('a watch is told each version once, in order', file, finding.text, regions)
   }
 }

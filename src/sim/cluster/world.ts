@@ -42,6 +42,7 @@ import { decodeLogRecord } from '../../store/state-records.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { LogOp } from '../../engine/log-records.js'
 import { tilingMistake } from './region-audit.js'
+import { ReplicaProber } from './replica-prober.js'
 import type { Scene } from './scene.js'
 import { StoreHost } from './store-host.js'
 import { Times } from './times.js'
@@ -84,6 +85,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly #disks: readonly SimDisk[]
   readonly prober: Prober
   readonly pdProber: PdProber
+  readonly replicaProber: ReplicaProber
   readonly mortals: Mortals = new Mortals(this)
   readonly transactions: Transactions
   /** Where there are transactions. */
@@ -135,6 +137,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     const prober = this.#machine('prober').boot()
     this.prober = new Prober(this, prober, plan.probeMs)
     this.pdProber = new PdProber(this, prober, plan.pdProbeMs)
+    this.replicaProber = new ReplicaProber(this, prober, this.#operatorPd, () => this.infos())
     this.letters = new OldLetters(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
     this.pdLetters = new OldLetters(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
   }
@@ -193,13 +196,14 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   /** From here on anything may fail. */
   startFaults(): void {
     this.isHealed = false
-    const { stallChance, stallMeanMs } = this.plan.disk
-    for (const disk of this.#disks) disk.quality = { ...disk.quality, stallChance, stallMeanMs }
+    const { stallChance, stallMeanMs, slowReadChance } = this.plan.disk
+    for (const disk of this.#disks) disk.quality = { ...disk.quality, stallChance, stallMeanMs, slowReadChance }
     this.nemesis.start()
     this.admin.start()
     this.diskFaults.start()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
     for (const client of this.clients) client.start()
+    if (this.clients.length > 0) this.replicaProber.start()
     this.watcher?.start(() => { this.scheduler.after(0, () => { if (!this.isHealed) this.transactions.start() }) })
   }
 

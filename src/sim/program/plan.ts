@@ -33,7 +33,7 @@ export function drawProgramPlan(random: SimRandom, settings: Settings): ClusterP
     stores: stores ?? drawn.stores, pds: pd ?? drawn.pd, safetyMs: settings.faultsMs, faults: only(drawFaults(random.fork('faults')), may),
     store: { ...defaultStoreConfig, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700 },
     pd: { storeDisconnectMs: 3_000, maxStoreDownMs: 10_000, operatorTimeoutMs: 5_000 },
-    disk: { inlineBytesMax: 16 << 10, persistChance: 0.01, stallChance: stalls ? 0.01 : 0, stallMeanMs: 80 },
+    disk: { inlineBytesMax: 16 << 10, persistChance: 0.01, stallChance: stalls ? 0.01 : 0, stallMeanMs: 80, slowReadChance: 0 },
     diskFaults: { rot: 0, log: 0, full: 0 }, raft: { loss: 0, duplicate: 0, lateMs: 20 },
     admin: { split: 0, transfer: mean(300, 3_000), move: mean(1_000, 5_000), pdOperators: 0, nearLoss: 0, replace: 0, merge: 0 },
     clients: 0, loops: 0, keys: 0, valueBytes: 0, thinkMs: 0, fleetingMs: 0, probeMs: 0, pdProbeMs: 0, oldLettersMs: 0, birthKills: 0,

@@ -54,6 +54,16 @@ export class LockResolver {
     }
   }
 
+  /** Decides a transaction now, as a visitor would after its time to live, and does the same on `keys`. @throws as `resolve` */
+  async end(startTs: Ts, primary: string, keys: readonly string[]): Promise<void> {
+    for (const key of keys) {
+      await this.resolve({
+        primaryLock: wireKeyOf(primary), key: wireKeyOf(key), lockVersion: startTs, lockTtl: 0n, txnSize: 1n, lockType: 'Put',
+        lockForUpdateTs: tsZero, useAsyncCommit: false, minCommitTs: tsZero, secondaries: [],
+      }, tsZero)
+    }
+  }
+
   async #giveBack(lock: LockInfo): Promise<'gone'> {
     await this.#one(textOfKey(lock.key), {
       name: 'KvPessimisticRollback', isRead: false, request: () => ({ keys: [lock.key], startTs: lock.lockVersion, forUpdateTs: tsMax }),

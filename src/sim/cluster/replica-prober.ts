@@ -1,0 +1,153 @@
+import { ignore } from '../../common/assert.js'
+import { compareBytes, fromUtf8 } from '../../common/bytes.js'
+import type { PeerId, Ts } from '../../common/ids.js'
+import { endWithin } from '../../common/region.js'
+import { tsZero } from '../../common/ts-codec.js'
+import type { PdClient } from '../../pd/api.js'
+import type { RpcChannel } from '../../transport/api.js'
+import { openChannel } from '../../transport/rpc-channel.js'
+import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
+import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
+import { noExtras } from '../../wire/context.js'
+import { protocolVersion } from '../../wire/messages.js'
+import type { Hello, PeerInfo, RequestExtras } from '../../wire/messages.js'
+import { OracleFailure } from '../failure.js'
+import type { SimRandom } from '../random.js'
+import type { SimEnv } from '../sim-env.js'
+import type { Scene } from './scene.js'
+import type { StoreHost } from './store-host.js'
+
+const file = 'sim/cluster/replica-prober.ts'
+const meanMs = 70
+/** Longer than a slow disk takes. */
+const timeoutMs = 8_000
+const txnRange = { start: engineKeyOf('t'), end: engineKeyOf('u') }
+
+interface Replica {
+  readonly host: StoreHost
+  readonly info: PeerInfo
+}
+
+interface Scanned {
+  readonly who: string
+  readonly regionId: number
+  readonly ts: Ts
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+  /** `key=value`, in order. */
+  readonly rows: readonly string[]
+}
+
+/** `ts` was given out when a leader of `term` had been elected. */
+interface Succession {
+  readonly term: number
+  ts: Ts | undefined
+}
+
+/**
+ * Scans the keys of transactions on any replica, at the edges of what it may answer: at its safe timestamp, at its safe point, and at PD's
+ * now by way of its leader. In the end each answer is compared with all versions that there ever were.
+ */
+export class ReplicaProber {
+  readonly #random: SimRandom
+  readonly #channels = new Map<string, RpcChannel>()
+  readonly #scanned: Scanned[] = []
+  /** Leaders that did not know of their successor. */
+  readonly #deposed = new Map<PeerId, Succession>()
+
+  constructor(readonly world: Scene, readonly env: SimEnv, readonly pd: PdClient, readonly replicas: () => readonly Replica[]) {
+    this.#random = world.random.fork('replica-prober')
+  }
+
+  /** Until the cluster is healed. */
+  start(): void {
+    this.world.scheduler.after(this.#random.exponential(meanMs), () => {
+      if (this.world.isHealed) return
+      this.env.node.enter(this.env, () => { this.#act() })
+      this.start()
+    })
+  }
+
+  #act(): void {
+    const replicas = this.replicas().filter(({ info }) => info.region.regionId !== 0)
+    this.#checkDeposed(replicas.filter(({ info }) => info.role === 'leader'))
+    if (this.world.txnKeys.length === 0) return
+    const replica = this.#random.pick(replicas.filter(({ info }) => rangeIn(info) !== undefined))
+    if (replica === undefined) return
+    const { host, info } = replica
+    const edge = this.#random.pick(['safe ts', 'safe point', 'now'])
+    if (edge === 'now') this.#withNow(ts => { this.#scan(replica, ts, 'replica') })
+    else if (edge === 'safe ts') this.#scan(replica, host.safeTs(info.region), 'stale')
+    else this.#scan(replica, host.store?.safePoint ?? tsZero, 'replica')
+  }
+
+  #withNow(use: (ts: Ts) => void): void { this.pd.tso(1).then(use, (error: unknown) => { ignore(error, 'PD may be down') }) }
+
+  /** A successor rarely commits within the moment in which that would show, so the promise itself is judged. */
+  #checkDeposed(leaders: readonly Replica[]): void {
+    for (const { host, info: { region, peerId, term } } of leaders) {
+      const successors = leaders.filter(({ info }) => info.region.regionId === region.regionId && info.term > term)
+      if (successors.length === 0) continue
+      // What they know, they may have told it.
+      const isOwn = successors.every(one => one.host.safeTs(region) < host.safeTs(region))
+      const known = this.#deposed.get(peerId)
+      if (known === undefined || known.term <= term) {
+        const succession: Succession = { term: successors[0]!.info.term, ts: undefined }
+        this.#deposed.set(peerId, succession)
+        this.#withNow(ts => { succession.ts = ts })
+      } else if (isOwn && known.ts !== undefined && host.safeTs(region) >= known.ts) {
+        const text = `${host.node.name} leads term ${term} and calls ${host.safeTs(region)} safe; term ${known.term} was led at ${known.ts}`
+        throw new OracleFailure('a deposed leader does not advance its safe timestamp', file, text, [region.regionId])
+      }
+    }
+  }
+
+  #scan({ host, info }: Replica, ts: Ts, readMode: RequestExtras['readMode']): void {
+    if (ts === tsZero) return
+    const { region: { regionId, epoch }, peerId } = info
+    const range = rangeIn(info)!
+    const who = `${host.node.name}, ${readMode} read at ${Math.round(this.world.scheduler.now)} ms`
+    this.#channel(host).send('KvScan', {
+      context: { regionId, epoch, peerId, timeoutMs, extras: { ...noExtras, readMode } }, ...range,
+      at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+      isReverse: false, rowsMax: 16, keysOnly: false, sampleStep: 0,
+    }, { timeoutMs }, answer => {
+      if (!answer.answered || !answer.result.ok || answer.result.value.errors.length > 0) return
+      const { rows, resume = range.end } = answer.result.value
+      const texts = rows.unpack().map(({ key, value }) => `${textOfKey(key)}=${fromUtf8(value)}`)
+      this.#scanned.push({ who, regionId, ts, start: range.start, end: resume, rows: texts })
+    })
+  }
+
+  #channel({ address }: StoreHost): RpcChannel {
+    const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
+    const channel = this.#channels.get(address) ?? openChannel({ env: this.env, address, hello })
+    this.#channels.set(address, channel)
+    return channel
+  }
+
+  /** @param versions  in key order, newest first @throws OracleFailure */
+  check(versions: readonly StoredVersion[]): void {
+    const keys = [...new Set(versions.map(({ key }) => key))]
+      .map(key => ({ key, engineKey: engineKeyOf(key), own: versions.filter(version => version.key === key) }))
+    for (const { who, regionId, ts, start, end, rows } of this.#scanned) {
+      const expected = keys.flatMap(({ key, engineKey, own }) => {
+        const value = own.find(({ commitTs }) => commitTs <= ts)?.value
+        return value === undefined || compareBytes(engineKey, start) < 0 || compareBytes(engineKey, end) >= 0 ? [] : `${key}=${value}`
+      })
+      if (rows.join() === expected.join()) continue
+      const text = `${who}: at ${ts} it shows ${without(rows, expected)} in place of ${without(expected, rows)}`
+      throw new OracleFailure('a snapshot is the same wherever it is read', file, text, [regionId])
+    }
+  }
+}
+
+const without = (rows: readonly string[], others: readonly string[]): string =>
+  rows.filter(row => !others.includes(row)).map(row => row.slice(0, 200)).join(' ') || 'nothing'
+
+/** undefined: the region holds no key of a transaction. */
+function rangeIn({ region }: PeerInfo): typeof txnRange | undefined {
+  const start = compareBytes(region.startKey, txnRange.start) > 0 ? region.startKey : txnRange.start
+  const end = endWithin(txnRange.end, region)
+  return compareBytes(start, end) < 0 ? { start, end } : undefined
+}
