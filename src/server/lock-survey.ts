@@ -33,7 +33,7 @@ export const surveyLocks = (store: StoreApi, env: Env, txns: Txns): RpcHandler<'
       }, rpc)
     }
     const look = (region: Region): void => {
-      txns.isFree(region.regionId, maxTs, isFree => {
+      txns.isFree(region, maxTs, isFree => {
         if (isFree) end(region, true)
         else ask(region)
       })

@@ -48,10 +48,11 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns): RpcHandler
 /** Of all replicas here with a key in [start, end). */
 function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8Array): Ts {
   let lowest: Ts | undefined
-  for (const { region: { regionId, startKey, endKey } } of store.peers(0)) {
+  for (const { region } of store.peers(0)) {
+    const { startKey, endKey } = region
     const isBeside = (end.length > 0 && compareBytes(startKey, end) >= 0) || (endKey.length > 0 && compareBytes(endKey, start) <= 0)
     if (isBeside) continue
-    const safeTs = txns.safeTs(regionId)
+    const safeTs = txns.safeTs(region)
     if (lowest === undefined || safeTs < lowest) lowest = safeTs
   }
   return lowest ?? tsZero

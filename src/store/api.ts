@@ -120,6 +120,8 @@ export interface RegionObserver {
    * @param index  of the entry, in the log of the region that was cut
    */
   onSplit?(regions: readonly Region[], index: LogIndex): void
+  /** Of a region that is led here: a split, or the beginning of its merge, is in the log and not applied. It may come to nothing. */
+  onReshaping?(regionId: RegionId, index: LogIndex): void
   /** Others are members of the region, or in other roles. Told by every replica. */
   onMembers?(region: Region): void
   /** The replica here has heard of a newer term, and has told nobody yet. */

@@ -95,10 +95,11 @@ export class Merges {
   }
 
   #prepare(source: Peer, targetId: RegionId): string | undefined {
-    const { shared: { peers, env }, turn } = this.#ports
+    const { shared: { peers, env, observers }, turn } = this.#ports
     const wish = { target: targetId, epoch: peers.get(targetId)!.region!.epoch }
     const data = encodePrepareMerge(wish, source.region!.epoch, Math.floor(env.clock.wallMs()))
     if (!source.proposeShape(data, () => { this.#thaw(source) })) return 'the leader takes no proposals now'
+    observers.reshaping(source)
     env.log('info', 'merge.prepare', { region: source.regionId, target: targetId })
     turn.markDirty(source)
     return undefined

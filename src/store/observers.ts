@@ -35,11 +35,17 @@ export class Observers {
     }
   }
 
-  leading({ regionId, state, node: { term }, isMerging }: Peer): void {
+  leading(peer: Peer): void {
+    const { regionId, state, node: { term }, isMerging } = peer
     if (state === undefined || isMerging || this.#led.get(regionId) === term) return
     this.following(regionId)
     this.#led.set(regionId, term)
     for (const observer of this.#all) observer.onLeading?.(state.region, term, state.appliedIndex)
+    if (peer.shapeIndex > state.appliedIndex) this.reshaping(peer)
+  }
+
+  reshaping({ regionId, shapeIndex }: Peer): void {
+    if (this.#led.has(regionId)) for (const observer of this.#all) observer.onReshaping?.(regionId, shapeIndex)
   }
 
   following(regionId: RegionId): void {

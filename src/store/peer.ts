@@ -417,6 +417,12 @@ export class Peer {
     else if (this.pending.isWatched && this.#epochEnds <= (this.state?.appliedIndex ?? 0)) this.pending.committed(entry)
   }
 
+  /** What it proposed may be cut from the log. */
+  onDeposed(): void {
+    this.driver.endLease()
+    this.shapeIndex = logIndex(0)
+  }
+
   /** A committed entry of our own term: a quorum has answered what was sent when it was proposed. */
   onCommitted(index: LogIndex, entryTerm: Term): void {
     if (!this.isLeader || entryTerm !== this.node.term) return

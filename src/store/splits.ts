@@ -76,7 +76,8 @@ export class Splits {
       this.#shared.deps.pd.reportSplit(applied.regions)
       done(ok(applied.regions))
     })
-    if (!isProposed) done(err(peer.dropReason()))
+    if (isProposed) this.#shared.observers.reshaping(peer)
+    else done(err(peer.dropReason()))
     this.#turn.markDirty(peer)
   }
 }

@@ -292,7 +292,7 @@ class Store implements StoreApi {
       for (const one of peer.region?.peers ?? []) peer.heardFrom.set(one.peerId, now)
       peer.lastReadMs = now
     } else {
-      peer.driver.endLease()
+      peer.onDeposed()
       this.#turn.refuseReads(peer)
       this.#shared.observers.following(peer.regionId)
     }

@@ -56,7 +56,7 @@ export class ReplicaReads {
       if (tooOld === undefined) answer(view, at)
       else refused(tooOld)
     }
-    const index = this.#safe.indexFor(regionId, read.at.ts)
+    const index = this.#safe.indexFor(context, read.at.ts)
     if (index !== undefined) {
       this.#store.readReplica(context, range, index, viewed => {
         if (viewed.ok) seen(viewed.value, ofSafe(read.at))
@@ -65,7 +65,7 @@ export class ReplicaReads {
       return true
     }
     if (extras?.readMode === 'stale') {
-      refused(err({ kind: 'DataIsNotReady', regionId, peerId, safeTs: this.#safe.of(regionId) }))
+      refused(err({ kind: 'DataIsNotReady', regionId, peerId, safeTs: this.#safe.of(context).ts }))
       return true
     }
     return this.#leader.ask(context, range, read, { refused, blocked, seen: view => { seen(view, read.at) } })

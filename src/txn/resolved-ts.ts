@@ -20,7 +20,7 @@ import { readRecords } from './records.js'
 export interface LedRegion {
   region: Region
   readonly term: Term
-  /** The last entry in which a transaction wrote, or by which the region was cut. */
+  /** The last entry in which a transaction wrote, or by which the region loses keys: that one from its proposal on. */
   index: LogIndex
   readonly locks: LockIndex
 }
@@ -31,6 +31,8 @@ const pageRows = 1_024
 const pageBytes = 1 << 20
 const againMs = 50
 const timeoutMs = 10_000
+
+type RegionAt = Pick<LedRegion, 'region' | 'index'>
 
 interface LockRows {
   readonly rows: readonly Row[]
@@ -80,7 +82,17 @@ export class ResolvedTs implements RegionObserver {
   onApplied(regionId: RegionId, index: LogIndex, records: Uint8Array): void {
     const led = this.#led.get(regionId)
     if (led?.locks.apply(records) !== true) return
-    led.index = index
+    this.#move(led, index)
+  }
+
+  /** Others may apply it first, and commit in those keys. Whoever relies on what is told from now on has applied it, too, and knows. */
+  onReshaping(regionId: RegionId, index: LogIndex): void {
+    const led = this.#led.get(regionId)
+    if (led !== undefined) this.#move(led, index)
+  }
+
+  #move(led: LedRegion, index: LogIndex): void {
+    if (index > led.index) led.index = index
     this.moving.add(led)
   }
 
@@ -89,9 +101,8 @@ export class ResolvedTs implements RegionObserver {
     const led = this.#led.get(region.regionId)
     if (led === undefined) return
     led.region = region
-    led.index = index
     led.locks.keep(region.startKey, region.endKey)
-    this.moving.add(led)
+    this.#move(led, index)
   }
 
   onMembers(region: Region): void {
@@ -155,7 +166,7 @@ export class ResolvedTs implements RegionObserver {
   }
 
   /** Reads what the engine has, with all that was applied so far. */
-  #see<T>(led: LedRegion, read: (source: RecordSource) => T, done: (found: Result<T, unknown>) => void): void {
+  #see<T>(led: RegionAt, read: (source: RecordSource) => T, done: (found: Result<T, unknown>) => void): void {
     const { region: { regionId, epoch }, index } = led
     const context: RequestContext = { regionId, epoch, peerId: peerId(0), timeoutMs }
     this.#store.readReplica(context, wholeRegion, index, viewed => {
@@ -164,12 +175,12 @@ export class ResolvedTs implements RegionObserver {
     })
   }
 
-  /** @param done  true: with all that was applied so far, nobody who began at `maxTs` or before has a lock there, of any kind */
-  isFree(regionId: RegionId, maxTs: Ts, done: (isFree: boolean) => void): void {
-    const led = this.#led.get(regionId)
+  /** @param done  true: with all that was applied so far, and `index` at least, nobody who began at `maxTs` or before has any lock there */
+  isFree({ region, index }: RegionAt, maxTs: Ts, done: (isFree: boolean) => void): void {
+    const led = this.#led.get(region.regionId)
     if (led === undefined) return done(false)
-    const scan = { start: led.region.startKey, end: led.region.endKey, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
-    this.#see(led, source => scanLocks(source, scan), found => {
+    const scan = { start: region.startKey, end: region.endKey, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
+    this.#see({ region, index: index > led.index ? index : led.index }, source => scanLocks(source, scan), found => {
       done(found.ok && found.value.locks.length === 0 && found.value.resume === undefined)
     })
   }

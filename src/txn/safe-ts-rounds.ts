@@ -47,6 +47,7 @@ interface Told {
 
 interface Measured {
   readonly led: LedRegion
+  readonly version: number
   readonly index: number
   readonly ts: Ts | undefined
   /** A transaction is open. It may have begun after `now` was given out, and holds back the next one. */
@@ -90,7 +91,7 @@ export class SafeTsRounds implements RegionObserver {
 
   onLeading(region: Region): void {
     const led = this.#ports.resolved.get(region.regionId)!
-    const claim = { regionId: region.regionId, term: led.term, index: 0, ts: tsZero, isOpen: false }
+    const claim = { regionId: region.regionId, term: led.term, version: 0, index: 0, ts: tsZero, isOpen: false }
     this.#told.set(region.regionId, { led, change: claim, doubts: undefined })
     this.#tell(region.peers, claim)
   }
@@ -137,8 +138,9 @@ export class SafeTsRounds implements RegionObserver {
       this.#now = now
       resolved.moveLocked()
       resolved.checkLarge()
-      const measured = [...resolved.moving].map((led): Measured =>
-        ({ led, index: led.index, ts: resolved.upTo(led, now), isLocked: led.locks.oldest !== undefined }))
+      const measured = [...resolved.moving].map((led): Measured => ({
+        led, version: led.region.epoch.version, index: led.index, ts: resolved.upTo(led, now), isLocked: led.locks.oldest !== undefined,
+      }))
       // Whatever changes from now on is looked at in the next round.
       resolved.moving.clear()
       this.#ask(answered => {
@@ -233,17 +235,17 @@ export class SafeTsRounds implements RegionObserver {
     if (stream !== undefined && !safe.learn(this.#next(own, stream), own).ok) stream.isNew = true
   }
 
-  #advance(told: Told, { led, index, ts, isLocked }: Measured, now: Ts): void {
+  #advance(told: Told, { led, version, index, ts, isLocked }: Measured, now: Ts): void {
     const { change } = told
     const isOpen = ts === now && !isLocked
     const known = change.isOpen ? this.#closedTs : change.ts
     if (!isOpen) this.#ports.resolved.moving.add(led)
-    if (isOpen ? change.isOpen && change.index === index : ts! <= known) {
+    if (version === change.version && (isOpen ? change.isOpen && change.index === index : ts! <= known)) {
       // Held back where it was, whatever comes for all.
       if (!isOpen) this.#hold(told)
       return
     }
-    told.change = { ...change, index, ts: ts!, isOpen }
+    told.change = { ...change, version, index, ts: ts!, isOpen }
     this.#tell(led.region.peers, told.change)
   }
 

@@ -1,6 +1,7 @@
 import type { ServerError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
+import type { Region } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { tsZero } from '../common/ts-codec.js'
@@ -17,8 +18,15 @@ interface Source {
   readonly doubted: Set<RegionId>
 }
 
-/** Nothing is committed any more at `ts` or below but what the region's log has up to `index`: true for ever, whoever says it. */
+/** A region in one of its epochs. */
+type RegionInEpoch = Pick<Region, 'regionId' | 'epoch'>
+
+/**
+ * Nothing is committed any more at `ts` or below but what the region's log has up to `index`: true for ever, whoever says it, of the keys
+ * that the region had in this `version` of its epoch. A later one may have taken a neighbour, with transactions that are still open.
+ */
 interface Fact {
+  readonly version: number
   readonly ts: Ts
   readonly index: LogIndex
 }
@@ -30,7 +38,7 @@ interface Known {
   readonly before: Fact
 }
 
-const nothing: Fact = { ts: tsZero, index: logIndex(0) }
+const nothing: Fact = { version: 0, ts: tsZero, index: logIndex(0) }
 
 /**
  * Up to which timestamps the replicas of this store can answer reads without a word to anybody. Leaders tell (safe-ts-rounds.ts) what
@@ -65,16 +73,17 @@ export class SafeTs implements RegionObserver {
   #change(source: Source, change: SafeTsChange): void {
     const regionId = change.regionId
     const known = this.#regions.get(regionId)
-    if (known !== undefined && known.change.term > change.term) return
     const term = this.#store.termOf(regionId)
-    if (term === undefined || term > change.term) source.doubted.add(regionId)
-    if (term !== undefined) this.#regions.set(regionId, { source, change, before: known === undefined ? nothing : factOf(known) })
+    const isSuperseded = known !== undefined && known.change.term > change.term
+    if (term === undefined || term > change.term || isSuperseded) source.doubted.add(regionId)
+    if (term === undefined || isSuperseded) return
+    if (known !== undefined && known.source !== source) this.onTerm(regionId, change.term as Term)
+    this.#regions.set(regionId, { source, change, before: known === undefined ? nothing : factOf(known) })
   }
 
   /** Its source speaks of it no longer. */
   #settle(known: Known): void {
-    const { ts, index } = factOf(known)
-    this.#regions.set(known.change.regionId, { ...known, change: { ...known.change, ts, index, isOpen: false } })
+    this.#regions.set(known.change.regionId, { ...known, change: { ...known.change, ...factOf(known), isOpen: false } })
   }
 
   onTerm(regionId: RegionId, term: Term): void {
@@ -87,23 +96,24 @@ export class SafeTs implements RegionObserver {
     this.#regions.delete(regionId)
   }
 
-  /** 0: none. */
-  of(regionId: RegionId): Ts {
+  /** The latest that is known; its `ts` is 0 when nothing is. */
+  of({ regionId, epoch }: RegionInEpoch): Fact {
     const known = this.#regions.get(regionId)
-    return known === undefined ? tsZero : factOf(known).ts
+    const fact = known === undefined ? nothing : factOf(known)
+    return fact.version >= epoch.version ? fact : nothing
   }
 
   /** @returns the entry up to which a replica must have come to answer reads at `ts`; undefined: something may be missing yet */
-  indexFor(regionId: RegionId, ts: Ts): LogIndex | undefined {
-    const known = this.#regions.get(regionId)
-    if (known === undefined) return undefined
-    if (ts <= known.before.ts) return known.before.index
-    const { ts: safeTs, index } = factOf(known)
-    return ts <= safeTs ? index : undefined
+  indexFor(region: RegionInEpoch, ts: Ts): LogIndex | undefined {
+    const before = this.#regions.get(region.regionId)?.before
+    if (before === undefined) return undefined
+    const fact = ts <= before.ts && before.version >= region.epoch.version ? before : this.of(region)
+    return ts <= fact.ts ? fact.index : undefined
   }
 }
 
-function factOf({ source, change: { ts, index, isOpen }, before }: Known): Fact {
+function factOf({ source, change: { version, ts, index, isOpen }, before }: Known): Fact {
   const now = isOpen && source.closedTs > ts ? source.closedTs : ts
-  return now > before.ts ? { ts: now, index: logIndex(index) } : before
+  const isNewer = version > before.version ? now > tsZero : now > before.ts
+  return isNewer ? { version, ts: now, index: logIndex(index) } : before
 }

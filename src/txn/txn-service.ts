@@ -3,6 +3,7 @@ import type { RequestError, ServerError } from '../common/errors.js'
 import type { KeyError } from '../common/key-error.js'
 import { storeId, ts } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
+import type { Region } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
@@ -68,12 +69,12 @@ export interface TxnPorts {
 export interface Txns {
   readonly handlers: RpcHandlers
   /** Up to there the replica here answers reads without asking anybody; 0: it does not. */
-  safeTs(regionId: RegionId): Ts
+  safeTs(region: Region): Ts
   /**
    * @param done  true: no transaction that began at `maxTs` or before has a lock in this region, which was led here a moment ago. Asks
    *   nobody, and wakes nobody
    */
-  isFree(regionId: RegionId, maxTs: Ts, done: (isFree: boolean) => void): void
+  isFree(region: Region, maxTs: Ts, done: (isFree: boolean) => void): void
   resolved(): ReturnType<SafeTsRounds['report']>
   metrics(): Readonly<Record<string, number>>
 }
@@ -81,8 +82,8 @@ export interface Txns {
 export function openTxns(ports: TxnPorts): Txns {
   const service = new TxnService(ports)
   return {
-    handlers: handlersOf(service), safeTs: regionId => service.safe.of(regionId), resolved: () => service.rounds.report(),
-    isFree: (regionId, maxTs, done) => { service.isFree(regionId, maxTs, done) },
+    handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
+    isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
     metrics: () => ({ ...service.rounds.metrics(), ...service.hub.metrics() }),
   }
 }
@@ -187,8 +188,9 @@ class TxnService {
     store.observe({ onFollowing: wakeAll, onSplit: regions => { wakeAll(regions.at(-1)!.regionId) } })
   }
 
-  isFree(regionId: RegionId, maxTs: Ts, done: (isFree: boolean) => void): void {
-    if (this.safe.of(regionId) >= maxTs) this.#resolved.isFree(regionId, maxTs, done)
+  isFree(region: Region, maxTs: Ts, done: (isFree: boolean) => void): void {
+    const { ts: safeTs, index } = this.safe.of(region)
+    if (safeTs >= maxTs) this.#resolved.isFree({ region, index }, maxTs, done)
     else done(false)
   }
 

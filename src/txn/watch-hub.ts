@@ -11,7 +11,7 @@ import { ChangeLog } from '../mvcc/changes.js'
 import { sampleOf } from '../mvcc/lock-index.js'
 import { lockInfo } from '../mvcc/lock.js'
 import type { RegionObserver, RegionStore } from '../store/api.js'
-import type { Requests } from '../wire/messages.js'
+import type { RequestContext, Requests } from '../wire/messages.js'
 import { checkBounds } from './limits.js'
 import type { LedRegion, ResolvedTs } from './resolved-ts.js'
 import type { SafeTs } from './safe-ts.js'
@@ -186,9 +186,8 @@ export class WatchHub implements RegionObserver {
   /** Nobody else has led when `now` was given out, if we can say so now. */
   #ask(region: WatchedRegion, now: Ts): void {
     const { led, log } = region
-    const { regionId, epoch } = led.region
     const { store, resolved, env } = this.#ports
-    store.read({ regionId, epoch, peerId: peerId(0), timeoutMs: 1_000 }, wholeRegion, viewed => {
+    store.read(contextOf(led), wholeRegion, viewed => {
       if (!viewed.ok || !resolved.isLed(led) || region.log !== log) return
       log.begin(now)
       const upTo = resolved.upTo(led, now)
@@ -227,12 +226,22 @@ export class WatchHub implements RegionObserver {
         this.#regions.delete(regionId)
         continue
       }
-      // Where nothing happens this costs no question.
-      if (region.log.hasBegun) this.#resolve(region, this.#ports.safe.of(regionId))
+      this.#followSafeTs(region)
       for (const poll of region.polls) if (poll.untilMs <= nowMs) this.#expire(region, poll)
       bytes += region.log.bytes
       if (bytes > storeBytesMax) region.log = new ChangeLog(regionBytesMax)
     }
+  }
+
+  /** Where nothing happens this costs no question. A successor may have said it, of entries that are not here. */
+  #followSafeTs(region: WatchedRegion): void {
+    const { led, log } = region
+    const { store, safe, resolved } = this.#ports
+    const { ts, index } = safe.of(led.region)
+    if (!log.hasBegun || ts <= log.mark || index > led.index) return
+    store.readReplica(contextOf(led), wholeRegion, index, viewed => {
+      if (viewed.ok && resolved.isLed(led) && region.log === log) this.#resolve(region, ts)
+    })
   }
 
   #expire({ led, log, polls }: WatchedRegion, poll: Poll): void {
@@ -254,6 +263,8 @@ export class WatchHub implements RegionObserver {
     return { txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#told }
   }
 }
+
+const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({ regionId, epoch, peerId: peerId(0), timeoutMs: 1_000 })
 
 const isNeedy = ({ log, polls }: WatchedRegion): boolean => {
   if (polls.size === 0) return false

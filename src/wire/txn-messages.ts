@@ -43,6 +43,8 @@ export interface SafeTsChange {
   readonly regionId: RegionId
   /** In which the sender leads it. */
   readonly term: number
+  /** Of the region's epoch: it speaks of the keys that the region had then. */
+  readonly version: number
   readonly index: number
   readonly ts: Ts
   /** `ts` is the closedTs that was told with it, and goes on with later ones. */

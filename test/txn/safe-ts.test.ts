@@ -1,10 +1,13 @@
 /** Up to when replicas answer by themselves: exact or not at all, whoever leads, dies, or holds a lock. */
 import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
+import { regionId, storeId, term } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/ts-codec.js'
+import { SafeTs } from '../../src/txn/safe-ts.js'
 import { noExtras } from '../../src/wire/context.js'
 import type { RequestExtras } from '../../src/wire/messages.js'
+import { swap } from '../store/kit.js'
 import type { Machine } from '../store/kit.js'
 import { key, put, TxnStores } from './stores.js'
 import type { Asked } from './stores.js'
@@ -123,7 +126,7 @@ t.test('a leader that was deposed and hears nothing closes nothing: others may h
   const commitTs = write(stores, 'row', 'two')
   cluster.world.runFor(5_000)
   t.equal(valueAt(stores, 'row', commitTs, old), undefined)
-  t.ok(stores.txnsOf(old).safeTs(cluster.region().regionId) < commitTs)
+  t.ok(stores.txnsOf(old).safeTs(cluster.region()) < commitTs)
   for (const machine of followers(stores)) if (machine !== old) t.equal(valueAt(stores, 'row', commitTs, machine), 'two')
   cluster.cut.clear()
   cluster.world.runFor(4_000)
@@ -137,7 +140,7 @@ t.test('regions that are cut, and led by others, go on: nothing goes back', t =>
   write(stores, 'row', 'one')
   cluster.world.runFor(2_000)
   const [follower] = followers(stores) as [Machine]
-  const lowest = (): Ts => follower.store!.peers(0).map(({ region }) => stores.txnsOf(follower).safeTs(region.regionId))
+  const lowest = (): Ts => follower.store!.peers(0).map(({ region }) => stores.txnsOf(follower).safeTs(region))
     .reduce((low, ts) => ts < low ? ts : low)
   let last = lowest()
   t.ok(last > tsZero)
@@ -164,5 +167,43 @@ t.test('an idle region costs no word of its own', t => {
   t.ok(stores.told.length > 0)
   t.same(stores.told.filter(({ changes }) => changes.length > 0), [])
   t.ok(stores.told.length <= 12 * 2 * cluster.machines.length, `${stores.told.length} messages in 10 s, to two others each`)
+  t.end()
+})
+
+t.test('a leader that has not applied its own split shows nothing old of the keys that others lead by now', t => {
+  const stores = new TxnStores()
+  const { cluster } = stores
+  write(stores, 'a', 'one')
+  cluster.world.runFor(2_000)
+  const slow = cluster.leader()!
+  // A condition waits for the engine, and all entries behind it.
+  slow.isStalled = true
+  cluster.put(slow, 'raw', 'value')
+  cluster.world.runFor(20)
+  cluster.write(slow, 'other', swap('other', 'old', 'new'), cluster.region())
+  slow.store!.splitRegion(cluster.context(cluster.region()), [key('m')], () => {})
+  cluster.world.runFor(500)
+  const child = cluster.at('x\0\0\0a')
+  const leader = cluster.elect(child)
+  t.same([leader === slow, slow.store!.peers(0).length], [false, 1])
+  const [context, startTs] = [cluster.context(cluster.region(child)), stores.now()]
+  stores.answerOf(stores.send('KvPrewrite', { ...stores.prewriteOf(startTs, [put('a', 'two')]), context }, leader))
+  const commitTs = stores.now()
+  stores.answerOf(stores.send('KvCommit', { context, keys: [key('a')], startTs, commitTs }, leader))
+  cluster.world.runFor(2_000)
+  const asked = get(stores, 'a', commitTs, slow)
+  cluster.world.until(() => asked.result !== undefined, 5_000)
+  t.equal(asked.result?.ok, false)
+  t.end()
+})
+
+t.test('a leader is doubted as often as it speaks, also by who has heard from its successor', t => {
+  const safe = new SafeTs({ termOf: () => term(7) })
+  const tell = (from: number, sequence: number, inTerm: number): unknown => safe.learn({
+    sequence, isAll: sequence === 1, closedTs: tsZero,
+    changes: [{ regionId: regionId(1), term: inTerm, version: 1, index: 9, ts: tsZero, isOpen: false }],
+  }, storeId(from))
+  t.same(tell(2, 1, 7), { ok: true, value: { doubted: [] } })
+  for (const sequence of [1, 2]) t.same(tell(1, sequence, 6), { ok: true, value: { doubted: [1] } })
   t.end()
 })

@@ -74,7 +74,7 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   SurveyLocks: [{ maxTs: ts(2n ** 60n) }],
   KvWatch: [{ context, start: key, end: emptyBytes, after: startTs, afterKey: primary, wanted: commitTs, waitMs: 1_000 }],
   GetSafeTs: [{ start: key, end: emptyBytes }],
-  TellSafeTs: [{ sequence: 7, isAll: true, closedTs: startTs, changes: [{ regionId: regionId(7), term: 3, index: 9, ts: commitTs, isOpen: true }] },
+  TellSafeTs: [{ sequence: 7, isAll: true, closedTs: startTs, changes: [{ regionId: regionId(7), term: 3, version: 2, index: 9, ts: commitTs, isOpen: true }] },
     { sequence: 8, isAll: false, closedTs: tsZero, changes: [] }],
   KvReadIndex: [{ context, reads: [{ at, keys: [key, primary], isRange: false }, { at: bareAt, keys: [key, emptyBytes], isRange: true }] },
     { context, reads: [] }],

@@ -38,7 +38,7 @@ export class StoreHost {
   get identity(): StoreIdentity | undefined { return this.#assembly?.identity }
   get spooledFiles(): number { return this.#spool.files }
   get address(): string { return `${this.node.name}:${firstPort + this.#generation}` }
-  safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region.regionId) ?? tsZero }
+  safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region) ?? tsZero }
 
   /** The process is gone. Others still know who it was. */
   ended(): void { if (this.#assembly !== undefined) this.#assembly.store = undefined }

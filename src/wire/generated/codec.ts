@@ -2864,7 +2864,8 @@ export function writeSafeTsChange(w: FrameWriter, v: SafeTsChange): number {
   w.setU64(t + 12, v.term)
   w.setU64(t + 20, v.index)
   w.setBig(t + 28, v.ts)
-  w.setU8(t + 36, v.isOpen ? 1 : 0)
+  w.setU8(t + 44, v.isOpen ? 1 : 0)
+  w.setU64(t + 36, v.version)
   return t
 }
 
@@ -2876,6 +2877,7 @@ export function readSafeTsChange(r: BodyReader, t: number): SafeTsChange {
     index: r.fieldU64(t, vt, 8) as never,
     ts: r.fieldBig(t, vt, 10) as never,
     isOpen: r.fieldU8(t, vt, 12) !== 0,
+    version: r.fieldU64(t, vt, 14) as never,
   }
 }
 

@@ -1584,13 +1584,14 @@ export const kvReadIndexResponseLayout: Layout = {
 }
 
 export const safeTsChangeLayout: Layout = {
-  name: 'SafeTsChange', isResponse: false, tableBytes: 40, vtable: [14, 40, 4, 12, 20, 28, 36],
+  name: 'SafeTsChange', isResponse: false, tableBytes: 48, vtable: [16, 48, 4, 12, 20, 28, 44, 36],
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'term', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'index', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'ts', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isOpen', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'version', slot: 14, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -5669,8 +5669,13 @@ isOpen():boolean {
   return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
 }
 
+version():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
 static startSafeTsChange(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
@@ -5693,18 +5698,23 @@ static addIsOpen(builder:flatbuffers.Builder, isOpen:boolean) {
   builder.addFieldInt8(4, +isOpen, +false);
 }
 
+static addVersion(builder:flatbuffers.Builder, version:bigint) {
+  builder.addFieldInt64(5, version, BigInt('0'));
+}
+
 static endSafeTsChange(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createSafeTsChange(builder:flatbuffers.Builder, regionId:bigint, term:bigint, index:bigint, ts:bigint, isOpen:boolean):flatbuffers.Offset {
+static createSafeTsChange(builder:flatbuffers.Builder, regionId:bigint, term:bigint, index:bigint, ts:bigint, isOpen:boolean, version:bigint):flatbuffers.Offset {
   SafeTsChange.startSafeTsChange(builder);
   SafeTsChange.addRegionId(builder, regionId);
   SafeTsChange.addTerm(builder, term);
   SafeTsChange.addIndex(builder, index);
   SafeTsChange.addTs(builder, ts);
   SafeTsChange.addIsOpen(builder, isOpen);
+  SafeTsChange.addVersion(builder, version);
   return SafeTsChange.endSafeTsChange(builder);
 }
 
