@@ -134,8 +134,11 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
     } else if (more) {
       this.#end = concatBytes(prefix, last!.key)
       this.#behind = engineKeyOf(this.#end)
-    } else if (compareBytes(region.startKey, engineKeyOf(this.#start)) > 0) this.#behind = region.startKey
-    else this.#end = this.#start
+    } else if (compareBytes(region.startKey, engineKeyOf(this.#start)) > 0) {
+      // The next region may have taken this one by the time it is asked.
+      this.#end = firstKey(this.#start, this.#end, region.startKey)
+      this.#behind = region.startKey
+    } else this.#end = this.#start
     return rows
   }
 }

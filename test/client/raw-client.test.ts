@@ -170,6 +170,22 @@ t.test('regions split and leaders move during a scan', async t => {
   t.equal(rest, letters.slice(2).join(''))
 })
 
+t.test('regions are merged during a scan, behind any row', async t => {
+  for (const isReverse of [false, true]) {
+    for (const letter of 'eflmst') {
+      const { cluster, env, raw } = await filled()
+      const seen: string[] = []
+      await env.settle((async () => {
+        for await (const { key } of isReverse ? raw.reverseScan() : raw.scan()) {
+          seen.push(fromUtf8(key))
+          if (seen.at(-1) === letter) cluster.reshape([makeRegion(2, '', '', 9)], true)
+        }
+      })())
+      t.equal(seen.join(''), (isReverse ? letters.toReversed() : letters).join(''))
+    }
+  }
+})
+
 t.test('a scan in random regions equals a sorted list', async t => {
   const bound = fc.option(fc.constantFrom(...letters), { nil: undefined })
   await fc.assert(fc.asyncProperty(
