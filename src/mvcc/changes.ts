@@ -96,7 +96,8 @@ export class ChangeLog {
 
   /** Up to there everything is final. */
   get mark(): Ts { return this.#mark }
-  get hasWaiting(): boolean { return this.#waiting.size > 0 }
+  /** May something be committed that is not final? Of the time before it began nobody knows. */
+  get isPending(): boolean { return this.#waiting.size > 0 || this.#floor === undefined || this.#mark < this.#floor.ts }
   get bytes(): number { return this.#waitingBytes + this.#finalBytes }
   /** More is committed than can be held: begin anew. */
   get isOverfull(): boolean { return this.#waitingBytes > this.#bytesMax }

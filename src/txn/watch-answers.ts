@@ -4,6 +4,7 @@ import { peerId } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/key-error.js'
 import { wholeRegion } from '../common/key-range.js'
+import type { Epoch } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { ServerError } from '../common/errors.js'
@@ -35,6 +36,8 @@ export type AnswerWatch = (answer: WatchAnswer) => void
 /** What somebody watches, and how far he has come. */
 export interface Watched {
   readonly led: LedRegion
+  /** In which the region had all of the range. */
+  readonly epoch: Epoch
   readonly start: Uint8Array
   /** Within the region. */
   readonly end: Uint8Array
@@ -121,10 +124,11 @@ export class WatchAnswers {
     const search = this.#searches.shift()
     if (search === undefined) return
     this.#searching++
-    const { watched: { led, start, end, cursor }, upTo, done } = search
-    this.#look(led, new PastChanges(cursor, upTo, start, end, answerBytesMax), found => {
+    const { watched: { start, end, cursor }, upTo, done } = search
+    this.#look(search.watched, new PastChanges(cursor, upTo, start, end, answerBytesMax), found => {
       this.#searching--
-      this.#searchNext()
+      // In a turn of its own: thousands may wait, and each may end at once.
+      if (this.#searches.length > 0) this.#env.defer(() => { this.#searchNext() })
       if (!found.ok) done(found)
       else this.#withValues(search.watched, found.value.result, done)
     })
@@ -136,19 +140,20 @@ export class WatchAnswers {
     return neededTs(cursor) < safePoint ? err({ kind: 'BelowSafePoint', safeTs: safePoint }) : undefined
   }
 
-  #look(led: LedRegion, past: PastChanges, done: (found: Result<PastChanges, ServerError>) => void): void {
-    this.#see(led, source => past.look(source), found => {
+  #look(watched: Watched, past: PastChanges, done: (found: Result<PastChanges, ServerError>) => void): void {
+    this.#see(watched, source => past.look(source), found => {
       if (!found.ok) return done(found)
       past.take(found.value)
       if (past.isDone) done(ok(past))
-      else this.#env.defer(() => { this.#look(led, past, done) })
+      else this.#env.defer(() => { this.#look(watched, past, done) })
     })
   }
 
   /** As many as fit: a value may be as large as an answer. */
-  #withValues({ led, cursor }: Watched, part: Part, done: AnswerWatch): void {
+  #withValues(watched: Watched, part: Part, done: AnswerWatch): void {
+    const { cursor } = watched
     if (part.changes.every(({ value }) => value !== undefined)) return done(this.tooOld(cursor) ?? watchAnswer(part))
-    this.#see(led, source => {
+    this.#see(watched, source => {
       const changes: Change[] = []
       let bytes = 0
       for (const change of part.changes) {
@@ -162,8 +167,8 @@ export class WatchAnswers {
     }, found => { done(found.ok ? this.tooOld(cursor) ?? watchAnswer(found.value) : found) })
   }
 
-  #see<T>(led: LedRegion, read: (source: RecordSource) => T, done: (found: Result<T, ServerError>) => void): void {
-    const { region: { regionId, epoch }, index } = led
+  #see<T>({ led, epoch }: Watched, read: (source: RecordSource) => T, done: (found: Result<T, ServerError>) => void): void {
+    const { region: { regionId }, index } = led
     this.#store.readReplica({ regionId, epoch, peerId: peerId(0), timeoutMs }, wholeRegion, index, viewed => {
       if (viewed.ok) readRecords(viewed.value, true, read, done)
       else done(err(viewed.error))

@@ -1,4 +1,4 @@
-import type { Env } from '../common/env.js'
+import type { Env, Timer } from '../common/env.js'
 import { emptyBytes } from '../common/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { peerId } from '../common/ids.js'
@@ -33,8 +33,11 @@ const idleMs = 10_000
 const waitMsMax = 30_000
 /** A lock that stands in the way for longer is shown to watchers: its transaction may have nobody left who ends it. */
 const heldMsMin = 1_500
+/** Questions stay when whoever asked has left, so the limits of connections do not bound them. */
+const openMax = 65_536
 const rawMode = 0x72
 
+const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: `${openMax} watchers wait on this store already`, backoffMs: 200 })
 const noVersions = err<ServerError>({
   kind: 'InvalidArgument', reason: 'raw keys have no versions: only those of transactions can be watched',
 })
@@ -57,6 +60,8 @@ interface WatchedRegion {
   readonly led: LedRegion
   log: ChangeLog
   readonly polls: Set<Poll>
+  /** How many of them wait for the mark to reach a timestamp. */
+  wanting: number
   usedAtMs: number
 }
 
@@ -70,6 +75,11 @@ export class WatchHub implements RegionObserver {
   readonly #answers: WatchAnswers
   readonly #regions = new Map<RegionId, WatchedRegion>()
   #isDue = false
+  /** Something has happened since PD was asked: its answer may be too old for that. */
+  #isStirred = false
+  #retry: Timer | undefined
+  /** Questions that are not answered. */
+  #open = 0
   #isSweeping = false
   #answered = 0
   #told = 0
@@ -93,15 +103,22 @@ export class WatchHub implements RegionObserver {
     const cursor = { ts: after, key: afterKey }
     const tooOld = this.#answers.tooOld(cursor)
     if (tooOld !== undefined) return respond(tooOld)
+    if (this.#open >= openMax) return respond(crowded)
+    this.#open++
     const region = this.#regionOf(led)
     const poll: Poll = {
-      led, start, end: endWithin(end, led.region), cursor, wanted, respond,
+      led, epoch: led.region.epoch, start, end: endWithin(end, led.region), cursor, wanted,
       untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
+      respond: answer => {
+        this.#open--
+        respond(answer)
+      },
     }
     region.usedAtMs = this.#nowMs
     if (this.#serve(region, poll)) return
     region.polls.add(poll)
-    if (wanted > region.log.mark || !region.log.hasBegun) this.#soon()
+    if (wanted > 0n) region.wanting++
+    if (isNeedy(region)) this.#soon()
     this.#sweepSoon()
   }
 
@@ -109,7 +126,7 @@ export class WatchHub implements RegionObserver {
     const { regionId } = led.region
     const known = this.#regions.get(regionId)
     if (known?.led === led) return known
-    const region = { led, log: new ChangeLog(regionBytesMax), polls: new Set<Poll>(), usedAtMs: 0 }
+    const region = { led, log: new ChangeLog(regionBytesMax), polls: new Set<Poll>(), wanting: 0, usedAtMs: 0 }
     this.#regions.set(regionId, region)
     return region
   }
@@ -138,7 +155,7 @@ export class WatchHub implements RegionObserver {
     if (region === undefined) return
     region.log.apply(records)
     if (region.log.isOverfull) region.log = new ChangeLog(regionBytesMax)
-    if (region.log.hasWaiting && region.polls.size > 0) this.#soon()
+    if (isNeedy(region)) this.#soon()
   }
 
   onFollowing(regionId: RegionId): void {
@@ -155,12 +172,14 @@ export class WatchHub implements RegionObserver {
     if (region === undefined || region.polls.size === 0) return
     const polls = [...region.polls]
     region.polls.clear()
+    region.wanting = 0
     this.#ports.env.defer(() => { for (const { respond } of polls) respond(err(error)) })
   }
 
   // —— how far all is known
 
   #soon(): void {
+    this.#isStirred = true
     if (this.#isDue) return
     this.#isDue = true
     const gapMs = Math.min(gapMsMax, gapMsMin + this.#answered * gapMsPerAnswer)
@@ -168,32 +187,40 @@ export class WatchHub implements RegionObserver {
     this.#ports.env.setTimer(gapMs, this.#advance)
   }
 
+  #again(): void {
+    this.#retry ??= this.#ports.env.setTimer(againMs, () => {
+      this.#retry = undefined
+      this.#soon()
+    })
+  }
+
   readonly #advance = (): void => {
-    const { timestamps, resolved, env } = this.#ports
+    const { timestamps, resolved } = this.#ports
     // A log that is begun later may lack what was committed since PD has answered.
     const needy = [...this.#regions.values()].filter(isNeedy).map(region => ({ region, log: region.log }))
+    this.#isStirred = false
+    this.#isDue = needy.length > 0
+    if (!this.#isDue) return
     timestamps.fresh(now => {
       this.#isDue = false
-      if (now === undefined) {
-        env.setTimer(againMs, () => { this.#soon() })
-        return
-      }
+      if (now === undefined) return this.#again()
       for (const { region, log } of needy) if (resolved.isLed(region.led) && region.log === log) this.#ask(region, now)
-      if ([...this.#regions.values()].some(region => isNeedy(region) && !needy.some(one => one.region === region))) this.#soon()
+      if (this.#isStirred) this.#soon()
     })
   }
 
   /** Nobody else has led when `now` was given out, if we can say so now. */
   #ask(region: WatchedRegion, now: Ts): void {
     const { led, log } = region
-    const { store, resolved, env } = this.#ports
+    const { store, resolved } = this.#ports
     store.read(contextOf(led), wholeRegion, viewed => {
-      if (!viewed.ok || !resolved.isLed(led) || region.log !== log) return
-      log.begin(now)
-      const upTo = resolved.upTo(led, now)
-      if (upTo !== undefined) this.#resolve(region, upTo)
+      if (!resolved.isLed(led)) return
+      if (viewed.ok && region.log === log) {
+        log.begin(now)
+        this.#resolve(region, resolved.upTo(led, now) ?? log.mark)
+      }
       // A transaction that is open holds it back: it is looked at again when that ends, and now and then.
-      if (isNeedy(region)) env.setTimer(againMs, () => { this.#soon() })
+      if (isNeedy(region)) this.#again()
     })
   }
 
@@ -203,7 +230,7 @@ export class WatchHub implements RegionObserver {
     log.resolve(ts)
     for (const poll of polls) {
       if (!this.#serve(region, poll)) continue
-      polls.delete(poll)
+      forget(region, poll)
       this.#answered++
     }
   }
@@ -244,8 +271,9 @@ export class WatchHub implements RegionObserver {
     })
   }
 
-  #expire({ led, log, polls }: WatchedRegion, poll: Poll): void {
-    polls.delete(poll)
+  #expire(region: WatchedRegion, poll: Poll): void {
+    forget(region, poll)
+    const { led, log } = region
     const { cursor, respond } = poll
     const next = log.reaches(cursor) && log.mark > cursor.ts ? { ts: log.mark, key: emptyBytes } : cursor
     const oldest = led.locks.oldest
@@ -264,11 +292,10 @@ export class WatchHub implements RegionObserver {
   }
 }
 
+function forget(region: WatchedRegion, poll: Poll): void {
+  if (region.polls.delete(poll) && poll.wanted > 0n) region.wanting--
+}
+
 const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({ regionId, epoch, peerId: peerId(0), timeoutMs: 1_000 })
 
-const isNeedy = ({ log, polls }: WatchedRegion): boolean => {
-  if (polls.size === 0) return false
-  if (!log.hasBegun || log.hasWaiting) return true
-  for (const { wanted } of polls) if (wanted > log.mark) return true
-  return false
-}
+const isNeedy = ({ log, polls, wanting }: WatchedRegion): boolean => wanting > 0 || (polls.size > 0 && log.isPending)

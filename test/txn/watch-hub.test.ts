@@ -1,6 +1,7 @@
 /** What a store tells watchers, in virtual time: when, how much, and where somebody else has to go on. */
 import t from 'tap'
 import { compareBytes, emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { regionId } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { tsNext, tsPrevious, tsZero } from '../../src/common/ts-codec.js'
@@ -198,5 +199,47 @@ t.test('two hundred come from the past at once behind a transaction that fits in
   t.same(new Set(watchers.map(({ heard }) => heard)), new Set([rows]))
   t.ok(bytes < 10 << 20, `${bytes} bytes were remembered, of ${rows * value.length}`)
   t.ok(answers.size < 40, `${answers.size} answers were put together`)
+  t.end()
+})
+
+t.test('what was committed between two questions, or behind a lock before anybody watched, is told within 20 ms as well', t => {
+  const stores = new TxnStores()
+  const { next } = stores.answerOf(watch(stores, stores.now()))
+  write(stores, 'row', 'between')
+  t.same(textsOf(stores.answerOf(watch(stores, next), 20)), ['row=between'])
+  stores.transfer()
+  const startTs = stores.now()
+  stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('slow', '1')]))
+  write(stores, 'row', 'behind')
+  const waits = watch(stores, startTs)
+  stores.cluster.world.runFor(10)
+  stores.must('KvBatchRollback', { keys: [key('slow')], startTs })
+  t.same(textsOf(stores.answerOf(waits, 20)), ['row=behind'])
+  t.end()
+})
+
+t.test('a deposed leader does not move its mark by what its successor calls safe', t => {
+  const stores = new TxnStores()
+  const { cluster } = stores
+  const old = cluster.leader()!
+  const { next } = stores.answerOf(watch(stores, stores.now()))
+  const ts = stores.now()
+  const waits = watch(stores, next, { waitMs: 200 })
+  stores.timestampMs = 5_000
+  const change = { regionId: regionId(1), term: cluster.term(old) + 1, version: 1, index: 50, ts, isOpen: false }
+  const from = { remote: 'successor', role: 'store', nodeId: 9, features: 0n, arrivedAtMs: 0 } as const
+  stores.txnsOf(old).handlers.TellSafeTs!({ sequence: 1, isAll: true, closedTs: tsZero, changes: [change] }, () => {}, from)
+  t.ok(stores.answerOf(waits).next < ts, 'it lacks the entries up to 50')
+  t.end()
+})
+
+t.test('questions that wait have a bound', t => {
+  const stores = new TxnStores()
+  const { next } = stores.answerOf(watch(stores, stores.now()))
+  const refused = Array.from({ length: 65_540 }, () => watch(stores, next, { waitMs: 100 })).filter(({ result }) => result !== undefined)
+  t.equal(refused.length, 4)
+  t.match(refused[0], { result: { error: { kind: 'ServerIsBusy' } } })
+  stores.cluster.world.runFor(300)
+  t.equal(watch(stores, next).result, undefined, 'there is room again')
   t.end()
 })
