@@ -132,3 +132,42 @@ t.test('raw keys cannot be watched, and options that make no sense are refused i
   }, { timeoutMs: 1_000 })
   t.match(answer, { result: { ok: false, error: { kind: 'InvalidArgument', reason: /raw keys have no versions/ } } })
 })
+
+t.test('a watch that begins in the moment in which the last one of its keys ends hears what comes', async t => {
+  for (let ticks = 0; ticks < 8; ticks++) {
+    const first = client.watch({ prefix: 'again/' })[Symbol.asyncIterator]()
+    await Promise.all([first.next(), put(['again/key', 'first'])])
+    const ended = first.return!()
+    for (let tick = 0; tick < ticks; tick++) await Promise.resolve()
+    const [found] = await Promise.all([take(client.watch({ prefix: 'again/' }), 1), put(['again/key', `${ticks}`]), ended])
+    t.same(found.map(textOf), [`again/key=${ticks}`])
+  }
+})
+
+t.test('changes may be asked for before the last ones came; a watch is gone through once', async t => {
+  const watch = client.watch({ prefix: 'eager/' })
+  const changes = watch[Symbol.asyncIterator]()
+  const asked = Promise.all([changes.next(), changes.next(), changes.next()])
+  for (const round of '123') await put(['eager/a', round], ['eager/b', round])
+  t.same((await asked).map(({ value }) => textOf(value as Change)), ['eager/a=1', 'eager/b=1', 'eager/a=2'])
+  await changes.return!()
+  t.throws(() => watch[Symbol.asyncIterator](), { code: 'InvalidArgument', message: /once/ })
+})
+
+t.test('what is no place to begin at is refused at once', async t => {
+  for (const from of [null, {}, 5, '5', 1n << 64n, { commitTs: 5n }, { commitTs: 5n, key: {} }]) {
+    t.throws(() => client.watch({ from: from as bigint }), { code: 'InvalidArgument' })
+  }
+})
+
+t.test('a watch from long ago holds its versions at once, whoever watched before', async t => {
+  const own = cluster.connection().client
+  const from = await pd.tso(1)
+  await put(['held/key', 'old'])
+  const watches = [own.watch({ prefix: 'held/', withState: true }), own.watch({ prefix: 'held/', from })].map(one => one[Symbol.asyncIterator]())
+  for (const watch of watches) await watch.next()
+  const isHeld = async (): Promise<boolean> => (await pd.getGcStatus()).barriers.some(({ ts }) => ts === from)
+  for (let tries = 0; tries < 500 && !await isHeld(); tries++) await pause(20)
+  t.ok(await isHeld())
+  for (const watch of watches) await watch.return!()
+})

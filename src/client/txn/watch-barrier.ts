@@ -1,6 +1,7 @@
 import type { Env, Timer } from '../../common/env.js'
 import { toHex } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 
 const ttlMs = 60_000
@@ -20,6 +21,8 @@ export class WatchBarrier {
   readonly #pd: PdClient
   readonly #owner: string
   readonly #places = new Map<object, Place>()
+  /** What PD was asked for last. */
+  #held: Ts | undefined
   #timer: Timer | undefined
 
   constructor(env: Env, pd: PdClient) {
@@ -31,7 +34,7 @@ export class WatchBarrier {
   /** @param ts  all below has been told */
   hold(watch: object, ts: Ts): void {
     this.#places.set(watch, { ts, atMs: this.#env.clock.monotonicMs() })
-    if (this.#timer === undefined) this.#renew()
+    if (this.#held === undefined || ts < this.#held) this.#renew()
   }
 
   release(watch: object): void { this.#places.delete(watch) }
@@ -39,6 +42,7 @@ export class WatchBarrier {
   /** What is held ends by itself. */
   close(): void {
     this.#places.clear()
+    this.#held = tsZero
     this.#timer?.cancel()
   }
 
@@ -49,6 +53,8 @@ export class WatchBarrier {
       if (nowMs - atMs > silentMsMax) this.#places.delete(watch)
       else if (oldest === undefined || ts < oldest) oldest = ts
     }
+    this.#held = oldest
+    this.#timer?.cancel()
     this.#timer = oldest === undefined ? undefined : this.#env.setTimer(renewMs, this.#renew)
     const [owner, reason] = [this.#owner, `${this.#places.size} watching`]
     const asked = oldest === undefined ? this.#pd.dropGcBarrier(owner) : this.#pd.setGcBarrier({ owner, ts: oldest, ttlMs, reason })

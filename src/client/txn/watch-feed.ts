@@ -132,7 +132,7 @@ export class WatchFeed {
       const isLate = markOf(stretch) < wanted
       if (stretch.asking === undefined) {
         if (stretch.bytes < aheadBytesMax || isLate) this.#ask(stretch, isLate ? wanted : tsZero)
-      } else if (isLate && stretch.asking.wanted < wanted) {
+      } else if (isLate && stretch.asking.wanted === tsZero) {
         const { abort } = stretch.asking
         this.#ask(stretch, wanted)
         abort.abort()

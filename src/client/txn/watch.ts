@@ -1,7 +1,7 @@
 import { emptyBytes, textKey } from '../../common/bytes.js'
 import { ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { laterTs, tsPrevious, tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal } from '../arguments.js'
 import type { TxnKeyInput } from '../arguments.js'
@@ -25,7 +25,10 @@ export interface WatchOptions {
    * goes on from its `resolvedTs`, or from the last change that was dealt with.
    */
   readonly from?: bigint | Pick<Change, 'key' | 'commitTs'>
-  /** First what is there, as puts at the moment of the beginning; then what changes. Without `from`. */
+  /**
+   * First what is there, as puts at the moment of the beginning; then what changes. Without `from`; there is no going on from
+   * the middle of the state, so begin again while `resolvedTs` is 0.
+   */
   readonly withState?: boolean
   readonly signal?: AbortSignal
 }
@@ -35,23 +38,30 @@ const waitingBytesMax = 8 << 20
 const overheadBytes = 64
 
 const bytesOf = ({ changes }: Batch): number =>
-  changes.reduce((sum, { key, value }) => sum + overheadBytes + key.length + (value?.length ?? 0), 0)
+  changes.reduce((sum, { key, value }) => sum + overheadBytes + key.length + (value?.length ?? 0), overheadBytes)
 
 /** One feed for all in this process who watch the same from now on. */
 class SharedFeed {
   readonly #listeners = new Set<Listener>()
   /** Of what was told, the latest. */
   #toldTs: Ts
+  isOver = false
 
-  constructor(readonly feed: WatchFeed, from: Ts, onOver: () => void) {
+  constructor(readonly feed: WatchFeed, from: Ts, readonly onOver: () => void) {
     this.#toldTs = from
-    void this.#run().finally(onOver)
+    void this.#run()
+  }
+
+  #end(): void {
+    this.isOver = true
+    this.feed.close()
+    this.onOver()
   }
 
   join(): Listener {
     const listener = new Listener(this.#toldTs, () => {
       this.#listeners.delete(listener)
-      if (this.#listeners.size === 0) this.feed.close()
+      if (this.#listeners.size === 0) this.#end()
     })
     this.#listeners.add(listener)
     return listener
@@ -66,6 +76,7 @@ class SharedFeed {
         for (const listener of this.#listeners) listener.hear(batch, bytes)
       }
     } catch (error) {
+      this.#end()
       for (const listener of this.#listeners) listener.end(error as Error)
     }
   }
@@ -162,7 +173,9 @@ export class WatchFeeds {
       this.#shared.set(name, shared)
       shared.catch(() => { this.#shared.delete(name) })
     }
-    return (await shared).join()
+    const found = await shared
+    // Its last listener may have left in this very moment.
+    return found.isOver ? await this.join(range) : found.join()
   }
 
   closeAll(): void {
@@ -183,8 +196,9 @@ export class Watch implements AsyncIterable<Change> {
   readonly #feeds: WatchFeeds
   readonly #range: Range
   readonly #options: WatchOptions
-  readonly #begin: Promise<Listener | Ts> | undefined
+  readonly #begin: Promise<Listener | Ts> | Cursor
   #resolvedTs: bigint = 0n
+  #isUsed = false
 
   constructor(feeds: WatchFeeds, options: WatchOptions) {
     this.#feeds = feeds
@@ -200,7 +214,10 @@ export class Watch implements AsyncIterable<Change> {
       end.set(start)
       this.#range = { start, end }
     }
-    if (from !== undefined) return
+    if (from !== undefined) {
+      this.#begin = cursorOf(from, keyspace)
+      return
+    }
     // From this moment on, and not from when somebody asks for the first change.
     this.#begin = withState ? calls.timestamp(calls.deadline(timeoutMs, signal)) : feeds.join(this.#range)
     this.#begin.catch(() => undefined)
@@ -209,7 +226,10 @@ export class Watch implements AsyncIterable<Change> {
   /** All that was committed up to there has been handed out: a new watch may go on from here. 0: nothing yet. */
   get resolvedTs(): bigint { return this.#resolvedTs }
 
+  /** @throws InvalidArgumentError the second time */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
+    if (this.#isUsed) throw new InvalidArgumentError('a watch is gone through once: go on with a new one, from the last change')
+    this.#isUsed = true
     return new ChangeIterator(this.#batches(), resolvedTs => {
       if (resolvedTs > this.#resolvedTs) this.#resolvedTs = resolvedTs
       if (resolvedTs > 0n) this.#feeds.barrier.hold(this, resolvedTs)
@@ -243,13 +263,13 @@ export class Watch implements AsyncIterable<Change> {
         begin.leave()
       }
       // It was slower than others who watch the same: from here on it has a feed of its own.
-    } else if (begin !== undefined) {
+    } else if (typeof begin === 'bigint') {
       this.#feeds.barrier.hold(this, begin)
       yield* this.#state(begin)
       cursor = { ts: begin, key: emptyBytes }
     } else {
-      cursor = cursorOf(this.#options.from!, this.#feeds.context.keyspace)
-      this.#feeds.barrier.hold(this, tsPrevious(cursor.ts))
+      cursor = begin
+      this.#feeds.barrier.hold(this, cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
     }
     const feed = this.#feeds.open(this.#range, cursor)
     try {
@@ -295,6 +315,8 @@ class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #taken: (resolvedTs: Ts) => void
   #batch: Batch = { changes: [], resolvedTs: tsZero }
   #at = 0
+  /** The last call of `next` that had to wait, while it does: later ones come behind it. */
+  #waiting: Promise<unknown> | undefined
 
   /** @param taken  all that was committed up to there has been handed out */
   constructor(batches: AsyncGenerator<Batch, void, undefined>, taken: (resolvedTs: Ts) => void) {
@@ -305,6 +327,14 @@ class ChangeIterator implements AsyncIterableIterator<Change> {
   [Symbol.asyncIterator](): this { return this }
 
   next(): Promise<IteratorResult<Change, undefined>> {
+    if (this.#waiting === undefined && this.#at < this.#batch.changes.length) return this.#take()
+    const asked = this.#waiting === undefined ? this.#more() : this.#waiting.then(() => this.#take())
+    const settled = (): void => { if (this.#waiting === waiting) this.#waiting = undefined }
+    const waiting = this.#waiting = asked.then(settled, settled)
+    return asked
+  }
+
+  #take(): Promise<IteratorResult<Change, undefined>> {
     const change = this.#batch.changes[this.#at]
     if (change === undefined) return this.#more()
     this.#at++
@@ -337,8 +367,8 @@ function checked(options: WatchOptions): WatchOptions {
     throw new InvalidArgumentError('a watch has a key, a prefix, or start and end')
   }
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState begins now: it has no from')
-  const ts: unknown = typeof from === 'object' ? from.commitTs : from
-  if (ts !== undefined && (typeof ts !== 'bigint' || ts <= 0n)) {
+  const ts: unknown = typeof from === 'object' ? (from as Partial<Change> | null)?.commitTs : from
+  if (from !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
     throw new InvalidArgumentError('from is a timestamp, or a change that was seen')
   }
   return options
