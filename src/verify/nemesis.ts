@@ -1,6 +1,8 @@
 import type { Connection } from '../server/connection.js'
-import { equalBytes } from '../common/bytes.js'
+import { concatBytes, equalBytes, utf8 } from '../common/bytes.js'
 import { peerId } from '../common/ids.js'
+import { encodeBytes } from '../common/memcomparable.js'
+import { userKey } from '../mvcc/keys.js'
 import { leaderNode, storeIdOf, transferTo } from './cluster-access.js'
 import type { HistoryRecorder } from './history.js'
 import { isAlive, isPaused } from './process-cluster.js'
@@ -38,6 +40,8 @@ const partitionMsMin = 1_500
 /** Kills, pauses, cuts off and restarts the processes of one cluster, one fault at a time, and says whether it bit. */
 export class Nemesis {
   readonly #options: NemesisOptions
+  /** How often each of the keys was drawn for a split. */
+  readonly #cuts = new Map<Uint8Array, number>()
 
   constructor(options: NemesisOptions) { this.#options = options }
 
@@ -65,11 +69,18 @@ export class Nemesis {
     this.#note(kind, [`${node.kind}-${node.index}`])
     try {
       if (kind === 'transfer') await transferTo(connection, node, key, reshapeMsMax)
-      else await this.#split(key)
+      else await this.#split(this.#uncut(key))
       return { kind, nodes: kind === 'transfer' ? [`${node.kind}-${node.index}`] : [], bit: true, struckAtMs }
     } catch {
       return { kind, nodes: [], bit: false, struckAtMs }
     }
+  }
+
+  /** The key itself the first time, then keys right behind it: a cut where regions meet already would be none. */
+  #uncut(key: Uint8Array): Uint8Array {
+    const cuts = this.#cuts.get(key) ?? 0
+    this.#cuts.set(key, cuts + 1)
+    return cuts === 0 ? key : encodeBytes(concatBytes(userKey(key), utf8(`/${cuts}`)))
   }
 
   async #split(key: Uint8Array): Promise<void> {

@@ -55,7 +55,7 @@ export class TxnClient implements TxnSource {
       const startTs = await this.#now()
       return new Txn(startTs, options, {
         place: this.#place, regions: this.#regions, now: () => this.#now(), snapshot: (keys, ts) => this.snapshot(keys, ts),
-        scan: (range, ts) => this.#scan(range, ts),
+        scan: (range, ts) => this.#scan(range, ts), end: (ts, primary, keys) => this.resolver.end(ts, primary, keys),
         makeWay: (locks, readTs, since) => this.#makeWay(locks, readTs, since),
       })
     })

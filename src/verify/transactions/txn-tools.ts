@@ -22,6 +22,8 @@ export interface TxnTools {
   scan(range: TextRange, ts: Ts): Promise<ReadonlyMap<string, string>>
   /** Until it is worth while to try again. @throws TxnFailed when that takes too long */
   makeWay(locks: readonly LockInfo[], readTs: Ts, since: Since): Promise<readonly Ts[]>
+  /** Decides a transaction whose outcome its own client does not know, so that its locks go. */
+  end(startTs: Ts, primary: string, keys: readonly string[]): Promise<void>
 }
 
 /** For how long, and how often in vain, something has been tried. */

@@ -1,7 +1,7 @@
 import { KarstError } from '../../client/errors.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError } from '../../common/key-error.js'
+import type { KeyError, LockInfo } from '../../common/key-error.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
 import type { Mutation } from '../../txn/actions/prewrite-key.js'
 import type { Requests } from '../../wire/messages.js'
@@ -87,6 +87,7 @@ export class Txn implements CheckedTxn {
     const ordered = [primary, ...keys.filter(key => key !== primary)]
     const fate = await this.#prewrite(ordered, primary) ?? await this.#commitPrimary(primary)
     if (fate.kind === 'failed') this.#later(this.rollback())
+    if (fate.kind === 'unknown') this.#later(this.tools.end(this.startTs, primary, ordered))
     // The client knows; the other keys follow, or whoever meets them sees to that.
     if (fate.kind === 'committed') this.#later(this.#commitOthers(ordered, fate.commitTs))
     return fate
@@ -132,7 +133,7 @@ export class Txn implements CheckedTxn {
           told.onePcTs = laterTs(told.onePcTs, answer.value.onePcCommitTs)
           return []
         })
-        if (errors.length > 0) await this.tools.makeWay(locksOf(errors), tsZero, since)
+        if (errors.length > 0) await this.#outwait(locksOf(errors), since, refused.length < keys.length)
         open = refused
       }
     } catch (error) {
@@ -143,6 +144,16 @@ export class Txn implements CheckedTxn {
     }
     if (told.onePcTs !== tsZero) return committed(told.onePcTs)
     return told.isPlain ? undefined : committed(told.commitTs)
+  }
+
+  /**
+   * Two that have each locked what the other wants would stand until their locks expire, and with them all watches: no store knows of such
+   * waits. So who holds something gives way, to an older one and to one that may wait for a pessimistic lock. @throws TxnFailed
+   */
+  async #outwait(locks: readonly LockInfo[], since: Since, isHolding: boolean): Promise<void> {
+    const stronger = locks.find(({ lockVersion, lockType }) => lockVersion < this.startTs || lockType === 'PessimisticLock')
+    if (isHolding && stronger !== undefined && since.tries > 0) throw new TxnFailed(`it gives way to ${stronger.lockVersion}`)
+    await this.tools.makeWay(locks, tsZero, since)
   }
 
   #prewriteRequest(part: readonly string[], how: PrewriteHow): Omit<Requests['KvPrewrite'], 'context'> {
