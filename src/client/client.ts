@@ -99,7 +99,8 @@ export class KarstClient {
 
   /**
    * What became of a transaction whose `commit` ended in CommitUndeterminedError; takes the error, or its `startTs` and `primary`. If
-   * nobody has decided yet it is rolled back, so that the answer is final.
+   * nobody has decided yet it is rolled back, so that the answer is final. Ask within `gc.life-time`: later the record of a commit may be
+   * gone, and where none is found it rejects with TooOldError.
    */
   fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate> { return this.#txn.fateOf(txn, options) }
 

@@ -109,7 +109,7 @@ function handlersOf(service: TxnService): RpcHandlers {
     KvFlush: (request, respond, rpc) => {
       service.plain(flush, request, request.mutations.map(({ key }) => key), respond, rpc)
     },
-    KvCommit: (request, respond, rpc) => { service.plain(commit, request, request.keys, respond, rpc, true) },
+    KvCommit: (request, respond, rpc) => { service.commit(request, respond, rpc) },
     KvCleanup: (request, respond, rpc) => { service.plain(cleanup, request, [request.key], respond, rpc, true) },
     KvBatchRollback: (request, respond, rpc) => { service.plain(batchRollback, request, request.keys, respond, rpc, true) },
     KvPessimisticLock: (request, respond, rpc) => { service.lock(request, respond, rpc) },
@@ -145,6 +145,7 @@ const toldErrors = (respond: RespondErrors): Done<undefined> => result => {
 
 class TxnService {
   readonly #env: Env
+  readonly #store: RegionStore
   readonly #concurrency = new ConcurrencyManager()
   readonly #timestamps: Timestamps
   readonly #scheduler: Scheduler
@@ -162,6 +163,7 @@ class TxnService {
     const { env, store, storeId: own, askTimestamp, findDetector, channelTo, leaderLocks } = ports
     const { advanceMs = advanceMsDefault } = ports
     this.#env = env
+    this.#store = store
     const waits = this.waits = new LockWaits(env)
     const locks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
     this.#timestamps = new Timestamps(env, askTimestamp, this.#concurrency)
@@ -236,6 +238,15 @@ class TxnService {
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
     this.run(prewrite, request, keys, rpc, told(respond, nothing, value => value), false, isCalculated ? adapt : undefined)
+  }
+
+  /** "No lock and no record" proves a failure only as long as records are kept: an earlier copy of the request may have committed. */
+  commit(request: Requests['KvCommit'], respond: Respond<'KvCommit'>, rpc: RpcHandlerContext): void {
+    this.plain(commit, request, request.keys, result => {
+      const { safePoint: safeTs } = this.#store
+      const isForgotten = result.ok && result.value.errors[0]?.kind === 'TxnLockNotFound' && request.commitTs <= safeTs
+      respond(isForgotten ? err({ kind: 'BelowSafePoint', safeTs }) : result)
+    }, rpc, true)
   }
 
   lock(request: Requests['KvPessimisticLock'], respond: Respond<'KvPessimisticLock'>, rpc: RpcHandlerContext): void {

@@ -53,6 +53,12 @@ t.test('a slow scan, while its versions go, ends in an error, and never early', 
   t.ok(seen < rows)
 })
 
+t.test('of a transaction below the safe point nobody says that it was not committed', async t => {
+  const startTs = await client.pd.tso(1)
+  t.ok(await passed(startTs, 60_000))
+  await t.rejects(client.fateOf({ startTs, primary: Buffer.from('forgotten') }), { code: 'TooOld' })
+})
+
 t.test('a transaction that lives holds its versions, and is named', async t => {
   await client.transact(txn => { txn.put('held', 'before') })
   const living = client.begin({ pessimistic: true })

@@ -182,3 +182,16 @@ t.test('versions that go while a read fetches the rest of its state from disk do
   t.equal(get(stores, 'k', last), '39')
   t.same(cluster.fatal, [])
 })
+
+t.test('a commit that is repeated when its record was collected is not told that it has failed', async t => {
+  const stores = new TxnStores(3, config)
+  const startTs = stores.now()
+  stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('k', 'first')]))
+  const request = { keys: [key('k')], startTs, commitTs: stores.now() }
+  stores.must('KvCommit', request)
+  letGo(stores, commit(stores, 'k', 'second'))
+  t.ok(settled(stores, 1))
+  const again = stores.ask('KvCommit', request)
+  stores.cluster.world.until(() => again.result !== undefined)
+  t.match(again.result, { ok: false, error: { kind: 'BelowSafePoint' } })
+})

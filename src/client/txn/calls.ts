@@ -121,6 +121,16 @@ export class TxnCalls {
     }
   }
 
+  /** No store has collected anything above it. */
+  async safePoint(deadline: Deadline): Promise<Ts> {
+    const { timeoutMs } = this.settings('read', deadline)
+    try {
+      return (await this.#within(this.#parts.pd.getGcStatus(), timeoutMs, deadline)).safePoint
+    } catch (error) {
+      throw error instanceof PdUnavailableError ? new PdUnreachableError(`no safe point: ${error.message}`, { cause: error }) : error
+    }
+  }
+
   #within<T>(promise: Promise<T>, leftMs: number, { timeoutMs, signal }: Deadline): Promise<T> {
     const { env, aborts } = this.#parts
     return new Promise((resolve, reject) => {

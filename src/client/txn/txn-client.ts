@@ -3,7 +3,7 @@ import type { Env } from '../../common/env.js'
 import { ts as toTs } from '../../common/ids.js'
 import { tsMax } from '../../common/ts-codec.js'
 import { checkOptions, checkPriority, toReadFrom, toTimeoutMs } from '../arguments.js'
-import { InvalidArgumentError } from '../errors.js'
+import { InvalidArgumentError, TooOldError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { Background } from './background.js'
 import { TxnCalls } from './calls.js'
@@ -121,9 +121,14 @@ export class TxnClient {
   watch(options: WatchOptions): Watch { return new Watch(this.#feeds, options) }
 
   async fateOf({ startTs, primary }: TxnTicket, options?: ReadOptions): Promise<TxnFate> {
-    const { resolver, keyspace } = this.#services
-    const commitTs = await resolver.end(toTs(startTs), toTxnKey(keyspace, primary), deadlineOf(this.#services, options))
-    return commitTs > 0n ? { isCommitted: true, commitTs } : { isCommitted: false }
+    const { resolver, keyspace, calls } = this.#services
+    const deadline = deadlineOf(this.#services, options)
+    const commitTs = await resolver.end(toTs(startTs), toTxnKey(keyspace, primary), deadline)
+    if (commitTs > 0n) return { isCommitted: true, commitTs }
+    // A commit record that was collected looks like one that never was.
+    const safePoint = await calls.safePoint(deadline)
+    if (startTs < safePoint) throw new TooOldError(safePoint)
+    return { isCommitted: false }
   }
 
   /** Gives the locks of open transactions back, and lets what is decided be finished. @returns undefined: there is nothing to wait for */

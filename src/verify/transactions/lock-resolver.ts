@@ -73,14 +73,17 @@ export class LockResolver {
 
   /** What was decided once holds for every key, whoever comes first. */
   async #finish(startTs: Ts, keys: readonly Uint8Array[], commitTs: Ts): Promise<'gone'> {
+    let refusal: KeyError | undefined
     await this.regions.each([...new Set(keys.map(textOfKey))], {
       name: 'KvResolveLock', isRead: false, request: part => ({ keys: part.map(wireKeyOf), fates: [{ startTs, commitTs }] }),
     }, ({ value: { errors: [error] } }) => {
-      if (error === undefined) return []
-      const fate = commitTs === tsZero ? 'rolled back' : `committed at ${commitTs}`
-      throw new TxnRuleBroken(`${startTs} is ${fate}, but ${describeError(error)}`)
+      refusal = error
+      return error === undefined ? [] : 'stop'
     })
-    return 'gone'
+    // Below the safe point it has ended on all keys, and some of them may have forgotten how.
+    if (refusal === undefined || startTs < (await this.pd.getGcStatus()).safePoint) return 'gone'
+    const fate = commitTs === tsZero ? 'rolled back' : `committed at ${commitTs}`
+    throw new TxnRuleBroken(`${startTs} is ${fate}, but ${describeError(refusal)}`)
   }
 
   /** @returns the commit ts, 0: rolled back */
