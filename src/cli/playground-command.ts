@@ -59,7 +59,7 @@ export function register(program: Command): void {
     .option('--pd-port <port>', 'of the first PD member; if it is taken, any free one. 0: any free ports for all nodes',
       integerOption(0, 65_000), defaultPdPort)
     .option('--in-memory', 'nothing on disk, all nodes in this process')
-    .addOption(new Option('--set <key=value>', 'a configuration key of every store, or (schedule.*, replication.*) of PD; once or more')
+    .addOption(new Option('--set <key=value>', 'a setting of every store, or (schedule.*, replication.*, gc.life-time) of PD; once or more')
       .argParser((text: string, before: readonly string[] = []) => [...before, text]))
     .option('--json', 'one JSON line with endpoints and pids when it is ready')
     .action(async (options: PlaygroundOptions) => {

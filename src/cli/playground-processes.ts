@@ -9,7 +9,7 @@ import { loopbackPorts } from '../server/loopback-ports.js'
 import { CommandError } from './output.js'
 
 /** `key=value` of the configuration: whose? */
-export const isOfPd = (text: string): boolean => /^(schedule|replication)\./.test(text)
+export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 

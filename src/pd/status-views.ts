@@ -88,7 +88,11 @@ export function viewMinResolvedTs(node: PdNode): Json | undefined {
   const { leadership } = node
   if (leadership === undefined) return undefined
   let lowest: Ts | undefined
-  for (const { stats: { resolvedTs } } of leadership.health.stores()) if (lowest === undefined || resolvedTs < lowest) lowest = resolvedTs
+  for (const { storeId, stats: { resolvedTs } } of leadership.health.stores()) {
+    // One that never led has nothing to tell, and the last word of a dead one counts until others lead its regions.
+    const isIdle = leadership.tree.countsOf(storeId).leaders === 0
+    if (!isIdle && (lowest === undefined || resolvedTs < lowest)) lowest = resolvedTs
+  }
   const isKnown = lowest !== undefined && lowest !== tsZero
   return { min_resolved_ts: isKnown ? Number(composeTs(physicalOf(lowest!) - 1, 0)) : 0, is_real_time: isKnown, persist_interval: '5s' }
 }

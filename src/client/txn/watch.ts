@@ -1,4 +1,4 @@
-import { emptyBytes, textKey } from '../../common/bytes.js'
+import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
 import { ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
@@ -214,6 +214,7 @@ export class Watch implements AsyncIterable<Change> {
       end.set(start)
       this.#range = { start, end }
     }
+    if (compareBytes(this.#range.start, this.#range.end) >= 0) throw new InvalidArgumentError('the start of a watch lies before its end')
     if (from !== undefined) {
       this.#begin = cursorOf(from, keyspace)
       return
@@ -369,7 +370,7 @@ function checked(options: WatchOptions): WatchOptions {
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState begins now: it has no from')
   const ts: unknown = typeof from === 'object' ? (from as Partial<Change> | null)?.commitTs : from
   if (from !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
-    throw new InvalidArgumentError('from is a timestamp, or a change that was seen')
+    throw new InvalidArgumentError('from is a timestamp (a bigint above 0, of 64 bits), or a change that was seen')
   }
   return options
 }
