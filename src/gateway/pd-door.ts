@@ -39,16 +39,25 @@ export interface PdDoorOptions {
   readonly url: () => string
 }
 
+export interface PdDoor {
+  readonly server: GrpcServer
+  readonly announce: () => void
+  /** undefined: nobody is known to lead, or this member does. Never rejects. */
+  readonly leaderUrl: () => Promise<string | undefined>
+}
+
 /** Where doors are told of is looked up no more often than this, and for no longer. */
 const lookMs = 5_000
 const lookTimeoutMs = 1_000
+/** While a door is missing: a client that has heard of one member alone has nobody to turn to when that one dies. */
+const lookSoonMs = 250
 const defaultKeyspace = { id: 0, name: 'DEFAULT', state: KeyspaceState.ENABLED }
 
 /**
  * PD as TiKV's clients know it. Any member's door answers everything: what only the leader may answer it asks the leader, as
  * every client of karst does.
  */
-export function pdDoor(options: PdDoorOptions): { readonly server: GrpcServer; announce(): void } {
+export function pdDoor(options: PdDoorOptions): PdDoor {
   const { env, client: { pd, raw } } = options
   const kept = new Kept(raw)
   const api = new ClusterApi(pd)
@@ -79,7 +88,9 @@ export function pdDoor(options: PdDoorOptions): { readonly server: GrpcServer; a
       return { header: { clusterId: pd.clusterId, memberId: BigInt(options.memberId()), revision: 1n, raftTerm: 1n }, members: etcd }
     },
   }, {})
-  return { server, announce: () => { void members.announce() } }
+  const leaderUrl = (): Promise<string | undefined> =>
+    members.now().then(({ leader }) => leader.name === options.name ? undefined : leader.clientUrls?.[0], () => undefined)
+  return { server, announce: () => { void members.announce() }, leaderUrl }
 }
 
 type Splits = Pick<UnaryCalls<PDService>, 'SplitRegions' | 'SplitAndScatterRegions'>
@@ -138,6 +149,7 @@ class DoorMembers {
   readonly #options: PdDoorOptions
   readonly #kept: Kept
   #doors: ReadonlyMap<string, string> = new Map()
+  #knowsAll = false
   #lookedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: PdDoorOptions, kept: Kept) {
@@ -155,6 +167,7 @@ class DoorMembers {
       const door = doors.get(name)
       return door === undefined ? [] : [{ name, memberId: BigInt(memberId), clientUrls: [door], peerUrls, isLeader }]
     })
+    this.#knowsAll = all.length === members.length
     return { all: all.length === 0 ? [own] : all, leader: all.find(member => member.isLeader) ?? own }
   }
 
@@ -162,13 +175,13 @@ class DoorMembers {
   async announce(): Promise<void> {
     const { env, name, url } = this.#options
     await this.#look()
-    if (this.#doors.get(name) !== url()) env.setTimer(lookMs, () => { void this.announce() })
+    if (this.#doors.get(name) !== url()) env.setTimer(lookSoonMs, () => { void this.announce() })
   }
 
   /** Before the first store is there nobody can tell of doors, and this one is all that there is. */
   async #look(): Promise<void> {
     const { env, name, url } = this.#options
-    if (env.clock.monotonicMs() - this.#lookedAtMs < lookMs) return
+    if (env.clock.monotonicMs() - this.#lookedAtMs < (this.#knowsAll ? lookMs : lookSoonMs)) return
     this.#lookedAtMs = env.clock.monotonicMs()
     const looked = async (): Promise<void> => {
       const doors = new Map(await this.#kept.doors())

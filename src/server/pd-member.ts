@@ -29,6 +29,7 @@ import { PdAssembly } from './pd-assembly.js'
 import { MemberBirth } from './pd-birth.js'
 import { PdIdentityKeeper } from './pd-identity.js'
 import type { PdIdentity } from './pd-identity.js'
+import { withLeaderPages } from './leader-pages.js'
 import { pdPages } from './pd-pages.js'
 import type { PdFace } from './pd-pages.js'
 import { StartupError } from './startup-error.js'
@@ -255,7 +256,8 @@ export class PdProcess implements PdFace {
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketFigures)
-    const status = await StatusServer.listen(address, pdPages(this, metrics)).catch((error: unknown) => {
+    const pages = withLeaderPages(pdPages(this, metrics), () => this.#door?.leaderUrl?.())
+    const status = await StatusServer.listen(address, pages).catch((error: unknown) => {
       throw new StartupError('addressInUse',
         `${(error as Error).message}. This is for HTTP: give it another --status-addr.`, { cause: error })
     })

@@ -25,12 +25,13 @@ export interface StatusPages {
   live?(): readonly ReadyCheck[]
   config(): unknown
   /** Pages of this kind of node. undefined: no such page. */
-  page?(path: string, query: URLSearchParams): StatusPage | undefined
+  page?(path: string, query: URLSearchParams): StatusPage | undefined | Promise<StatusPage | undefined>
 }
 
 export type StatusPage =
   | { readonly kind: 'json'; readonly body: unknown; readonly code?: number }
   | { readonly kind: 'html'; readonly body: string }
+  | { readonly kind: 'elsewhere'; readonly url: string }
 
 const requestMsMax = 10_000
 /** People, Prometheus, health checks; the port of clients has limits of its own. */
@@ -104,14 +105,10 @@ export class StatusServer {
     } catch {
       return sendJson(response, 400, { error: 'the path cannot be read' })
     }
-    try {
-      this.#route(url, response)
-    } catch (error) {
-      sendJson(response, 500, { error: String(error) })
-    }
+    this.#route(url, response).catch((error: unknown) => { sendJson(response, 500, { error: String(error) }) })
   }
 
-  #route(url: URL, response: ServerResponse): void {
+  async #route(url: URL, response: ServerResponse): Promise<void> {
     switch (url.pathname) {
       case '/status': return sendJson(response, 200, this.#pages.status())
       case '/config': return sendJson(response, 200, this.#pages.config())
@@ -120,11 +117,13 @@ export class StatusServer {
       case '/metrics': return this.#sendMetrics(response)
       default: break
     }
-    const page = this.#pages.page?.(url.pathname, url.searchParams)
+    const page = await this.#pages.page?.(url.pathname, url.searchParams)
     if (page === undefined) {
       sendJson(response, 404, { error: `no page ${url.pathname}; there are /status /live /ready /metrics /config and /` })
     } else if (page.kind === 'json') {
       sendJson(response, page.code ?? 200, page.body)
+    } else if (page.kind === 'elsewhere') {
+      sendJson(response.setHeader('location', page.url), 307, { error: 'another member answers this', location: page.url })
     } else {
       response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page.body)
     }

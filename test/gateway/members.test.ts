@@ -1,0 +1,21 @@
+/** Three members of PD, each with a door. */
+import t from 'tap'
+import type { PDService } from '../../src/gateway/generated/pdpb.js'
+import { startCluster } from '../../src/server/cluster.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { GrpcClient } from './grpc-client.js'
+
+t.test('each door tells of all, and leads to the pages of the leader', async t => {
+  const cluster = await startCluster({ stores: 1, pd: 3, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
+  t.teardown(() => cluster.close())
+  for (const door of cluster.pdGrpcAddresses) {
+    const pd = new GrpcClient<PDService>(door, 'pdpb.PD')
+    t.teardown(() => { pd.close() })
+    await waitFor('three doors', patienceMs, async () => (await pd.call('GetMembers', {})).members.length === 3 ? true : undefined)
+    const page = await waitFor('the page', patienceMs, async () => {
+      const answer = await fetch(`http://${door}/pd/api/v1/regions?limit=1`)
+      return answer.ok ? await answer.json() : undefined
+    })
+    t.match(page, { count: Number, regions: Array })
+  }
+})
