@@ -82,12 +82,24 @@ function buildRust() {
   const { manifest_path: manifest } = cargo(['--lib']).find(one => one.target?.name === 'tikv_client')
   rmSync(join(folder, 'tests'), { force: true })
   symlinkSync(join(dirname(manifest), 'tests'), join(folder, 'tests'))
-  return cargo(['--tests']).flatMap(one => one.target?.kind[0] === 'test' && one.executable ? [one.executable] : [])
+  return cargo(['--tests']).flatMap(one => one.target?.kind[0] === 'test' && one.executable ? [one.executable] : []).sort().reverse()
 }
 
-const rustClusters = (programs, { args }) => [{
+/** This client gives up after a second, and its tests take every error for the last word. These say: ask again, or nobody knows. */
+const rustRetryable = /Connection refused|ConnectionRefused|Connection reset|ConnectionReset|BrokenPipe|code: Unavailable|not_leader: Some|LeaderNotFound|UndeterminedError|out of time/
+/** It repeats a failed scan of locks over all regions behind the one that failed, each of them so: a dead store may make that endless. */
+const rustTestMsMax = 40_000
+
+const testsOf = (program, args) => spawnSync(program, ['--list', ...args], { encoding: 'utf8' }).stdout.match(/^\S+(?=: test$)/gm) ?? []
+
+/** Under faults each test runs alone, and again when it has ended in such an error. */
+const rustClusters = (programs, { args, withFaults }) => [{
   prepare: splitWidely,
-  runs: pd => programs.map(program => ({ program, args: ['--test-threads=1', ...args], env: { PD_ADDRS: pd, MULTI_REGION: '1' } })),
+  runs: pd => programs.flatMap(program => {
+    const env = { PD_ADDRS: pd, MULTI_REGION: '1' }
+    return withFaults ? testsOf(program, args).map(name => ({ program, args: ['--exact', name], env, retryable: rustRetryable, timeout: rustTestMsMax }))
+      : [{ program, args: ['--test-threads=1', ...args], env }]
+  }),
 }]
 
 /**

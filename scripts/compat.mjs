@@ -69,18 +69,35 @@ function killInTurn({ pd, stores }) {
   }
 }
 
-/** @returns its exit code; 1 also when it says what `failure` looks for, and ends well */
-function runProgram({ program, args, env = {}, failure }) {
+/** @returns what it said, and its exit code: 1 also when it says what `failure` looks for, and ends well */
+function runProgram({ program, args, env = {}, failure, timeout }) {
   return new Promise(resolve => {
-    const run = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], env: { ...process.env, ...env } })
+    const run = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], env: { ...process.env, ...env }, timeout, killSignal: 'SIGKILL' })
     let said = ''
     run.stdout.on('data', text => {
       process.stdout.write(text)
       said += text
     })
-    for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { run.kill(signal) })
-    run.once('exit', (status, signal) => { resolve(signal !== null || failure?.test(said) ? 1 : status) })
+    const pass = signal => { run.kill(signal) }
+    process.once('SIGINT', pass).once('SIGTERM', pass)
+    run.once('close', (status, signal) => {
+      process.off('SIGINT', pass).off('SIGTERM', pass)
+      resolve({ code: signal !== null || failure?.test(said) ? 1 : status, said: signal === 'SIGKILL' ? `${said}\nout of time` : said })
+    })
   })
+}
+
+const attemptsMax = 12
+
+/** @returns the exit code of the last attempt */
+async function runWithRetries(one) {
+  for (let attempt = 1; ; attempt++) {
+    const { code, said } = await runProgram(one)
+    const reason = code === 0 ? undefined : one.retryable?.exec(said)?.[0]
+    if (reason === undefined || attempt === attemptsMax) return code
+    console.log(`# again, after: ${reason}`)
+    await sleep(1_000)
+  }
 }
 
 /** @returns the exit code of the first run that failed, or 0 */
@@ -93,7 +110,7 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, withFaults) 
   const endFaults = withFaults ? killInTurn(playground) : () => {}
   let code = 0
   for (const one of runs(playground.gateway)) {
-    code = await runProgram(one)
+    code = await runWithRetries(one)
     if (code !== 0) break
   }
   await endFaults()
