@@ -75,7 +75,7 @@ export class ProcessCluster {
   static async prepare(options: ProcessClusterOptions): Promise<ProcessCluster> {
     mkdirSync(options.folder, { recursive: true })
     const { members: memberCount = 1, hasRelays = false } = options
-    const ports = await freePorts(memberCount * 2 + options.stores * 3)
+    const ports = await freePorts(memberCount * 3 + options.stores * 3)
     const address = (at: number): string => `127.0.0.1:${ports[at]}`
     const node = (kind: 'pd' | 'store', index: number, at: number, args: readonly string[]): NodeProcess => {
       const dataDir = join(options.folder, `${kind}-${index}`)
@@ -84,13 +84,14 @@ export class ProcessCluster {
         args: [kind, ...args, '--data-dir', dataDir],
       }
     }
-    const group = Array.from({ length: memberCount }, (_, index) => `pd-${index}=http://${address(index * 2 + 1)}`)
-    const members = group.map((_, index) => node('pd', index, index * 2, [
-      '--name', `pd-${index}`, '--client-urls', `http://${address(index * 2)}`, '--peer-urls', `http://${address(index * 2 + 1)}`,
-      ...(memberCount > 1 ? ['--initial-cluster', group.join()] : []), ...(options.pdFlags ?? [])]))
+    const group = Array.from({ length: memberCount }, (_, index) => `pd-${index}=http://${address(index * 3 + 2)}`)
+    const members = group.map((_, index) => node('pd', index, index * 3, [
+      '--name', `pd-${index}`, '--client-urls', `http://${address(index * 3)}`, '--peer-urls', `http://${address(index * 3 + 2)}`,
+      '--status-addr', address(index * 3 + 1), ...(memberCount > 1 ? ['--initial-cluster', group.join()] : []),
+      ...(options.pdFlags ?? [])]))
     const relays = new Relays()
     const stores = await Promise.all(Array.from({ length: options.stores }, async (_, index) => {
-      const at = memberCount * 2 + index * 3
+      const at = memberCount * 3 + index * 3
       if (hasRelays) await relays.open(address(at), address(at + 2))
       const door = hasRelays ? ['--addr', address(at + 2), '--advertise-addr', address(at)] : ['--addr', address(at)]
       return node('store', index, at, [...door, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),

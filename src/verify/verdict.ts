@@ -1,5 +1,6 @@
 import type { FaultReport } from './nemesis.js'
 import type { RegisterTotals } from './register-workload.js'
+import type { TsoFault } from './tso-nemesis.js'
 
 /** `void`: the run shows nothing, because too little happened. */
 export type Verdict = 'passed' | 'failed' | 'void'
@@ -20,7 +21,7 @@ export interface Evidence {
   readonly operations: RegisterTotals
   readonly okMin: number
   readonly faultsWanted: readonly string[]
-  readonly faults: readonly FaultReport[]
+  readonly faults: readonly (FaultReport | TsoFault)[]
 }
 
 /** Pure. A violation counts even in a run that would be void: what was seen was seen. */

@@ -15,6 +15,8 @@ import type { ProcessClusterOptions } from './process-cluster.js'
 import { runRegisterCheck } from './register-run.js'
 import type { RunOptions } from './register-run.js'
 import { runTimestampsCheck } from './timestamps-run.js'
+import { settableClocks, tsoFaultKinds } from './tso-nemesis.js'
+import { runTsoCheck } from './tso-run.js'
 import { runTxnCheck } from './txn-run.js'
 import { exitCodeOf } from './verdict.js'
 import type { Judgement } from './verdict.js'
@@ -55,6 +57,7 @@ Examples:
   karst verify bank --faults none                           transactions that move money: none comes or goes
   karst verify skew --faults all                            write skew is seen, as snapshot isolation allows; long forks are not
   karst verify timestamps --faults kill-pd                  timestamps of PD only ever rise
+  karst verify tso --rounds 200                             the same of three members: kills, pauses, transfers, clock jumps
   karst verify kills --rounds 1000                          SIGKILL under load; no acknowledged write may be lost
   karst verify check --history run.jsonl                    judge a history again
 
@@ -88,6 +91,9 @@ export function register(program: Command): void {
   timed(verify.command('timestamps')
     .description('timestamps of PD: each is given once, and above all that were given before it was asked for'), ['kill-pd'], 32)
     .action(async (flags: RegisterFlags) => { process.exitCode = await timestampsCommand(flags) })
+  common(verify.command('tso').description('timestamps of three members of PD whose leader is killed and paused, and whose clocks jump'))
+    .option('--rounds <n>', `faults: ${tsoFaultKinds.join(', ')} in turn`, wholeNumber(tsoFaultKinds.length, 1_000), 10)
+    .action(async (flags: CommonFlags & { rounds: number }) => { process.exitCode = await tsoCommand(flags) })
   common(verify.command('kills')
     .description('SIGKILL under load, again and again: acknowledged writes survive, registers stay linearizable'))
     .option('--rounds <n>', 'kills', wholeNumber(1, 1_000_000), 100)
@@ -156,6 +162,17 @@ async function timestampsCommand(flags: RegisterFlags): Promise<number> {
   const { ok, fail } = run.operations
   return conclude('timestamps', run, flags, seed, run, [
     `timestamps   ${ok} given, ${fail} refused`, `faults       ${countOf(run.faults)}`,
+  ])
+}
+
+async function tsoCommand(flags: CommonFlags & { readonly rounds: number }): Promise<number> {
+  const seed = flags.seed ?? freshSeed()
+  const run = await withCluster(flags, true, cluster => runTsoCheck({
+    cluster: cluster!, rounds: flags.rounds, seed, historyPath: flags.history, ...progress(flags),
+  }), { stores: 0, members: 3, environment: settableClocks })
+  return conclude('tso', run, flags, seed, run, [
+    `timestamps   ${run.operations.ok} given`,
+    ...run.back.map(one => `${one.kind.padEnd(12)} ${one.count} times; back after median ${one.medianMs} ms, max ${one.maxMs} ms`),
   ])
 }
 
@@ -228,10 +245,12 @@ const collecting = {
 const shapeFor = ({ faults = [], targets = [] }: Partial<RegisterFlags & KillFlags>): Partial<ProcessClusterOptions> =>
   ({ members: faults.includes('kill-pd') ? 3 : 1, hasRelays: [...faults, ...targets].some(kind => kind.startsWith('partition')) })
 
-async function withCluster<T>(flags: CommonFlags, isOwn: boolean, run: (cluster: ProcessCluster | undefined) => Promise<T>): Promise<T> {
+async function withCluster<T>(
+  flags: CommonFlags, isOwn: boolean, run: (cluster: ProcessCluster | undefined) => Promise<T>, shape?: Partial<ProcessClusterOptions>,
+): Promise<T> {
   if (!isOwn) return await run(undefined)
   const folder = flags.folder ?? mkdtempSync(join(tmpdir(), 'karst-verify-'))
-  const cluster = await ProcessCluster.start({ folder, stores: 3, ...shapeFor(flags), ...collecting })
+  const cluster = await ProcessCluster.start({ folder, stores: 3, ...shapeFor(flags), ...collecting, ...shape })
   const isKept = flags.keep === true || flags.folder !== undefined
   let isGood = false
   try {

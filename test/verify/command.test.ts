@@ -104,3 +104,9 @@ t.test('register with own processes and faults', async t => {
   const report = JSON.parse(run.out) as { verdict: string; faults: { kind: string; bit: boolean }[] }
   t.same([report.verdict, report.faults.map(fault => [fault.kind, fault.bit])], ['passed', [['kill-leader', true], ['pause', true]]])
 })
+
+t.test('tso: each fault bites, and timestamps only rise', async t => {
+  const { code, out } = await karst('tso', '--rounds', '5', '--json')
+  t.match(JSON.parse(out), { verdict: 'passed', faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all'].map(kind => ({ kind, bit: true })) })
+  t.equal(code, 0)
+})

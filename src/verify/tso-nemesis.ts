@@ -1,0 +1,93 @@
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { PdClient } from '../pd/api.js'
+import { isPaused } from './process-cluster.js'
+import type { NodeProcess, ProcessCluster } from './process-cluster.js'
+import { patienceMs, sleep, waitFor } from './waiting.js'
+
+export const tsoFaultKinds = ['kill', 'clock', 'pause', 'transfer', 'kill-all'] as const
+export type TsoFaultKind = (typeof tsoFaultKinds)[number]
+
+export interface TsoFault {
+  readonly kind: TsoFaultKind
+  readonly leader: string
+  /** The system confirms that it happened. */
+  readonly bit: boolean
+  /** From the fault to the first timestamp that was asked for after it. */
+  readonly backMs: number
+}
+
+const clockOffsetsMs = [-3_600_000, -5_000, -500, 500, 5_000, 3_600_000]
+
+/**
+ * Loaded into each member ahead of karst, which itself has no way to set a clock. At SIGUSR2 the wall clock takes the offset that a file
+ * in the cluster's folder names, and the file is removed to confirm it.
+ */
+const clockShim = `
+  import { readFileSync, rmSync } from 'node:fs'
+  const [now, file] = [Date.now, process.env.HOME + '/clock-' + process.pid]
+  let offsetMs = 0
+  Date.now = () => now() + offsetMs
+  process.on('SIGUSR2', () => { offsetMs = Number(readFileSync(file, 'utf8')); rmSync(file) })`
+
+export const settableClocks = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(clockShim)}` }
+
+/** Strikes the leader of a PD whose members run with `settableClocks`, one fault at a time, and heals it when timestamps are back. */
+export class TsoNemesis {
+  constructor(readonly cluster: ProcessCluster, readonly pd: PdClient, readonly random: () => number) {}
+
+  /** Waits until all members vote and know a leader. @returns that one */
+  async settled(): Promise<NodeProcess> {
+    const { members } = this.cluster
+    return await waitFor('all members of PD', patienceMs, async () => {
+      for (const { statusAddress } of members) {
+        if (!(await fetch(`http://${statusAddress}/ready`, { method: 'HEAD' })).ok) return undefined
+      }
+      const voters = (await this.pd.getMembers()).filter(member => member.role === 'voter')
+      const leader = voters.find(member => member.isLeader)
+      return voters.length === members.length ? members.find(node => `pd-${node.index}` === leader?.name) : undefined
+    }, 50)
+  }
+
+  async inflict(kind: TsoFaultKind, leader: NodeProcess): Promise<TsoFault> {
+    const { cluster, pd } = this
+    const struckAtMs = performance.now()
+    const bit = await this.#strike(kind, leader)
+    await waitFor(`a timestamp after ${kind}`, patienceMs, () => pd.tso(1))
+    const backMs = Math.round(performance.now() - struckAtMs)
+    // A paused leader wakes to requests that came after its successor had begun.
+    if (kind === 'pause') await sleep(200)
+    cluster.resume(leader)
+    cluster.launch(leader)
+    return { kind, leader: `pd-${leader.index}`, bit, backMs }
+  }
+
+  async #strike(kind: TsoFaultKind, leader: NodeProcess): Promise<boolean> {
+    const { cluster, pd } = this
+    switch (kind) {
+      case 'kill': return await cluster.kill(leader)
+      case 'pause':
+        cluster.pause(leader)
+        return await waitFor('the pause', patienceMs, () => isPaused(leader) || undefined)
+      case 'clock': return (await Promise.all(cluster.members.map(node => this.#setClock(node)))).every(Boolean)
+      case 'transfer': {
+        const { memberId } = this.#pick((await pd.getMembers()).filter(member => !member.isLeader))
+        return await waitFor('the transfer', patienceMs, () => pd.transferPdLeader(memberId).then(() => true))
+      }
+      case 'kill-all': {
+        const killed = await Promise.all(cluster.members.map(node => cluster.kill(node)))
+        for (const node of cluster.members) cluster.launch(node)
+        return killed.every(Boolean)
+      }
+    }
+  }
+
+  async #setClock({ child }: NodeProcess): Promise<boolean> {
+    const file = join(this.cluster.folder, `clock-${child?.pid}`)
+    writeFileSync(file, `${this.#pick(clockOffsetsMs)}`)
+    child?.kill('SIGUSR2')
+    return await waitFor('the clock is set', patienceMs, () => !existsSync(file) || undefined)
+  }
+
+  #pick<T>(list: readonly T[]): T { return list[Math.floor(this.random() * list.length)]! }
+}

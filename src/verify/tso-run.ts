@@ -1,0 +1,95 @@
+import { composeTs } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
+import type { RpcChannel } from '../transport/api.js'
+import { connectTo } from './cluster-access.js'
+import { HistoryRecorder } from './history.js'
+import { checkTimestamps } from './isolation/timestamps.js'
+import type { ProcessCluster } from './process-cluster.js'
+import { seededRandom } from './random.js'
+import type { RegisterTotals } from './register-workload.js'
+import { RecordedHistory } from './txn-run.js'
+import { tsoFaultKinds, TsoNemesis } from './tso-nemesis.js'
+import type { TsoFault } from './tso-nemesis.js'
+import { judge } from './verdict.js'
+import type { Judgement } from './verdict.js'
+import { patienceMs, sleep, waitFor } from './waiting.js'
+
+export interface TsoRunOptions {
+  /** Of three members or more, with `settableClocks`. */
+  readonly cluster: ProcessCluster
+  /** Faults, each kind in turn. */
+  readonly rounds: number
+  readonly seed: number
+  readonly historyPath: string | undefined
+  readonly onProgress?: (text: string) => void
+}
+
+export interface TsoRun extends Judgement {
+  readonly operations: RegisterTotals
+  readonly faults: readonly TsoFault[]
+  /** By kind of fault: ms until timestamps were back. */
+  readonly back: readonly { readonly kind: string; readonly count: number; readonly medianMs: number; readonly maxMs: number }[]
+}
+
+const operationMsMax = 5_000
+const callers = 4
+/** Timestamps that are given between two faults, at least. */
+const okPerRound = 200
+
+/** Timestamps while PD's leader is killed, paused and changed and all clocks jump: through clients, and from each member directly. */
+export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgress }: TsoRunOptions): Promise<TsoRun> {
+  const addresses = cluster.members.map(member => member.address)
+  const connections = Array.from({ length: callers }, () => connectTo(addresses, operationMsMax))
+  const recorder = new HistoryRecorder(historyPath)
+  const history = new RecordedHistory(recorder)
+  const nemesis = new TsoNemesis(cluster, connections[0]!.pd, seededRandom(seed))
+  const state = { isOver: false }
+  const call = async (ask: () => Promise<Ts>): Promise<void> => {
+    while (!state.isOver) {
+      const end = history.invoke('tso', null)
+      await ask().then(ts => { end('ok', String(ts)) }, () => { end('fail') })
+      await sleep(10)
+    }
+  }
+  const faults: TsoFault[] = []
+  const broken: string[] = []
+  const calling = [
+    ...connections.map(({ pd }) => call(() => pd.tso(1))), ...addresses.map(at => call(() => askMember(connections[0]!.channel(at)))),
+  ]
+  try {
+    for (let round = 0; round <= rounds; round++) {
+      const wanted = history.totals.ok + okPerRound
+      await waitFor('timestamps', patienceMs, () => history.totals.ok >= wanted || undefined)
+      if (round === rounds) break
+      const fault = await nemesis.inflict(tsoFaultKinds[round % tsoFaultKinds.length]!, await nemesis.settled())
+      faults.push(fault)
+      onProgress?.(`${fault.kind} ${fault.leader}: back after ${fault.backMs} ms`)
+      await nemesis.settled()
+    }
+  } catch (error) {
+    broken.push((error as Error).message)
+  }
+  state.isOver = true
+  await Promise.all(calling)
+  recorder.close()
+  for (const connection of connections) connection.close()
+  const violations = [...[...checkTimestamps(recorder.lines), ...cluster.crashes].map(one => one.text), ...broken]
+  const operations = history.totals
+  const judgement = judge({ violations, undecided: [], operations, okMin: okPerRound, faultsWanted: tsoFaultKinds, faults })
+  return { ...judgement, operations, faults, back: timesBack(faults) }
+}
+
+/**
+ * A client follows the leader and refuses timestamps that go back, and so would hide what is looked for. The short time-out keeps
+ * fresh requests waiting at a member that is paused.
+ */
+async function askMember(channel: RpcChannel): Promise<Ts> {
+  const answer = await channel.call('Tso', { count: 1 }, { timeoutMs: 150 })
+  if (!answer.answered || !answer.result.ok) throw new Error('no timestamp')
+  return composeTs(answer.result.value.physicalMs, answer.result.value.logical)
+}
+
+const timesBack = (faults: readonly TsoFault[]): TsoRun['back'] => tsoFaultKinds.map(kind => {
+  const ms = faults.filter(fault => fault.kind === kind).map(fault => fault.backMs).sort((left, right) => left - right)
+  return { kind, count: ms.length, medianMs: ms[ms.length >> 1] ?? 0, maxMs: ms.at(-1) ?? 0 }
+})
