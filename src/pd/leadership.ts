@@ -25,6 +25,7 @@ import { Health } from './health.js'
 import { PlacementKeeper } from './placement-keeper.js'
 import { RegionMerger } from './region-merger.js'
 import { ReplicaScheduler } from './replica-scheduler.js'
+import { Routes } from './routes.js'
 import { SilentRegions } from './silent-regions.js'
 import { WaitQueue } from './wait-queue.js'
 
@@ -56,7 +57,9 @@ const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', re
 
 /** All that a leader knows beyond the replicated state. Made when a term's leader is ready, dropped with it. */
 export class Leadership {
+  /** What stores have confirmed to this leader. Clients are answered from `routes`, which may know more. */
   readonly tree = new RegionTree()
+  readonly routes: Routes
   readonly lockout = new Lockout()
   readonly liveness: StoreLiveness
   readonly scheduler: ReplicaScheduler
@@ -76,7 +79,8 @@ export class Leadership {
   #isOver = false
   #warnedJump = false
 
-  constructor(port: LeadershipPort, readonly term: Term) {
+  constructor(port: LeadershipPort, readonly term: Term, inherited?: RegionTree) {
+    this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
     this.#port = port
     this.#config = port.config
     const nowMs = this.#nowMs
@@ -151,6 +155,7 @@ export class Leadership {
     this.#patrolAtMs = nowMs + this.#config.patrolMs
     this.scheduler.patrol(nowMs)
     this.merger.patrol(nowMs)
+    this.routes.patrol()
     this.#forgetStores()
     this.#buryEmptyStores()
   }

@@ -21,6 +21,7 @@ import type { PdOrigin } from './pd-server.js'
 import { memberRef, RaftGroup } from './raft-group.js'
 import type { Machine } from './raft-group.js'
 import { pdRegionId } from './raft-storage.js'
+import { RegionFollower } from './region-follower.js'
 
 export interface PdDependencies {
   readonly env: Env
@@ -73,6 +74,7 @@ export class PdNode implements MemberNode {
   readonly #group: RaftGroup
   readonly directory: MemberDirectory
   readonly #greetings: Greetings
+  readonly regions: RegionFollower
   readonly #incarnation: number
   #state = new ClusterState()
   #sequence = 0
@@ -111,6 +113,7 @@ export class PdNode implements MemberNode {
     this.directory = new MemberDirectory(deps.members, () => this.#state.members)
     this.directory.told(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
     this.#greetings = new Greetings(this, deps.openChannel)
+    this.regions = new RegionFollower(deps.env.clock)
     this.#memberFeatures.set(deps.memberId, this.#features)
     this.server = new PdServer(this, deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }, this.#greetings)
   }
@@ -259,7 +262,7 @@ export class PdNode implements MemberNode {
       hasLease: () => this.#group.hasLease, sinceHeardMs: this.#group.sinceHeardMs, notLeader: () => this.notLeader(),
       ownFeatures: this.#features, memberFeatures: () => this.#membersFeatures(),
       propose: (command, done) => { this.propose(command, done) },
-    }, this.#group.term)
+    }, this.#group.term, this.regions.take())
   }
 
   #membersFeatures(): readonly (bigint | undefined)[] {
@@ -270,7 +273,9 @@ export class PdNode implements MemberNode {
   #endLeadership(): void {
     const ended = this.#leadership
     this.#leadership = undefined
-    ended?.end()
+    if (ended === undefined) return
+    this.regions.resume(ended.routes.end())
+    ended.end()
   }
 
   #failPending(): void {
@@ -290,6 +295,7 @@ export class PdNode implements MemberNode {
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
     this.#greetings.onTick()
+    if (!this.#group.isLeader) this.regions.onTick(this.#greetings.channelTo(this.#group.leaderId))
     if (this.#env.clock.monotonicMs() - (this.#greetings.removedAtMs ?? Infinity) < lingerMs) return
     throw new RemovedMemberError(`${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`)
   }

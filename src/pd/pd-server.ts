@@ -36,8 +36,12 @@ const nowhere: RouteAnswer = { route: undefined, heardStoreId: 0, heardMsAgo: 0 
 /** A leader that no store confirms any more is told as what was heard last, not as a leader. */
 function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs: number): RouteAnswer {
   if (record === undefined) return nowhere
-  const route = { region: record.region(), leader: leadership.health.leaderOf(record) }
-  const heardMsAgo = Math.max(0, Math.round(nowMs - leadership.tree.heardAtMs(record)))
+  const { routes, health, liveness, tree } = leadership
+  const confirmed = routes.confirmedOf(record)
+  // An inherited leader is believed for as long as a store may be silent.
+  const isEarly = nowMs - liveness.sinceMs < liveness.config.storeDisconnectMs
+  const route = { region: record.region(), leader: confirmed ? health.leaderOf(confirmed) : isEarly ? record.leader : undefined }
+  const heardMsAgo = Math.max(0, Math.round(nowMs - (confirmed ? tree.heardAtMs(confirmed) : record.heardAtMs)))
   return { route, heardStoreId: record.leaderStore ?? 0, heardMsAgo }
 }
 
@@ -101,6 +105,7 @@ export class PdServer {
         respond(error === undefined ? ok(empty) : err(error))
       }),
       GreetMember: greetings.answer,
+      SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, asked, respond) => { respond(ok(routes.feed.read(routes.tree, asked))) }),
     }
   }
 
@@ -178,7 +183,9 @@ export class PdServer {
     const { config } = this.#node
     return {
       RegionHeartbeat: this.#asLeader<'RegionHeartbeat'>((leadership, asked, respond) => {
-        respond(ok(leadership.regionHeartbeat(asked)))
+        const answer = leadership.regionHeartbeat(asked)
+        if (asked.led !== undefined && !answer.knowsAll) leadership.routes.onDigest(asked.led)
+        respond(ok(answer))
       }),
       AskSplit: this.#asLeader<'AskSplit'>((leadership, { region, count }, respond) => {
         const refusal = outside(count, 'splitCountMax', config.splitCountMax)
@@ -191,13 +198,13 @@ export class PdServer {
         respond(ok(empty))
       }),
       GetRegion: this.#asLeader<'GetRegion'>((leadership, { key }, respond) => {
-        respond(ok(routeOf(leadership, leadership.tree.byKey(key), this.#nowMs)))
+        respond(ok(routeOf(leadership, leadership.routes.tree.byKey(key), this.#nowMs)))
       }),
       GetPreviousRegion: this.#asLeader<'GetPreviousRegion'>((leadership, { key }, respond) => {
-        respond(ok(routeOf(leadership, leadership.tree.previous(key), this.#nowMs)))
+        respond(ok(routeOf(leadership, leadership.routes.tree.previous(key), this.#nowMs)))
       }),
       GetRegionById: this.#asLeader<'GetRegionById'>((leadership, { regionId }, respond) => {
-        respond(ok(routeOf(leadership, leadership.tree.byId(regionId), this.#nowMs)))
+        respond(ok(routeOf(leadership, leadership.routes.tree.byId(regionId), this.#nowMs)))
       }),
       ScanRegions: this.#asLeader<'ScanRegions'>((leadership, { start, end, limit }, respond) => {
         const wanted = limit > 0 ? Math.min(limit, config.scanRegionsMax) : config.scanRegionsMax
@@ -206,7 +213,7 @@ export class PdServer {
         const heardMsAgo: number[] = []
         const nowMs = this.#nowMs
         let bytes = 0
-        for (const record of leadership.tree.scan(start, end, wanted)) {
+        for (const record of leadership.routes.tree.scan(start, end, wanted)) {
           bytes += record.start.length + record.end.length + 64 * record.peerCount
           if (bytes > limits.responseBytesMax && routes.length > 0) break
           const { route, heardStoreId, heardMsAgo: msAgo } = routeOf(leadership, record, nowMs)

@@ -66,9 +66,11 @@ export function pdFigures(node: PdNode): Record<string, number> {
     pd_is_leader: node.isLeader ? 1 : 0, pd_has_lease: node.hasLease ? 1 : 0, pd_raft_term: raft.term,
     pd_raft_committed_index: raft.committed, pd_raft_applied_index: raft.applied, pd_raft_log_entries: raft.last - raft.first + 1,
     pd_disk_stalled_seconds: node.group.stalledMs / 1_000,
+    pd_region_sync_regions: node.regions.size, pd_region_sync_lag_seconds: node.regions.lagMs / 1_000,
     // What is true of the whole cluster is told by one member, so that sums over all of them are right.
     ...(leadership && {
       pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
+      pd_regions_unconfirmed: leadership.routes.unconfirmed,
       pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs, ...regionFigures(leadership), ...storeFigures(node, leadership),
     }),
   }

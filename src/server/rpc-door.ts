@@ -14,7 +14,7 @@ export const storeRequests = [
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Ping',
 ] as const satisfies readonly RpcName[]
 /** Between members of PD. */
-export const memberRequests = ['GreetMember'] as const satisfies readonly RpcName[]
+export const memberRequests = ['GreetMember', 'SyncRegions'] as const satisfies readonly RpcName[]
 export const pdRequests = [
   'GetMembers', 'IsBootstrapped', 'Bootstrap', 'AllocId', 'PutStore', 'GetStores', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit',
   'ReportSplit', 'GetRegion', 'GetPreviousRegion', 'GetRegionById', 'ScanRegions', 'Tso', 'AddOperator', 'GetHealth',

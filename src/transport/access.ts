@@ -48,7 +48,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   GetGcStatus: anybody, SetGcBarrier: anybody, RaiseSafePoint: anybody,
   GetPlacement: anybody, SetPlacement: anybody, CheckPlacement: anybody, SetStoreLabels: anybody,
   ReplaceMember: anybody, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
-  AddMember: anybody, RemoveMember: anybody, TransferPdLeader: anybody, GreetMember: { roles: ['pd'] },
+  AddMember: anybody, RemoveMember: anybody, TransferPdLeader: anybody, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
   AllocId: stores,
   PutStore: {

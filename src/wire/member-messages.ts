@@ -11,6 +11,13 @@ export interface Member {
   readonly role?: string | undefined
 }
 
+/** How far a following member has come in the leader's stream of regions. */
+export interface SyncPosition {
+  readonly term: number
+  readonly sequence: number
+  readonly copyFrom: Uint8Array | undefined
+}
+
 interface Done { readonly kind?: undefined }
 
 export interface MemberRequests {

@@ -12,7 +12,7 @@ import type { Result } from '../common/result.js'
 import type { Message } from '../raft/types.js'
 import type { PackedRows } from '../common/rows.js'
 import type { RequestContext, RequestExtras } from './context.js'
-import type { Member, MemberRequests, MemberResponses } from './member-messages.js'
+import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 
 export type { LockQueue, Member, RequestContext, RequestExtras }
@@ -306,6 +306,7 @@ export interface Requests extends TxnRequests, MemberRequests {
   Tso: { readonly count: number }
   AddOperator: { readonly operator: ReceivedOperator }
   GetHealth: Empty
+  SyncRegions: SyncPosition
   GetGcStatus: Empty
   /** ttlMs 0: the owner's barrier goes. */
   SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
@@ -387,6 +388,7 @@ export interface Responses extends TxnResponses, MemberResponses {
   Tso: { readonly physicalMs: number; readonly logical: number; readonly count: number }
   AddOperator: Empty
   GetHealth: ClusterHealth
+  SyncRegions: SyncPosition & { readonly behind: number; readonly beats: readonly RegionBeat[] }
   GetGcStatus: GcStatus
   SetGcBarrier: GcStatus
   RaiseSafePoint: GcStatus
@@ -449,7 +451,7 @@ export const FrameKind = {
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,
-  JoinMember: 81, ReplaceMember: 82, AddMember: 83, RemoveMember: 84, TransferPdLeader: 85, GreetMember: 86,
+  JoinMember: 81, ReplaceMember: 82, AddMember: 83, RemoveMember: 84, TransferPdLeader: 85, GreetMember: 86, SyncRegions: 87,
   GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
   GetPlacement: 92, SetPlacement: 93, CheckPlacement: 94, SetStoreLabels: 95,
   Ping: 96,

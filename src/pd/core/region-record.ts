@@ -55,6 +55,12 @@ export class RegionRecord {
       region.epoch.version, packPeers(region), leaderId, 0, 0, 0, nobody, nothingDown, 0, Math.round(nowMs))
   }
 
+  /** The same, as a store's digest has confirmed it. */
+  confirmedAt(nowMs: number): RegionRecord {
+    return new RegionRecord(this.regionId, this.start, this.end, this.confVer, this.version, this.packedPeers, this.leaderId, this.term,
+      this.approximateBytes, this.approximateKeys, this.pending, this.down, this.pendingProgress, Math.round(nowMs))
+  }
+
   get peerCount(): number { return this.packedPeers.length / idsPerPeer }
   storeAt(index: number): StoreId { return this.packedPeers[index * idsPerPeer + 1] as StoreId }
   peerIdAt(index: number): PeerId { return this.packedPeers[index * idsPerPeer] as PeerId }

@@ -27,18 +27,23 @@ export class RegionTree {
   readonly #byId = new Map<RegionId, RegionRecord>()
   readonly #counts = new Map<StoreId, Counts>()
 
+  /** Told of each record that is accepted, with the one that its region had before. */
+  onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
+
   get size(): number { return this.#byId.size }
 
   /** A leader's heartbeat. `stale`: we know something newer, by epoch or, in the same epoch, by raft term. */
-  putBeat(beat: RegionBeat, nowMs = 0): PutResult {
-    const known = this.#byId.get(beat.region.regionId)
-    const { confVer, version } = beat.region.epoch
+  putBeat(beat: RegionBeat, nowMs = 0): PutResult { return this.putRecord(RegionRecord.fromBeat(beat, nowMs)) }
+
+  putRecord(record: RegionRecord): PutResult {
+    const known = this.#byId.get(record.regionId)
+    const { confVer, version } = record
     if (known !== undefined) {
       if (version < known.version || confVer < known.confVer) return 'stale'
       const sameEpoch = version === known.version && confVer === known.confVer
-      if (sameEpoch && beat.term < known.term) return 'stale'
+      if (sameEpoch && record.term < known.term) return 'stale'
     }
-    return this.#put(RegionRecord.fromBeat(beat, nowMs), known)
+    return this.#put(record, known)
   }
 
   /** A region as others tell of it, without a leader's word: a split's halves, or the first region. */
@@ -64,6 +69,7 @@ export class RegionTree {
     }
     this.#byId.set(record.regionId, record)
     this.#count(record, 1)
+    this.onPut?.(record, known)
     return 'accepted'
   }
 

@@ -1682,6 +1682,50 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
   }
 }
 
+export function writeSyncRegionsRequest(w: FrameWriter, v: Requests['SyncRegions']): number {
+  const t = w.table(layouts.syncRegionsRequestLayout)
+  w.setU64(t + 4, v.term)
+  w.setU64(t + 12, v.sequence)
+  if (v.copyFrom === undefined) w.absent(t, 8)
+  else w.bytes(t + 20, v.copyFrom)
+  return t
+}
+
+export function readSyncRegionsRequest(r: BodyReader, t: number): Requests['SyncRegions'] {
+  const vt = r.vtable(t)
+  return {
+    term: r.fieldU64(t, vt, 4) as never,
+    sequence: r.fieldU64(t, vt, 6) as never,
+    copyFrom: r.bytesOrNone(t, vt, 8),
+  }
+}
+
+export function writeSyncRegionsResponse(w: FrameWriter, v: Responses['SyncRegions']): number {
+  const t = w.table(layouts.syncRegionsResponseLayout)
+  w.absent(t, 4)
+  w.setU64(t + 4, v.term)
+  w.setU64(t + 12, v.sequence)
+  w.setU64(t + 20, v.behind)
+  if (v.copyFrom === undefined) w.absent(t, 12)
+  else w.bytes(t + 32, v.copyFrom)
+  {
+    const list = w.offsetVector(t + 36, v.beats.length)
+    for (let i = 0; i < v.beats.length; i++) w.link(list + i * 4, writeRegionBeat(w, v.beats[i]!))
+  }
+  return t
+}
+
+export function readSyncRegionsResponse(r: BodyReader, t: number): Responses['SyncRegions'] {
+  const vt = r.vtable(t)
+  return {
+    term: r.fieldU64(t, vt, 6) as never,
+    sequence: r.fieldU64(t, vt, 8) as never,
+    behind: r.fieldU64(t, vt, 10) as never,
+    copyFrom: r.bytesOrNone(t, vt, 12),
+    beats: r.tables(t, vt, 14, readRegionBeat),
+  }
+}
+
 export function writeRaftBatch(w: FrameWriter, v: { readonly envelopes: readonly RaftEnvelope[] }): number {
   const t = w.table(layouts.raftBatchLayout)
   raftBlock.writeEnvelopes(w, t + 4, v.envelopes)
@@ -3244,6 +3288,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.greetMemberRequestLayout, responseLayout: layouts.greetMemberResponseLayout,
     writeRequest: writeGreetMemberRequest, readRequest: readGreetMemberRequest,
     writeResponse: writeGreetMemberResponse, readResponse: readGreetMemberResponse,
+  },
+  SyncRegions: {
+    name: 'SyncRegions', kind: 87,
+    requestLayout: layouts.syncRegionsRequestLayout, responseLayout: layouts.syncRegionsResponseLayout,
+    writeRequest: writeSyncRegionsRequest, readRequest: readSyncRegionsRequest,
+    writeResponse: writeSyncRegionsResponse, readResponse: readSyncRegionsResponse,
   },
   GetGcStatus: {
     name: 'GetGcStatus', kind: 88,

@@ -1013,6 +1013,27 @@ export const greetMemberResponseLayout: Layout = {
   ],
 }
 
+export const syncRegionsRequestLayout: Layout = {
+  name: 'SyncRegionsRequest', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 12, 20],
+  fields: [
+    { path: 'term', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sequence', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'copyFrom', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const syncRegionsResponseLayout: Layout = {
+  name: 'SyncRegionsResponse', isResponse: true, tableBytes: 40, vtable: [16, 40, 28, 4, 12, 20, 32, 36],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'term', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sequence', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'behind', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'copyFrom', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'beats', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => regionBeatLayout },
+  ],
+}
+
 export const raftBatchLayout: Layout = {
   name: 'RaftBatch', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
   fields: [

@@ -3,7 +3,7 @@
 import * as flatbuffers from 'flatbuffers';
 
 import { ServerError } from './common.js';
-import { Member } from './pd.js';
+import { Member, RegionBeat } from './pd.js';
 
 export class AddMemberRequest {
   bb: flatbuffers.ByteBuffer|null = null;
@@ -302,5 +302,238 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):GreetMemberResponse {
   return GreetMemberResponse.getRootAsGreetMemberResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class SyncRegionsRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SyncRegionsRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSyncRegionsRequest(bb:flatbuffers.ByteBuffer, obj?:SyncRegionsRequest):SyncRegionsRequest {
+  return (obj || new SyncRegionsRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSyncRegionsRequest(bb:flatbuffers.ByteBuffer, obj?:SyncRegionsRequest):SyncRegionsRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SyncRegionsRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+term():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+sequence():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+copyFrom(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+copyFromLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+copyFromArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startSyncRegionsRequest(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addTerm(builder:flatbuffers.Builder, term:bigint) {
+  builder.addFieldInt64(0, term, BigInt('0'));
+}
+
+static addSequence(builder:flatbuffers.Builder, sequence:bigint) {
+  builder.addFieldInt64(1, sequence, BigInt('0'));
+}
+
+static addCopyFrom(builder:flatbuffers.Builder, copyFromOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, copyFromOffset, 0);
+}
+
+static createCopyFromVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startCopyFromVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endSyncRegionsRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSyncRegionsRequest(builder:flatbuffers.Builder, term:bigint, sequence:bigint, copyFromOffset:flatbuffers.Offset):flatbuffers.Offset {
+  SyncRegionsRequest.startSyncRegionsRequest(builder);
+  SyncRegionsRequest.addTerm(builder, term);
+  SyncRegionsRequest.addSequence(builder, sequence);
+  SyncRegionsRequest.addCopyFrom(builder, copyFromOffset);
+  return SyncRegionsRequest.endSyncRegionsRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SyncRegionsRequest {
+  return SyncRegionsRequest.getRootAsSyncRegionsRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class SyncRegionsResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SyncRegionsResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSyncRegionsResponse(bb:flatbuffers.ByteBuffer, obj?:SyncRegionsResponse):SyncRegionsResponse {
+  return (obj || new SyncRegionsResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSyncRegionsResponse(bb:flatbuffers.ByteBuffer, obj?:SyncRegionsResponse):SyncRegionsResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SyncRegionsResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+term():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+sequence():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+behind():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+copyFrom(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+copyFromLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+copyFromArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+beats(index: number, obj?:RegionBeat):RegionBeat|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? (obj || new RegionBeat()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+beatsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+static startSyncRegionsResponse(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addTerm(builder:flatbuffers.Builder, term:bigint) {
+  builder.addFieldInt64(1, term, BigInt('0'));
+}
+
+static addSequence(builder:flatbuffers.Builder, sequence:bigint) {
+  builder.addFieldInt64(2, sequence, BigInt('0'));
+}
+
+static addBehind(builder:flatbuffers.Builder, behind:bigint) {
+  builder.addFieldInt64(3, behind, BigInt('0'));
+}
+
+static addCopyFrom(builder:flatbuffers.Builder, copyFromOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, copyFromOffset, 0);
+}
+
+static createCopyFromVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startCopyFromVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addBeats(builder:flatbuffers.Builder, beatsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, beatsOffset, 0);
+}
+
+static createBeatsVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startBeatsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static endSyncRegionsResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSyncRegionsResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, term:bigint, sequence:bigint, behind:bigint, copyFromOffset:flatbuffers.Offset, beatsOffset:flatbuffers.Offset):flatbuffers.Offset {
+  SyncRegionsResponse.startSyncRegionsResponse(builder);
+  SyncRegionsResponse.addError(builder, errorOffset);
+  SyncRegionsResponse.addTerm(builder, term);
+  SyncRegionsResponse.addSequence(builder, sequence);
+  SyncRegionsResponse.addBehind(builder, behind);
+  SyncRegionsResponse.addCopyFrom(builder, copyFromOffset);
+  SyncRegionsResponse.addBeats(builder, beatsOffset);
+  return SyncRegionsResponse.endSyncRegionsResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SyncRegionsResponse {
+  return SyncRegionsResponse.getRootAsSyncRegionsResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
