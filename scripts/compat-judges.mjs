@@ -86,7 +86,11 @@ function buildRust() {
 }
 
 /** This client gives up after a second, and its tests take every error for the last word. These say: ask again, or nobody knows. */
-const rustRetryable = /Connection refused|ConnectionRefused|Connection reset|ConnectionReset|BrokenPipe|code: Unavailable|not_leader: Some|LeaderNotFound|UndeterminedError|out of time/
+const rustRetryable = new RegExp([
+  'Connection ?[Rr](efused|eset)', 'BrokenPipe', 'code: Unavailable', 'not_leader: Some', 'LeaderNotFound', 'UndeterminedError', 'out of time',
+  // What a test says in place of any error that it meets inside a transaction. A wrong value is a failed assertion, and never this.
+  'Dropping an active transaction',
+].join('|'))
 /** It repeats a failed scan of locks over all regions behind the one that failed, each of them so: a dead store may make that endless. */
 const rustTestMsMax = 40_000
 
