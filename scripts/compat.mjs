@@ -69,6 +69,8 @@ function killInTurn({ pd, stores }) {
   }
 }
 
+let isInterrupted = false
+
 /** @returns what it said, and its exit code: 1 also when it says what `failure` looks for, and ends well */
 function runProgram({ program, args, env = {}, failure, timeout }) {
   return new Promise(resolve => {
@@ -78,7 +80,10 @@ function runProgram({ program, args, env = {}, failure, timeout }) {
       process.stdout.write(text)
       said += text
     })
-    const pass = signal => { run.kill(signal) }
+    const pass = signal => {
+      isInterrupted = true
+      run.kill(signal)
+    }
     process.once('SIGINT', pass).once('SIGTERM', pass)
     run.once('close', (status, signal) => {
       process.off('SIGINT', pass).off('SIGTERM', pass)
@@ -87,16 +92,24 @@ function runProgram({ program, args, env = {}, failure, timeout }) {
   })
 }
 
-const attemptsMax = 12
+const attemptsMax = 5
+const wholeMsMax = 30_000
+
+/** The tests of client-rust begin by asking every store, and the first member of PD, once. */
+async function untilWhole({ pd, stores }) {
+  const isReady = ({ statusAddress }) => fetch(`http://${statusAddress}/ready`).then(answer => answer.ok, () => false)
+  const untilMs = Date.now() + wholeMsMax
+  while (Date.now() < untilMs && (await Promise.all([...pd, ...stores].map(isReady))).includes(false)) await sleep(200)
+}
 
 /** @returns the exit code of the last attempt */
-async function runWithRetries(one) {
+async function runWithRetries(one, playground) {
   for (let attempt = 1; ; attempt++) {
+    if (one.retryable !== undefined) await untilWhole(playground)
     const { code, said } = await runProgram(one)
     const reason = code === 0 ? undefined : one.retryable?.exec(said)?.[0]
-    if (reason === undefined || attempt === attemptsMax) return code
+    if (reason === undefined || attempt === attemptsMax || isInterrupted) return code
     console.log(`# again, after: ${reason}`)
-    await sleep(1_000)
   }
 }
 
@@ -110,8 +123,10 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, withFaults) 
   const endFaults = withFaults ? killInTurn(playground) : () => {}
   let code = 0
   for (const one of runs(playground.gateway)) {
-    code = await runWithRetries(one)
-    if (code !== 0) break
+    const own = await runWithRetries(one, playground)
+    if (own !== 0) console.log(`# failed: ${one.args.join(' ')}`)
+    code ||= own
+    if (isInterrupted) break
   }
   await endFaults()
   await playground.stop()
