@@ -12,13 +12,16 @@ export class Backoffs<Key> {
 
   get size(): number { return this.#failures.size }
 
-  failed(key: Key, why: string, nowMs: number): void {
+  /** @param leastMs  what the other side has asked for */
+  failed(key: Key, why: string, nowMs: number, leastMs = 0): void {
     const count = (this.#failures.get(key)?.count ?? 0) + 1
-    const waitMs = Math.min(this.msMax, this.msMin * 2 ** Math.min(count - 1, 30))
+    const waitMs = Math.min(this.msMax, Math.max(leastMs, this.msMin * 2 ** Math.min(count - 1, 30)))
     this.#failures.set(key, { count, untilMs: nowMs + waitMs, why })
   }
 
   succeeded(key: Key): void { this.#failures.delete(key) }
+
+  isPaused(key: Key, nowMs: number): boolean { return nowMs < (this.#failures.get(key)?.untilMs ?? -Infinity) }
 
   /** In words for people; undefined: no need to wait. */
   reason(key: Key, nowMs: number): string | undefined {
