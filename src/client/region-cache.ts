@@ -1,10 +1,11 @@
 import { compareBytes } from '../common/bytes.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import { epochIsStale, peerOnStore, regionContains, regionsOverlap, sameEpoch } from '../common/region.js'
-import type { PeerRef, Region } from '../common/region.js'
+import type { Epoch, PeerRef, Region } from '../common/region.js'
 import type { RequestContext } from '../wire/messages.js'
 
 const missRoundsMax = 8
+const doubtedMax = 1_024
 
 /** Where a key lives, as far as we know. Mutable in its leader only; a route that was replaced is no longer `isCurrent`. */
 export class Route {
@@ -109,6 +110,7 @@ export class RegionCache {
   readonly #routesMax: number
   #routes: Route[] = []
   readonly #byId = new Map<RegionId, Route>()
+  readonly #doubted = new Map<RegionId, Epoch>()
 
   /** @param routesMax when there are more, all are forgotten: a full cache costs look-ups, never correctness */
   constructor(routesMax = 100_000) { this.#routesMax = routesMax }
@@ -162,6 +164,20 @@ export class RegionCache {
   /** Drops a route; a no-op for one that was replaced already. */
   invalidate(route: Route): void {
     if (route.isCurrent) this.#remove(route)
+  }
+
+  /**
+   * A store has contradicted the route: it is dropped, so that PD is asked.
+   * @returns false: that was done for this epoch before, and PD told the same again. The route stays, and the stores have to know
+   */
+  doubt(route: Route): boolean {
+    const { regionId, epoch } = route.region
+    const before = this.#doubted.get(regionId)
+    if (route.isCurrent && before !== undefined && sameEpoch(before, epoch)) return false
+    if (this.#doubted.size >= doubtedMax) this.#doubted.clear()
+    this.#doubted.set(regionId, epoch)
+    this.invalidate(route)
+    return true
   }
 
   /** @returns false when the peer is no member of the region as we know it: the route is too old to be of use */

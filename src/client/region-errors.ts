@@ -35,11 +35,11 @@ export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: 
   switch (error.kind) {
     case 'NotLeader': return onNotLeader(error, route, peer, known, reason)
     case 'EpochNotMatch': return onEpochNotMatch(error, route, peer, known.cache, reason)
+    case 'RegionNotFound':
+    case 'MismatchPeerId': return onReplicaGone(route, known, reason)
     // Whatever it was, a new route may help.
     case 'OtherRegionError':
-    case 'RegionNotFound':
     case 'KeyNotInRegion':
-    case 'MismatchPeerId':
     case 'IsWitness':
     case 'BucketVersionNotMatch':
       known.cache.invalidate(route)
@@ -72,14 +72,21 @@ function onNotLeader(
   if (leader === undefined || leader.peerId === peer.peerId) {
     return leaderless(route, known, `${reason}, which knows no leader`)
   }
-  if (peerOnStore(route.region, leader.storeId)?.peerId !== leader.peerId) {
-    known.cache.invalidate(route)
-    return hop('regionMiss', `${reason}: its leader is a peer we do not know`)
-  }
+  const isMember = peerOnStore(route.region, leader.storeId)?.peerId === leader.peerId
+  if (!isMember && known.cache.doubt(route)) return hop('regionMiss', `${reason}: its leader is a peer we do not know`)
   // Followers go on naming a dead leader until they have elected another.
   if (known.pool.isSuspect(leader.storeId)) return leaderless(route, known, `${reason}: store ${leader.storeId} is lost`)
-  known.cache.switchLeader(route, leader)
+  if (!known.cache.switchLeader(route, leader)) route.setLeader(leader)
   return hop('noLeader', reason)
+}
+
+/** Where PD's picture is as old as ours the other replicas are asked, and PD beside them: the whole region may be gone. */
+function onReplicaGone(route: Route, known: Knowledge, reason: string): Reaction {
+  if (!known.cache.doubt(route)) {
+    route.setLeader(undefined)
+    known.finder.refresh(route)
+  }
+  return wait('regionMiss', reason)
 }
 
 /** The other peers are asked in turn; after some rounds PD may know better than all of them. */

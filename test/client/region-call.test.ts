@@ -265,6 +265,21 @@ t.test('a split that PD has not heard of is learnt from the store', async t => {
   t.equal(text(await env.settle(cold.raw.get('b'))), '3')
 })
 
+t.test('a replica that has moved and leads, of which PD has not heard, is found by what the stores say', async t => {
+  for (const isOldLeaderGone of [false, true]) {
+    const cluster = new FakeCluster([makeRegion(1, '', '', 1, [1, 2])])
+    const { env, raw } = await warm(cluster)
+    cluster.reshape([{ ...makeRegion(1, '', '', 1, isOldLeaderGone ? [2, 3] : [1, 2, 3]), epoch: { confVer: 4, version: 1 } }])
+    cluster.leaders.set(1, 3)
+    if (isOldLeaderGone) cluster.store(1).gate = () => ({ kind: 'RegionNotFound', regionId: regionId(1) })
+    const fromMs = env.nowMs
+    for (let round = 0; round < 20; round++) await env.settle(raw.put('k', `${round}`))
+    t.equal(text(await env.settle(raw.get('k'))), '19')
+    t.ok(env.nowMs - fromMs < 100 && cluster.seen.length <= 25, `${env.nowMs - fromMs} ms, ${cluster.seen.length} requests`)
+    t.ok(cluster.pdAsked.length <= 3, cluster.pdAsked.join())
+  }
+})
+
 t.test('a closed client says so', async t => {
   const { env, raw, client, cluster } = await warm()
   cluster.leaders.delete(1)
