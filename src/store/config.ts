@@ -114,6 +114,8 @@ export const storeLimits = {
   peerDownMs: 10_000,
   /** A transfer target that is farther behind is refused: proposals stand still meanwhile. */
   transferLagEntriesMax: 1024,
+  /** So is one that has not even been sent more than so many committed entries. */
+  transferUnsentEntriesMax: 16,
   /** A store that stops and leads nothing goes when nobody has asked it for this long … */
   stopQuietMs: 150,
   /** … or has gone on asking for this long. */
@@ -129,18 +131,22 @@ export const storeLimits = {
   /** Chunks of one snapshot on their way. */
   snapshotWindow: 4,
   snapshotStallMs: 30_000,
-  /** How long a store that took no snapshot is left alone: this, twice as long each time, at most … */
-  snapshotBackoffMsMin: 500,
-  /** … this. */
-  snapshotBackoffMsMax: 30_000,
+  /** How long a store or a replica that took no snapshot is left alone: at first, and at most. */
+  snapshotBackoffMs: [500, 30_000],
+  /** The same of a replica whose range is somebody else's for now: asking costs little. */
+  snapshotOverlapBackoffMs: [250, 2_000],
+  /** Pauses after which a broken stream goes on; when none of them brings a block through, the snapshot is given up. */
+  snapshotResumeMs: [100, 400, 1_000],
+  /** A snapshot that arrives keeps others out of its range, unless nothing of it has come for so long. */
+  snapshotClaimMs: 3_000,
   /** Pages of entries that a restart replays at a time. */
   replayBytes: 4 << 20,
   /** Appends sent to one follower of a region and not answered: a stopped one must not fill our memory. */
   inflightBytesMax: 16 << 20,
-  /** Regions whose size is looked at in one run of the split checker; parts that one is cut into at once, and the rest after a failure. */
+  /** Regions whose size is looked at in one run of the split checker; parts that one is cut into at once, and pauses after failures. */
   splitLooksPerRun: 32,
   splitPartsMax: 4,
-  splitAgainMs: 10_000,
+  splitBackoffMs: [500, 120_000],
   /** It is looked at when this share (one in …) of a region's size was written to it. */
   splitCheckShare: 16,
   /** Regions that PD is told of in one turn of the loop. */

@@ -123,7 +123,7 @@ export class Lifecycle {
     if (this.#ghosts.answer(envelope, tombstone?.into, inTheWay)) return undefined
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
     if (!births.has(message.type)) return undefined
-    if (inTheWay.length > 0 && !isFree) {
+    if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
       // Most likely a split that we have not applied yet: it will bear this peer.
       if (votes.has(message.type)) this.#park(envelope)
       return undefined

@@ -87,6 +87,8 @@ export class StoreShared {
   features = 0n
   /** The engine could not read something of this region; see Quarantine. */
   onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
+  /** The older region whose raft snapshot is on its way here with some of these keys; see SnapshotReceiver. */
+  arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
 
   constructor(readonly deps: StoreDependencies, fateOf: (child: Region) => ChildFate) {
     this.env = deps.env

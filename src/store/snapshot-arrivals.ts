@@ -1,6 +1,8 @@
+import type { ServerError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type { RaftEnvelope } from '../wire/messages.js'
+import type { DiskWatch } from './disk-watch.js'
 import type { Lifecycle } from './lifecycle.js'
 import { hasTaken, takerOf } from './merge-records.js'
 import type { MergeFacts } from './merge-records.js'
@@ -17,23 +19,35 @@ export interface ArrivalPorts {
   readonly lifecycle: Lifecycle
   readonly receiver: SnapshotReceiver
   readonly installer: SnapshotInstaller
+  readonly disk: DiskWatch
   /** Hands a message to a peer's raft. */
   readonly step: (peer: Peer, envelope: RaftEnvelope) => void
 }
 
-/** Raft snapshots that are here whole: does their range belong to nobody else, and does raft want them? */
+/** Raft snapshots that come: does their range belong to nobody else, and does raft want them? */
 export class SnapshotArrivals {
   readonly #ports: ArrivalPorts
 
   constructor(ports: ArrivalPorts) { this.#ports = ports }
+
+  /** Before any row travels. The range is looked at again when all have: much may change meanwhile. */
+  refusal(bytes: number, { message }: RaftEnvelope): ServerError | undefined {
+    const { region, merge } = decodeSnapshotData(message.snapshot!.data)!
+    const { inTheWay } = this.#overlaps(region, merge)
+    return inTheWay === undefined ? this.#ports.disk.snapshotRefusal(bytes) : { kind: 'EpochNotMatch', currentRegions: [inTheWay] }
+  }
+
+  #overlaps({ regionId, startKey, endKey }: Region, merge: MergeFacts): { there: readonly Region[]; inTheWay: Region | undefined } {
+    const there = this.#ports.shared.table.overlapping(startKey, endKey).filter(one => one.regionId !== regionId)
+    return { there, inTheWay: there.find(one => !this.#isOver(one, regionId, merge, there)) }
+  }
 
   arrived(envelope: RaftEnvelope): void {
     const { shared: { table, env }, lifecycle, receiver, installer, turn, step } = this.#ports
     const snapshot = envelope.message.snapshot!
     const { snapshotId, region, merge } = decodeSnapshotData(snapshot.data)!
     const { startKey, endKey, regionId } = region
-    const there = table.overlapping(startKey, endKey).filter(one => one.regionId !== regionId)
-    const inTheWay = there.find(one => !this.#isOver(one, regionId, merge, there))
+    const { there, inTheWay } = this.#overlaps(region, merge)
     const peer = lifecycle.receiver({ ...envelope, startKey, endKey }, inTheWay === undefined)
     if (peer === undefined || peer.isInstalling || inTheWay !== undefined || installer.isBusyIn(region)) {
       env.log('info', 'snapshot.refused', { region: regionId, overlaps: inTheWay?.regionId })

@@ -1,7 +1,7 @@
 import { compareBytes } from '../common/bytes.js'
 import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
-import { regionContains } from '../common/region.js'
+import { regionContains, regionsOverlap } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import { BatchOp, Cf } from '../engine/api.js'
 import { isBatch, readBatch } from '../engine/batch-writer.js'
@@ -14,6 +14,8 @@ import type { StoreShared } from './shared.js'
 import { decodeSnapshotData } from './state-records.js'
 
 type Done = (error: ServerError | undefined) => void
+/** Why the store has no place for so many more bytes, or for this range. */
+type Refusal = (bytes: number, envelope: RaftEnvelope) => ServerError | undefined
 
 interface Incoming {
   readonly envelope: RaftEnvelope
@@ -42,17 +44,16 @@ const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', rea
 /** Raft snapshots on their way in. Nothing of them touches the engine before all is here and raft wants it. */
 export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | 'chunk' | 'end'> {
   readonly #shared: StoreShared
-  readonly #spaceRefusal: (bytes: number) => ServerError | undefined
+  readonly #refusal: Refusal
   readonly #onComplete: (envelope: RaftEnvelope) => void
   readonly #incoming = new Map<string, Incoming>()
   #files = 0
 
-  constructor(
-    shared: StoreShared, spaceRefusal: (bytes: number) => ServerError | undefined, onComplete: (envelope: RaftEnvelope) => void,
-  ) {
+  constructor(shared: StoreShared, refusal: Refusal, onComplete: (envelope: RaftEnvelope) => void) {
     this.#shared = shared
-    this.#spaceRefusal = spaceRefusal
+    this.#refusal = refusal
     this.#onComplete = onComplete
+    shared.arrivingIn = wanted => this.#arrivingIn(wanted)
   }
 
   get count(): number { return this.#incoming.size }
@@ -68,13 +69,15 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }
     this.#drop(snapshotId)
     this.#dropAbandoned(envelope)
+    const claimed = this.#arrivingIn(data.region)
+    if (claimed !== undefined) return done({ kind: 'EpochNotMatch', currentRegions: [claimed] })
     if (this.#incoming.size >= config.snapshotConcurrencyMax) {
       return done({ kind: 'ServerIsBusy', reason: 'too many snapshots under way', backoffMs: 500 })
     }
     // What others that are under way still bring is counted as if it were here.
-    const refusal = this.#spaceRefusal(totalBytes + this.#bytesToCome())
+    const refusal = this.#refusal(totalBytes + this.#bytesToCome(), envelope)
     if (refusal !== undefined) {
-      this.#shared.counters.snapshotsRefused++
+      if (refusal.kind !== 'EpochNotMatch') this.#shared.counters.snapshotsRefused++
       return done(refusal)
     }
     this.#written(snapshotId, done, () => {
@@ -98,6 +101,14 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     done(undefined)
   }
 
+  /** Children of a region that was cut meanwhile would take its place, and it would have travelled in vain. Its log makes them anyway. */
+  #arrivingIn(wanted: Omit<Region, 'peers'>): Region | undefined {
+    const sinceMs = this.#shared.env.clock.monotonicMs() - storeLimits.snapshotClaimMs
+    return [...this.#incoming.values()].find(({ region, touchedAtMs }) =>
+      region.regionId !== wanted.regionId && region.epoch.version < wanted.epoch.version && touchedAtMs > sinceMs
+      && regionsOverlap(region, { ...wanted, peers: [] }))?.region
+  }
+
   #bytesToCome(): number {
     let bytes = 0
     for (const { totalBytes, file } of this.#incoming.values()) bytes += Math.max(0, totalBytes - file.bytes)
@@ -107,6 +118,8 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
     if (incoming === undefined || incoming.isComplete) return done(invalid('no such snapshot is under way'))
+    // Its answer was lost with a connection. The checksum of the whole says whether it was the same.
+    if (sequence < incoming.chunks) return done(undefined)
     const wrong = sequence !== incoming.chunks ? `chunk ${sequence} instead of ${incoming.chunks}`
       : crc32c(rows) !== crc ? `chunk ${sequence} is damaged`
         : rowsMistake(rows, incoming.region)

@@ -1,7 +1,8 @@
+import { Backoffs } from '../common/backoffs.js'
 import { isUnreadable, StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../common/ids.js'
-import type { Region } from '../common/region.js'
+import type { PeerRef, Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
 import { Cf } from '../engine/api.js'
 import type { Hot, ScanPage } from '../engine/api.js'
@@ -9,13 +10,14 @@ import { BatchWriter } from '../engine/batch-writer.js'
 import type { Message, NodeId, RaftSnapshot } from '../raft/types.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
 import { crc32c } from '../wire/crc32c.js'
-import type { RaftEnvelope } from '../wire/messages.js'
+import type { RaftEnvelope, Requests } from '../wire/messages.js'
 import type { Pin } from './api.js'
 import { storeLimits } from './config.js'
 import { confStateOf } from './members.js'
 import { decodeMergeFacts } from './merge-records.js'
 import type { MergeFacts } from './merge-records.js'
 import type { Peer } from './peer.js'
+import { sizeOf } from './region-size.js'
 import { readOf } from './shared.js'
 import type { StoreShared } from './shared.js'
 import { applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey } from './state-records.js'
@@ -36,7 +38,10 @@ export class SnapshotSender {
   readonly #prepared = new Map<string, Prepared>()
   readonly #jobs = new Set<SendJob>()
   /** Stores that took no snapshot the last time. */
-  readonly #refused = new Map<StoreId, { readonly count: number; readonly untilMs: number }>()
+  readonly #stores = new Backoffs<StoreId>(...storeLimits.snapshotBackoffMs)
+  /** Replicas whose snapshot broke on its way, and those whose range was somebody else's. */
+  readonly #replicas = new Backoffs<PeerId>(...storeLimits.snapshotBackoffMs)
+  readonly #overlaps = new Backoffs<PeerId>(...storeLimits.snapshotOverlapBackoffMs)
   readonly #budget: ByteBudget
   #counter = 0
 
@@ -55,7 +60,7 @@ export class SnapshotSender {
     if (state === undefined || state.visibleIndex < requestIndex || this.count >= config.snapshotConcurrencyMax) {
       return 'temporarilyUnavailable'
     }
-    if (this.#mustWait(peer.peerRef(to)?.storeId)) return 'temporarilyUnavailable'
+    if (this.#mustWait(peer.peerRef(to))) return 'temporarilyUnavailable'
     if ([...this.#jobs].some(job => job.peer === peer && job.to === to)) return 'temporarilyUnavailable'
     // All versions go over, so none may go meanwhile.
     const pinned = pins.take(state.region, state.visibleIndex, { readTs: tsZero, forMs: storeLimits.pinMsMax })
@@ -78,20 +83,21 @@ export class SnapshotSender {
     return 0
   }
 
-  #mustWait(store: StoreId | undefined): boolean {
-    const refused = store === undefined ? undefined : this.#refused.get(store)
-    return refused !== undefined && this.#shared.env.clock.monotonicMs() < refused.untilMs
+  #mustWait(to: PeerRef | undefined): boolean {
+    if (to === undefined) return false
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    return this.#stores.isPaused(to.storeId, nowMs) || [this.#replicas, this.#overlaps].some(one => one.isPaused(to.peerId, nowMs))
   }
 
-  /** A store that takes no snapshot is not asked again at once: for as long as it said, and longer each time. */
-  #onOutcome(store: StoreId, isOk: boolean, backoffMs: number): void {
-    if (isOk) {
-      this.#refused.delete(store)
-      return
-    }
-    const count = (this.#refused.get(store)?.count ?? 0) + 1
-    const waitMs = Math.min(storeLimits.snapshotBackoffMsMax, Math.max(backoffMs, storeLimits.snapshotBackoffMsMin * 2 ** (count - 1)))
-    this.#refused.set(store, { count: Math.min(count, 16), untilMs: this.#shared.env.clock.monotonicMs() + waitMs })
+  /** Who takes no snapshot is not asked again at once. What is wrong with one region's does not hold up those of others. */
+  #onOutcome({ storeId, peerId }: PeerRef, { isAccepted, refusal }: SendJob, failure: string | undefined): void {
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    if (failure === undefined) {
+      this.#stores.succeeded(storeId)
+      this.#replicas.succeeded(peerId)
+    } else if (refusal?.kind === 'EpochNotMatch') this.#overlaps.failed(peerId, failure, nowMs)
+    else if (isAccepted && refusal?.kind !== 'DiskFull') this.#replicas.failed(peerId, failure, nowMs)
+    else this.#stores.failed(storeId, failure, nowMs, refusal?.kind === 'ServerIsBusy' ? refusal.backoffMs : 0)
   }
 
   /** The view says itself what it is of: the engine may be ahead of what it has told us. */
@@ -117,7 +123,7 @@ export class SnapshotSender {
     }
     const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope: peer.envelope(message, to), channel },
       this.#budget, reason => {
-        this.#onOutcome(to.storeId, reason === undefined, job.backoffMs)
+        this.#onOutcome(to, job, reason)
         this.#ended(job, peer, message.to, reason)
       })
     this.#jobs.add(job)
@@ -130,7 +136,8 @@ export class SnapshotSender {
     if (failure === undefined) counters.snapshotsSent++
     else counters.snapshotsFailed++
     const fields = { region: peer.regionId, peer: to, bytes: job.bytesSent, chunks: job.chunks, reason: failure }
-    env.log(failure === undefined ? 'info' : 'warn', failure === undefined ? 'snapshot.sent' : 'snapshot.send-failed', fields)
+    const isUsual = failure === undefined || job.refusal?.kind === 'EpochNotMatch'
+    env.log(isUsual ? 'info' : 'warn', failure === undefined ? 'snapshot.sent' : 'snapshot.send-failed', fields)
     this.#report(peer, to, failure === undefined)
   }
 
@@ -148,6 +155,7 @@ export class SnapshotSender {
 
   /** Lets go of what raft asked for and never sent, and of transfers that stand still. */
   patrol(nowMs: number): void {
+    for (const backoffs of [this.#stores, this.#replicas, this.#overlaps]) backoffs.expire(nowMs)
     for (const [id, prepared] of this.#prepared) {
       if (nowMs - prepared.madeAtMs < storeLimits.snapshotStallMs) continue
       prepared.view.release()
@@ -175,17 +183,17 @@ class ByteBudget {
     this.#atMs = shared.env.clock.monotonicMs()
   }
 
-  /** @returns 0 and takes them, or how many ms to wait before asking again */
-  take(bytes: number): number {
+  /** Until nothing is owed. */
+  get waitMs(): number {
     const perMs = this.#shared.config.snapshotBytesPerSecond / 1_000
     const now = this.#shared.env.clock.monotonicMs()
     this.#bytes = Math.min(perMs * 100, this.#bytes + (now - this.#atMs) * perMs)
     this.#atMs = now
-    if (this.#bytes < 0) return Math.ceil(-this.#bytes / perMs)
-    // A chunk may be larger than what the bucket holds: it is owed.
-    this.#bytes -= bytes
-    return 0
+    return Math.max(0, Math.ceil(-this.#bytes / perMs))
   }
+
+  /** A chunk may be larger than what the bucket holds: it is owed. */
+  take(bytes: number): void { this.#bytes -= bytes }
 }
 
 interface JobParts {
@@ -200,7 +208,7 @@ interface JobParts {
 
 const sentCfs = [Cf.Default, Cf.Lock, Cf.Write] as const
 
-/** One transfer: begin, a window of chunks, end. */
+/** One transfer: begin, a window of chunks, end. When the connection breaks it goes on with the first chunk that was not answered. */
 class SendJob {
   readonly #shared: StoreShared
   readonly #parts: JobParts
@@ -209,13 +217,20 @@ class SendJob {
   #cf = 0
   #start: Uint8Array
   #sequence = 0
-  #underWay = 0
+  /** Not answered yet, in order. */
+  #underWay: Requests['SnapshotChunk'][] = []
+  /** Counts broken connections: answers to what was sent before the last one say nothing. */
+  #breaks = 0
+  /** Since a chunk came through. */
+  #resumes = 0
+  #isBroken = false
   #crc = 0
   #isWaiting = false
   #isOver = false
   bytesSent = 0
-  /** What the receiver asked for. */
-  backoffMs = 0
+  /** The receiver has made room for it. */
+  isAccepted = false
+  refusal: ServerError | undefined
 
   constructor(shared: StoreShared, parts: JobParts, budget: ByteBudget, done: (failure: string | undefined) => void) {
     this.#shared = shared
@@ -231,10 +246,12 @@ class SendJob {
 
   start(): void {
     const { envelope, snapshotId, region, channel } = this.#parts
-    const totalBytes = this.#shared.engine.approximateBytes(Cf.Default, region.startKey, region.endKey)
-    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes: Math.round(totalBytes) }
+    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes: sizeOf(this.#shared.engine, region).bytes }
     channel.send('SnapshotBegin', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
-      this.#guarded(() => { if (this.#isGood(result)) this.#pump() })
+      this.#guarded(() => {
+        this.isAccepted = this.#isGood(result)
+        this.#pump()
+      })
     })
   }
 
@@ -243,19 +260,19 @@ class SendJob {
   #isGood(result: CallResult<'SnapshotBegin'> | CallResult<'SnapshotChunk'> | CallResult<'SnapshotEnd'>): boolean {
     if (result.answered && result.result.ok) return true
     const error = result.answered ? (result.result as { error: ServerError }).error : undefined
-    if (error?.kind === 'ServerIsBusy') this.backoffMs = error.backoffMs
+    this.refusal = error
     this.abort(error === undefined ? (result as { failure: { kind: string } }).failure.kind : describe(error))
     return false
   }
 
   /** Reads and sends chunks while the window and the budget have room; one a turn of the loop. */
   #pump(): void {
-    if (this.#isOver || this.#isWaiting || this.#underWay >= storeLimits.snapshotWindow) return
+    if (this.#isOver || this.#isWaiting || this.#underWay.length >= storeLimits.snapshotWindow) return
     if (this.#cf >= sentCfs.length) {
-      if (this.#underWay === 0) this.#finish()
+      if (this.#underWay.length === 0) this.#finish()
       return
     }
-    const waitMs = this.#budget.take(this.#shared.config.snapshotChunkBytes)
+    const waitMs = this.#budget.waitMs
     this.#isWaiting = true
     const again = (): void => {
       this.#guarded(() => {
@@ -275,18 +292,38 @@ class SendJob {
 
   #sendChunk(rows: Uint8Array): void {
     if (rows.length === 0) return
-    const { snapshotId, channel } = this.#parts
+    const { snapshotId } = this.#parts
     const crc = crc32c(rows)
     this.#crc = crc32c(rows, 0, rows.length, this.#crc)
-    this.#underWay++
     this.#parts.view.renew(storeLimits.pinMsMax)
     this.bytesSent += rows.length
+    this.#budget.take(rows.length)
     const request = { snapshotId, sequence: this.#sequence++, rows, crc32c: crc }
-    channel.send('SnapshotChunk', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+    this.#underWay.push(request)
+    if (!this.#isBroken) this.#transmit(request)
+  }
+
+  #transmit(request: Requests['SnapshotChunk']): void {
+    const breaks = this.#breaks
+    this.#parts.channel.send('SnapshotChunk', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
       this.#guarded(() => {
-        this.#underWay--
-        if (this.#isGood(result)) this.#pump()
+        if (breaks !== this.#breaks) return
+        const pauseMs = result.answered || result.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[this.#resumes++]
+        if (pauseMs !== undefined) return this.#resumeAfter(pauseMs)
+        if (!this.#isGood(result)) return
+        this.#resumes = 0
+        this.#underWay = this.#underWay.filter(one => one !== request)
+        this.#pump()
       })
+    })
+  }
+
+  #resumeAfter(pauseMs: number): void {
+    this.#breaks++
+    this.#isBroken = true
+    this.#shared.later(pauseMs, () => {
+      this.#isBroken = false
+      if (!this.#isOver) for (const request of this.#underWay) this.#transmit(request)
     })
   }
 

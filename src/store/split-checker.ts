@@ -1,9 +1,11 @@
+import { Backoffs } from '../common/backoffs.js'
 import type { Region } from '../common/region.js'
 import { storeLimits } from './config.js'
 import type { Peer } from './peer.js'
 import { bordersOf, sizeOf } from './region-size.js'
 import { readOf } from './shared.js'
 import type { StoreShared } from './shared.js'
+import { noIds } from './splits.js'
 import type { Splits } from './splits.js'
 
 /**
@@ -15,6 +17,9 @@ export class SplitChecker {
   readonly #shared: StoreShared
   readonly #splits: Splits
   readonly #due = new Set<Peer>()
+  readonly #splitting = new Set<Peer>()
+  /** Each attempt uses up ids. */
+  readonly #backoffs = new Backoffs<Peer>(...storeLimits.splitBackoffMs)
 
   constructor(shared: StoreShared, splits: Splits) {
     this.#shared = shared
@@ -27,7 +32,10 @@ export class SplitChecker {
   /** Some at a time: each asks the engine, and others have work, too. */
   run(): void {
     let looks = 0
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    this.#backoffs.expire(nowMs)
     for (const peer of this.#due) {
+      if (this.#splitting.has(peer) || this.#backoffs.isPaused(peer, nowMs)) continue
       if (looks++ === storeLimits.splitLooksPerRun) return
       this.#due.delete(peer)
       const { region } = peer
@@ -44,10 +52,13 @@ export class SplitChecker {
     // One key with very many versions: it is looked at again when it has grown.
     if (keys.length === 0) return
     env.log('info', 'region.too-large', { region: region.regionId, ...size, parts: keys.length + 1 })
+    this.#splitting.add(peer)
     this.#splits.splitSeen(peer, region, keys, result => {
+      this.#splitting.delete(peer)
+      if (result.ok) this.#backoffs.succeeded(peer)
+      else if (result.error !== noIds) this.#backoffs.failed(peer, result.error.kind, env.clock.monotonicMs())
       // Who leads the new ones looks at them by itself; this one may still be too large.
-      if (result.ok) this.note(peer)
-      else this.#shared.later(storeLimits.splitAgainMs, () => { this.note(peer) })
+      this.note(peer)
     })
   }
 }

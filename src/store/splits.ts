@@ -14,6 +14,7 @@ import type { Turn } from './turn.js'
 
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
+export const noIds: ServerError = { kind: 'ServerIsBusy', reason: 'PD gives no ids for the new regions', backoffMs: 200 }
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
 /** Cuts regions that this store leads, with ids from PD. */
@@ -39,7 +40,7 @@ export class Splits {
     if (mistake !== undefined) return done(err(mistake))
     this.#shared.deps.pd.askSplit(region, keys.length, ids => {
       this.#shared.guarded(() => {
-        if (ids?.length !== keys.length) done(err({ kind: 'ServerIsBusy', reason: 'PD gives no ids for the new regions', backoffMs: 200 }))
+        if (ids?.length !== keys.length) done(err(noIds))
         else this.#shared.observers.before('split', peer, () => { this.#proposeSplit(peer, region, keys, ids, done) })
       })
     })

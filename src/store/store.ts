@@ -116,13 +116,13 @@ class Store implements StoreApi {
     this.#replicaReads = new ReplicaReads(shared, (peer, context) => this.#view(peer, context))
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
-    this.#receiver = new SnapshotReceiver(shared, bytes => this.#disk.snapshotRefusal(bytes), envelope => { arrivals.arrived(envelope) })
+    this.#receiver = new SnapshotReceiver(shared, (bytes, first) => arrivals.refusal(bytes, first), whole => { arrivals.arrived(whole) })
     this.#installer = new SnapshotInstaller(shared, this.#receiver, {
       finish: (peer, responses) => { this.#turn.finish(peer, responses) },
       onInstalled: peer => { this.#onInstalled(peer) },
     })
-    const arrivals = new SnapshotArrivals({
-      shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer,
+    const arrivals: SnapshotArrivals = new SnapshotArrivals({
+      shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer, disk: this.#disk,
       step: (peer, envelope) => { this.#step(peer, envelope) },
     })
     this.#logGc = new LogGc(shared)

@@ -6,6 +6,7 @@ import { regionContains } from '../../src/common/region.js'
 import type { Region } from '../../src/common/region.js'
 import type { Result } from '../../src/common/result.js'
 import { BatchOp, Cf } from '../../src/engine/api.js'
+import type { RaftLog } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { garbageOf, versionRules, versionsAt } from '../../src/mvcc/gc.js'
@@ -43,6 +44,9 @@ export interface Machine {
   readonly id: StoreId
   readonly disk: TestDisk
   engine: MemEngine | undefined
+  /** Of its latest start. */
+  log?: RaftLog
+  spool?: MemorySpool
   env: TestEnv
   store: StoreApi | undefined
   /** The engine applies nothing more, until `release`. */
@@ -69,6 +73,8 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   onSend: ((envelope: RaftEnvelope) => void) | undefined
   /** Messages that do not arrive. */
   keeps: ((envelope: RaftEnvelope) => boolean) | undefined
+  /** What arrives of a block of a raft snapshot; or the connection breaks, before it arrives or before its answer does. */
+  onChunk: ((chunk: Requests['SnapshotChunk']) => Requests['SnapshotChunk'] | 'lost' | 'unanswered') | undefined
   /** Free bytes of every disk. */
   availableBytes = 1e9
   /** What decides conditional operations on a machine; to try a wrong one. */
@@ -110,8 +116,10 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     }
     if (machine.engine === undefined) machine.engine = new MemEngine(options)
     else machine.engine.reopen(options)
+    machine.log = machine.disk.open(env)
+    machine.spool = new MemorySpool()
     const store = createStore({
-      env, storeId: machine.id, engine: machine.engine, raftLog: machine.disk.open(env), spool: new MemorySpool(),
+      env, storeId: machine.id, engine: machine.engine, raftLog: machine.log, spool: machine.spool,
       evaluator: this.evaluatorOf(machine), expiring: rawExpiring, versions: { versionsAt, garbageOf },
       config: { ...defaultStoreConfig, ...small, ...this.config }, pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
@@ -164,6 +172,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   }
 
   #channel(machine: Machine, to: StoreId): RpcChannel {
+    let brokenUntilMs = 0
     const send = <N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void => {
       const target = this.machines[to - 1]?.store
       const answer = (result: CallResult<N>): void => { machine.env.setTimer(0.5, () => { done(result) }) }
@@ -171,15 +180,18 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         const result = (error === undefined ? { ok: true, value: {} } : { ok: false, error }) as RpcResult<N>
         answer({ answered: true, result })
       }
-      if (target === undefined || this.isCut(machine.id, to)) {
-        answer({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'cut' } })
-        return
-      }
+      const lose = (): void => { answer({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'cut' } }) }
+      if (target === undefined || this.isCut(machine.id, to) || this.world.nowMs < brokenUntilMs) return lose()
       if (name === 'SnapshotBegin') this.snapshots++
       const asked = request as Requests['SnapshotBegin'] & Requests['SnapshotChunk'] & Requests['SnapshotEnd']
       if (name === 'SnapshotBegin') target.snapshots.begin(asked.snapshotId, asked.envelope, asked.totalBytes, reply)
-      else if (name === 'SnapshotChunk') target.snapshots.chunk(asked.snapshotId, asked.sequence, asked.rows, asked.crc32c, reply)
-      else target.snapshots.end(asked.snapshotId, asked.chunks, asked.crc32c, reply)
+      else if (name === 'SnapshotChunk') {
+        const chunk = this.onChunk?.(asked) ?? asked
+        if (typeof chunk !== 'string') return target.snapshots.chunk(chunk.snapshotId, chunk.sequence, chunk.rows, chunk.crc32c, reply)
+        brokenUntilMs = this.world.nowMs + 1
+        if (chunk === 'lost') lose()
+        else target.snapshots.chunk(asked.snapshotId, asked.sequence, asked.rows, asked.crc32c, lose)
+      } else target.snapshots.end(asked.snapshotId, asked.chunks, asked.crc32c, reply)
     }
     return {
       address: '', isConnected: true, send, close: () => {},

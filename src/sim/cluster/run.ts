@@ -121,7 +121,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   await checkQuiet(world, runUntil)
 }
 
-/** Where small regions are merged, one change of borders may call for another, after a while. That has an end. */
+/** One change of borders may call for another, after a while. That has an end. */
 async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const { scheduler, plan } = world
   const { enableRegionMerge = false, mergeScheduleLimit = 0, splitMergeIntervalMs = 0 } = plan.pd
@@ -130,7 +130,7 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
   for (const untilMs = scheduler.now + convergeMsMax; ;) {
     const before = borders()
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
-    if (!isMerging || borders() === before) return
+    if (borders() === before) return
     if (scheduler.now > untilMs) throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
   }
 }
