@@ -417,10 +417,11 @@ export class Peer {
     else if (this.pending.isWatched && this.#epochEnds <= (this.state?.appliedIndex ?? 0)) this.pending.committed(entry)
   }
 
-  /** What it proposed may be cut from the log. */
+  /** What it proposed may be cut from the log, and who lags is another's affair: neither may keep it from sleep. */
   onDeposed(): void {
     this.driver.endLease()
     this.shapeIndex = logIndex(0)
+    this.hasPendingReplicas = false
   }
 
   /** A committed entry of our own term: a quorum has answered what was sent when it was proposed. */
