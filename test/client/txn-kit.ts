@@ -76,6 +76,22 @@ export class TxnWorld {
     await this.#atLeader(key, 'SplitRegion', context => ({ context, keys: [engineKey(key)] }))
   }
 
+  /** Until one region has both keys, which are in neighbours. PD refuses while a replica lags. */
+  async merge(sourceKey: string, targetKey: string): Promise<void> {
+    const { pd } = this.#control
+    let refusal: unknown
+    for (let attempt = 0; attempt < 1_200; attempt++) {
+      const [source, target] = await Promise.all([sourceKey, targetKey].map(async key => (await pd.getRegion(engineKey(key)))?.region))
+      if (source !== undefined && target !== undefined) {
+        if (source.regionId === target.regionId) return
+        const wish = { kind: 'mergeRegion', regionId: source.regionId, epoch: source.epoch, target: target.regionId } as const
+        await pd.addOperator(wish).catch((error: unknown) => { refusal = error })
+      }
+      await pause(100)
+    }
+    throw new Error('no merge', { cause: refusal })
+  }
+
   /** To the next store in turn. */
   async moveLeader(key: string): Promise<void> {
     const route = await this.#control.pd.getRegion(engineKey(key))

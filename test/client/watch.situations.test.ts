@@ -3,10 +3,12 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import { pause, TxnWorld } from './txn-kit.js'
 
-const world = await TxnWorld.start()
+const world = await TxnWorld.start({
+  pdConfig: { 'schedule.enable-region-merge': 'true' }, storeConfig: { 'raftstore.pd-heartbeat-tick-interval': '500ms' },
+})
 t.teardown(() => world.close())
 
-t.test('a part of a region is watched, with locks just outside of it, while it is cut, led by others, and restarted', async t => {
+t.test('a part of a region is watched, with locks just outside of it, while it is cut, merged, led by others, and restarted', async t => {
   const client = world.client()
   let heldUntilMs = 0
   const slow = world.client(name => name === 'KvCommit' && Date.now() < heldUntilMs ? 'broken' : 'served')
@@ -48,7 +50,8 @@ t.test('a part of a region is watched, with locks just outside of it, while it i
   const work = [neighbour(), writer(1), writer(2)]
   const events = [
     () => world.split('part/5'), () => world.moveLeader('part/1'), () => world.split('part/'), () => world.moveLeader('part/7'),
-    () => world.split('part0'), () => world.cluster.stopStore(0), () => world.cluster.startStore(0), () => world.moveLeader('part/7'),
+    () => world.split('part0'), () => world.merge('part0', 'part/7'), () => world.merge('part/1', 'part.'),
+    () => world.cluster.stopStore(0), () => world.cluster.startStore(0), () => world.moveLeader('part/7'),
     () => world.cluster.stopStore(1), () => world.cluster.startStore(1),
   ]
   for (const event of events) {

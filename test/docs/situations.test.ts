@@ -1,17 +1,24 @@
-/** Each test that test/client/SITUATIONS.md names is there. */
-import { readFileSync } from 'node:fs'
+/** Each test that a SITUATIONS.md under test/ names is there. */
+import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 
 const tests = new URL('../../../test/', import.meta.url)
-const rows = readFileSync(new URL('client/SITUATIONS.md', tests), 'utf8').split('\n').filter(line => /^\| \d/.test(line))
+const pages = readdirSync(tests, { recursive: true, encoding: 'utf8' }).filter(path => path.endsWith('SITUATIONS.md')).sort()
+
+function namedIn(page: string): string[] {
+  const rows = readFileSync(new URL(page, tests), 'utf8').split('\n').filter(line => /^\| \d/.test(line))
+  return rows.flatMap(row => row.split('|')[3]!.replace(/\.? ?[Oo]wed: .*/, '').split(';')).map(text => text.trim()).filter(text => text !== '')
+}
 
 t.test('situations and their tests', t => {
-  const named = rows.flatMap(row => row.split('|')[3]!.replace(/\.? ?[Oo]wed: .*/, '').split(';')).map(text => text.trim()).filter(text => text !== '')
-  const absent = named.filter(text => {
-    const [file, name = ''] = text.split(' › ')
-    return !readFileSync(new URL(file!.endsWith('.txt') ? file! : `${file}.test.ts`, tests), 'utf8').replaceAll('\\\'', '\'').includes(name)
-  })
-  t.same(absent, [])
-  t.ok(named.length > 40)
+  for (const page of pages) {
+    const absent = namedIn(page).filter(text => {
+      const [file, name = ''] = text.split(' › ')
+      return !readFileSync(new URL(file!.endsWith('.txt') ? file! : `${file}.test.ts`, tests), 'utf8').replaceAll('\\\'', '\'').includes(name)
+    })
+    t.same(absent, [], page)
+    t.ok(namedIn(page).length > 0)
+  }
+  t.ok(pages.flatMap(namedIn).length > 65)
   t.end()
 })

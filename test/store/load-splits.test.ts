@@ -1,5 +1,6 @@
 // A region that is asked too much is cut where half of the load goes; one hot key is left alone.
 import t from 'tap'
+import { boundaryMistake, boundaryOf } from '../../src/common/boundary.js'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { regionContains } from '../../src/common/region.js'
@@ -58,5 +59,24 @@ t.test('a busy region is cut, and its parts where they are busy still', t => {
   }
   t.equal(cluster.machines[0]!.store!.peers(0).length, regions, 'a single key is not cut')
   t.same(cluster.fatal, [])
+  t.end()
+})
+
+t.test('whatever is asked for, borders are keys: odd bytes and lengths, versions, and bounds of ranges that are no keys', t => {
+  const cluster = new StoreCluster(1, 1, { splitRequestsMin: 50, splitDetectSeconds: 1 })
+  cluster.boundaryOf = boundaryOf
+  cluster.bootstrap(1)
+  const { store } = cluster.elect()
+  const random = new SimRandom(1, 'keys')
+  for (let ms = 0; ms < 10_000; ms += 2) {
+    const plain = Uint8Array.of(random.pick([0x72, 0x78])!, 0, 0, 0, ...Array.from({ length: 1 + random.below(20) }, () => random.pick([0, 7, 0xff])!))
+    const key = encodeBytes(plain)
+    const start = random.pick([key, key, Uint8Array.of(...key, 0), Uint8Array.of(...key, ...random.bytes(8)), key.subarray(0, -1), plain])!
+    store!.read(cluster.context(store!.regionAt(start)!), { start, end: emptyBytes, single: true }, () => {})
+    cluster.world.runFor(2)
+  }
+  const borders = store!.peers(0).map(({ region }) => region.startKey).filter(key => key.length > 0)
+  t.ok(borders.length >= 6, `${borders.length} borders`)
+  t.same(borders.filter(key => boundaryMistake(key) !== undefined), [])
   t.end()
 })

@@ -10,6 +10,9 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import type { StoreConfig } from '../../src/store/api.js'
 import { storeConfigMistakes, defaultStoreConfig } from '../../src/store/config.js'
+import { defaultPdConfig } from '../../src/pd/config.js'
+import { isSmall } from '../../src/pd/core/merge-checker.js'
+import { RegionRecord } from '../../src/pd/core/region-record.js'
 import { StoreCluster } from './kit.js'
 
 const small = { regionSplitBytes: 20_000, regionMaxBytes: 30_000, splitCheckMs: 100 }
@@ -91,5 +94,24 @@ t.test('many keys are too many, however short; one key is not cut', t => {
 t.test('limits that would cut and merge for ever are refused', t => {
   t.match(storeConfigMistakes({ ...defaultStoreConfig, regionSplitBytes: 100, regionMaxBytes: 110 }), [/must be 1.25 times/])
   t.same(storeConfigMistakes(defaultStoreConfig), [])
+  t.end()
+})
+
+t.test('with a merge size just below the split size, PD merges none of the parts that stores have made', t => {
+  const [maxMergeRegionBytes, regionSplitBytes, regionMaxBytes] = [7_000, 9_600, 14_400]
+  const cluster = new StoreCluster(1, 1, { regionSplitBytes, regionMaxBytes })
+  cluster.bootstrap(1)
+  for (let at = 1_000; at < 2_440; at++) {
+    const key = `k${at}`
+    cluster.put(cluster.elect(cluster.at(key)), key, 'v'.repeat(95))
+    cluster.world.runFor(at % 7 * 2)
+  }
+  cluster.world.runFor(10_000)
+  const regions = [...cluster.beats.values()].map(beat => RegionRecord.fromBeat(beat))
+  const bounds = { bytes: regionSplitBytes, keys: Infinity, rules: undefined }
+  t.ok(regions.some(({ approximateBytes }) => approximateBytes < maxMergeRegionBytes), 'by that setting alone some would be')
+  t.same(regions.filter(region => isSmall(region, { ...defaultPdConfig, maxMergeRegionBytes }, bounds)), [])
+  cluster.world.runFor(60_000)
+  t.equal(cluster.beats.size, regions.length)
   t.end()
 })

@@ -144,3 +144,23 @@ t.test('a region that was cut meanwhile is told to the client', t => {
   t.match(asked.result, { ok: false, error: { kind: 'EpochNotMatch' } })
   t.end()
 })
+
+t.test('a follower that waits for a raft snapshot refuses reads within 50 ms', t => {
+  const stores = new TxnStores(3, { logGcCountLimit: 10, idleFlushMs: 300, snapshotChunkBytes: 500, snapshotBytesPerSecond: 2_000 })
+  const { cluster } = stores
+  const follower = followerOf(stores)
+  cluster.isolate(follower.id)
+  for (let count = 0; count < 200; count++) write(stores, 'row', `${count}`)
+  cluster.world.runFor(20_000)
+  cluster.cut.clear()
+  const outcomes: boolean[] = []
+  while (outcomes.at(-1) !== true && outcomes.length < 1_000) {
+    const asked = get(stores, 'row', stores.now())
+    cluster.world.runFor(50)
+    if (asked.result === undefined) break
+    outcomes.push(asked.result.ok)
+  }
+  t.same([cluster.snapshots > 0, outcomes.length > 40, outcomes.at(-1)], [true, true, true], 'refused for seconds, never kept waiting')
+  t.same(rowsOf(stores.answerOf(get(stores, 'row', stores.now()))), ['199'])
+  t.end()
+})
