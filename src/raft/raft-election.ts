@@ -115,7 +115,7 @@ export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
   const granted = free && raft.log.isUpToDate(asked.index, asked.logTerm)
   raft.trace?.({ kind: 'vote', pre, to: asked.from, term: asked.term, granted })
   if (!granted) {
-    raft.send({ type, to: asked.from, term: raft.term, reject: true })
+    raft.send({ type, to: asked.from, term: raft.term, reject: true, ...commitHint(raft, asked) })
     return 'ok'
   }
   // A grant names the term that was asked for: a pre-candidate with an old term would ignore ours.
@@ -127,10 +127,25 @@ export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
   return 'ok'
 }
 
+/**
+ * A leader that has lost its vote may be the only one who knows that this is committed. The others then still need that vote, which it
+ * refuses for its longer log, and it cannot lead: so it tells them (as raft-rs does). Only what is applied: a restart cannot forget that.
+ */
+function commitHint(raft: Raft, asked: Message): { readonly commit: number; readonly logTerm: number } | undefined {
+  if (raft.promotable()) return undefined
+  const commit = Math.min(raft.log.applied, asked.index)
+  return { commit, logTerm: raft.log.termOrZero(commit) }
+}
+
 function onVoteResponse(raft: Raft, answer: Message): StepResult {
   // A candidate may still receive answers to its pre-vote, and the other way round.
   const mine = raft.role === 'preCandidate' ? MessageType.PreVoteResponse : MessageType.VoteResponse
   if (answer.type !== mine) return 'ok'
+  if (answer.reject && raft.log.maybeCommit(answer.commit, answer.logTerm) && hasUnappliedConfChange(raft)) {
+    // These votes would be counted by members that are of the past.
+    raft.becomeFollower(raft.term, noNode)
+    return 'ok'
+  }
   raft.tracker.recordVote(answer.from, !answer.reject)
   const result = raft.tracker.voteResult()
   if (result === 'lost') {

@@ -280,3 +280,26 @@ t.test('a split that fails each time asks for ids more and more rarely, however 
   t.ok(stores.on(1).store!.peers(0).length > 1, 'it is cut when it can be')
   t.end()
 })
+
+t.test('only a demoted leader knows that the joint configuration was left, and its log is the longest: the voter that stays leads', t => {
+  const stores = new Stores(3)
+  stores.remove(1, 3)
+  stores.addLearner(1, 3)
+  stores.mustAgree(t)
+  stores.lead(1, 2)
+  // Store 2 leads in, and proposes to leave; it hears no answer to that.
+  const leaveIndex = stores.infoOn(2, 1)!.lastIndex + 3
+  stores.keeps = ({ message }) => message.type === MessageType.AppendResponse && message.index >= leaveIndex
+  stores.wish(stores.change(1, [3], [1]), () => stores.infoOn(1, 1)!.lastIndex === leaveIndex)
+  // Store 1 leads next, commits that, and tells nobody; nor does anybody get its last write.
+  stores.keeps = ({ from, message: { type, commit, entries } }) => from.storeId !== 1 ? type === MessageType.PreVote
+    : commit >= leaveIndex || entries.some(({ index }) => index > leaveIndex + 1)
+  stores.restart(2)
+  t.ok(stores.world.until(() => stores.leader()?.id === 1))
+  stores.put(stores.on(1), 'k', 'lost')
+  stores.must('its demotion', () => !isJoint(stores.infoOn(1, 1)!.region.peers))
+  stores.world.runFor(10)
+  stores.keeps = undefined
+  t.ok(stores.world.until(() => isLedAs(stores, ({ peers }) => !isJoint(peers)), 10_000))
+  t.end()
+})
