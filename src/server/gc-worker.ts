@@ -18,6 +18,8 @@ const roundMsMin = 100
 const roundMsMax = 60_000
 const clearMsMax = 120_000
 
+export const gcRoundMs = (lifeTimeMs: number): number => Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLife))
+
 /**
  * Beside each member of PD, at work where it leads: has locks seen to that are older than the next safe point, then moves it there. A
  * transaction that lives holds it back; so does whoever does not answer.
@@ -41,7 +43,7 @@ export class GcWorker {
 
   #later(): void {
     const { env, node } = this.#ports
-    const roundMs = Math.min(roundMsMax, Math.max(roundMsMin, node.config.gcLifeTimeMs / roundsPerLife))
+    const roundMs = gcRoundMs(node.config.gcLifeTimeMs)
     if (!this.#isClosed) this.#timer = env.setTimer(roundMs, () => { void this.#round().then(() => { this.#later() }) })
   }
 

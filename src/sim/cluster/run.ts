@@ -1,3 +1,4 @@
+import { gcRoundMs } from '../../server/gc-worker.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
 import type { Outcome } from '../outcome.js'
@@ -21,6 +22,8 @@ const convergeMsMax = 90_000
 const settleMs = 4_000
 const quietMs = 6_000
 const quietEventsMax = 0.105
+/** For each process: PD asks all stores for locks and replicates the safe point, in some seeds ten times a second. */
+const gcRoundEvents = 4
 const stepMs = 250
 
 type RunUntil = (until: number) => Promise<void>
@@ -152,7 +155,9 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const rate = (world.scheduler.events - eventsBefore) / quietMs / (world.nodes.length + before.size * 3)
   // Some seeds have their stores look for old versions twenty times a second. Regions that have grown are looked for, too.
   const { gcCheckMs, splitCheckMs } = world.plan.store
-  if (rate > quietEventsMax + 1 / gcCheckMs + 1 / splitCheckMs) {
+  const { gcLifeTimeMs = 0 } = world.plan.pd
+  const collecting = gcLifeTimeMs === 0 ? 0 : gcRoundEvents / gcRoundMs(gcLifeTimeMs)
+  if (rate > quietEventsMax + collecting + 1 / gcCheckMs + 1 / splitCheckMs) {
     throw new OracleFailure('little happens in quiet times', file, `${rate.toFixed(3)} events a ms for each process and replica`)
   }
   const open = world.history.open - world.mortals.deaths
