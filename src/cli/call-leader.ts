@@ -7,9 +7,9 @@ export const attempts = 20
 export const pauseMs = 100
 
 /** Asks the leader of a region; looks again while leadership or boundaries move. */
-export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'KvInspect' | 'KvScanLock'>(
+export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'KvInspect' | 'KvScanLock' | 'CheckRegion'>(
   connection: Connection, find: () => Promise<RegionRoute | undefined>, name: N,
-  request: (context: RequestContext) => Requests[N],
+  request: (context: RequestContext) => Requests[N], timeoutMs = 5_000,
 ): Promise<Responses[N]> {
   let reason = 'the region has no leader'
   for (let attempt = 0; attempt < attempts; attempt++) {
@@ -21,8 +21,8 @@ export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'K
     const address = stores.find(store => store.storeId === leader.storeId)?.address
     if (address === undefined) continue
     const { region } = route
-    const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(leader.peerId), timeoutMs: 5_000 }
-    const answer = await connection.channel(address).call(name, request(context), { timeoutMs: 5_000 })
+    const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(leader.peerId), timeoutMs }
+    const answer = await connection.channel(address).call(name, request(context), { timeoutMs })
     if (!answer.answered) reason = `${address}: ${answer.failure.reason}`
     else if (answer.result.ok) return answer.result.value as Responses[N]
     else if (!transient.has(answer.result.error.kind)) {

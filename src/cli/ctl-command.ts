@@ -22,6 +22,7 @@ Examples:
   karst ctl region                                  regions, leaders, replicas
   karst ctl region --key hello                      the region of a key
   karst ctl region show 4                           what each of its replicas says
+  karst ctl region check                            do all replicas hold the same? with an id: of one region
   karst ctl region split --key m                    cut the region of the key there
   karst ctl region split --region 4                 cut it in about two halves
   karst ctl region transfer-leader --region 4 --to-store 2

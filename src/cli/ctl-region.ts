@@ -9,6 +9,7 @@ import type { Connection } from '../server/connection.js'
 import type { PeerInfo, RegionRoute } from '../wire/messages.js'
 import { bytesArgument, integerOption } from './arguments.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
+import { addCheck } from './ctl-check.js'
 import { allRegions, idOption, onCluster } from './ctl-cluster.js'
 import { addMergeCommand, addReplicaCommands } from './ctl-operator.js'
 import { CommandError, printJson, printLine, printTable, showBytes, usageError } from './output.js'
@@ -45,6 +46,7 @@ export function addRegions(ctl: Command): void {
       })
     })
   addShow(region)
+  addCheck(region)
   addSplit(region)
   addTransfer(region)
   addReplicaCommands(region)

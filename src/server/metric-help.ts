@@ -88,6 +88,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_regions: 'Replicas of regions on this store.',
   store_regions_asleep: 'Replicas that cost nothing until somebody needs them.',
   store_region_ticks_total: 'Regions that a tick had something to do for: one that sleeps costs none.',
+  store_replicas_checked_total: 'Replicas in consistency checks of regions led here; any that differs or is unreadable needs an operator.',
   store_turns_total: 'Turns of the store\'s loop: one gathers what is ready of all regions.',
   store_writes_pending: 'Writes that were taken and are not answered yet.',
   store_writes_total: 'Writes that were taken to be proposed.',

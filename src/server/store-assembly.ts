@@ -25,6 +25,7 @@ import { spoken } from '../wire/features.js'
 import type { Hello, StoreMeta } from '../wire/messages.js'
 import { Closers } from './closers.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { RegionChecks } from './region-checks.js'
 import { RpcDoor, storeRequests } from './rpc-door.js'
 import { StoreDirectory } from './store-directory.js'
 import { joinCluster } from './store-join.js'
@@ -71,6 +72,7 @@ export class StoreAssembly {
   readonly #bearers = new Bearers()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
+  #checks: RegionChecks | undefined
   identity: StoreIdentity | undefined
   /** Since PD knows it. */
   incarnation: number | undefined
@@ -135,7 +137,11 @@ export class StoreAssembly {
       channelTo: to => directory.requestChannel(to),
       ...(leaderLocks !== undefined && { leaderLocks }), ...(advanceMs !== undefined && { advanceMs }),
     })
-    this.#door.open(storeHandlers(store, env, this.txns))
+    const checks = this.#checks = new RegionChecks({
+      env, storeId: identity.storeId, checks: store.checks, channelTo: to => directory.requestChannel(to),
+    })
+    this.#closers.add(() => { checks.close() })
+    this.#door.open({ ...storeHandlers(store, env, this.txns), ...checks.handlers })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
@@ -202,7 +208,9 @@ export class StoreAssembly {
     })
   }
 
-  metrics(): Readonly<Record<string, number>> { return { ...this.store?.metrics(), ...this.txns?.metrics(), ...this.#links?.metrics() } }
+  metrics(): Readonly<Record<string, number>> {
+    return { ...this.store?.metrics(), ...this.txns?.metrics(), ...this.#links?.metrics(), ...this.#checks?.metrics() }
+  }
 
   /** Ends a wait for PD. */
   giveUp(): void { this.pd?.close() }

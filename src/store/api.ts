@@ -340,6 +340,24 @@ export interface StoreConfig {
   readonly gcCheckMs: number
 }
 
+/** A replica at the entry of a consistency check. */
+export interface CheckPoint {
+  readonly region: Region
+  readonly index: LogIndex
+  /** What only a reader below this timestamp would see is not compared, nor what has expired by `wallMs`. */
+  readonly horizon: Ts
+  readonly wallMs: number
+  /** Its rows at exactly that entry, for the listener to release; or why they cannot be compared. */
+  readonly pin: Result<Pin, ServerError>
+}
+
+export interface StoreChecks {
+  /** At the leader. `done` runs when its own listener has had the point. */
+  propose(context: RequestContext, safePoint: Ts, done: (result: Result<Pick<CheckPoint, 'region' | 'index'>, ServerError>) => void): void
+  /** Of each such entry that is applied here; not of those that a restart replays or a raft snapshot passes. */
+  listen(listener: (point: CheckPoint) => void): void
+}
+
 /** The public face of a store for server/ and sim/. */
 export interface StoreApi extends RegionStore {
   /** Recovers from engine and log (replay), then ticks. Synchronous; throws StorageError. */
@@ -369,6 +387,7 @@ export interface StoreApi extends RegionStore {
    */
   splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
+  readonly checks: StoreChecks
   peers(regionId: RegionId | 0): readonly PeerInfo[]
   stats(): StoreStats
   /** Hands leaderships over, at most for timeoutMs; then stops ticking, drains applies. The engine and log stay open. */

@@ -54,6 +54,8 @@ export type Applied =
   /** `change` undefined: voided. `peers`: whom its changes are about, in their order. */
   | { readonly kind: 'conf'; readonly change: ConfChangeV2 | undefined; readonly peers: readonly PeerRef[] }
   | { readonly kind: 'empty' }
+  /** The engine has all earlier entries of the region, and no later one. */
+  | { readonly kind: 'check'; readonly region: Region }
   /** It depends on rows that cannot be read here: nothing was changed, and nothing behind it can be applied. */
   | { readonly kind: 'unreadable'; readonly error: StorageError }
 
@@ -128,7 +130,7 @@ export class Applier {
   apply(state: ReplicaState, entry: Entry, source?: ReplicaState): Applied | undefined {
     assert(entry.index === state.appliedIndex + 1, () =>
       `region ${state.region.regionId}: entry ${entry.index} after ${state.appliedIndex}`)
-    if (isConditional(entry) && !this.#isSettled(state)) return undefined
+    if (readsEngine(entry) && !this.#isSettled(state)) return undefined
     const outcome = this.#outcome(state, entry, source)
     if (outcome.kind === 'unreadable') return outcome
     state.appliedIndex = entry.index
@@ -246,6 +248,7 @@ export class Applier {
     if (isMergeKind(header.kind)) return this.#merge(state, entry, source)
     if (header.epoch.version !== state.region.epoch.version) return { kind: 'stale' }
     if (state.merge.merging !== undefined) return { kind: 'stale' }
+    if (header.kind === EntryKind.Check) return { kind: 'check', region: state.region }
     if (header.kind === EntryKind.Split) return this.#split(state, decodeSplit(entry.data))
     if (header.kind !== EntryKind.Data) throw new StorageError('corruption', `raft entry of kind ${header.kind}`)
     const records = entry.data.subarray(entryHeaderBytes)
@@ -360,8 +363,9 @@ export class Applier {
 }
 
 /** Only the engine, with all earlier entries of the region in it, can say what it does. */
-function isConditional({ type, data }: Entry): boolean {
-  return type === EntryType.Normal && data.length > 1 && data[0] === EntryKind.Data && (data[1]! & EntryFlag.Conditional) !== 0
+function readsEngine({ type, data }: Entry): boolean {
+  if (type !== EntryType.Normal || data.length < 2) return false
+  return data[0] === EntryKind.Data ? (data[1]! & EntryFlag.Conditional) !== 0 : data[0] === EntryKind.Check
 }
 
 /** A fresh region's records: those of a child go into the batch of the split that made it. */

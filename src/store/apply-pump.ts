@@ -171,6 +171,7 @@ export class ApplyPump {
     else if (applied.kind === 'conf') this.#events.onConfChange(peer, applied)
     else if (applied.kind === 'data') this.#shared.observers.applied(peer.regionId, entry)
     else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown') this.#events.onMerge(peer, applied)
+    else if (applied.kind === 'check') this.#shared.onCheckPoint(applied.region, entry)
     if (peer.pending.isEmpty) return
     const refusal = applied.kind === 'stale' ? this.#refusal(peer) : staleCommand
     const answer = peer.pending.applied(entry.index, entry.term, applied, refusal)

@@ -15,9 +15,10 @@ import type { SplitIds } from '../wire/messages.js'
  *   1 data: packed batch records (engine/api.ts). With `conditional` each request is opened by a Section record.
  *   2 split: new regions from left to right, each with the key that ends it; the old region keeps the rightmost part
  *   3 to 5 merge: prepare, commit, rollback (merge-records.ts)
+ *   6 consistency check: the horizon, a timestamp (check-points.ts)
  * Empty data is raft's own.
  */
-export const EntryKind = { Data: 1, Split: 2, PrepareMerge: 3, CommitMerge: 4, RollbackMerge: 5 } as const
+export const EntryKind = { Data: 1, Split: 2, PrepareMerge: 3, CommitMerge: 4, RollbackMerge: 5, Check: 6 } as const
 export const EntryFlag = { Conditional: 1 } as const
 export const entryHeaderBytes = 20
 

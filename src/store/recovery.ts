@@ -55,6 +55,19 @@ export function birthHardState(log: RaftLog, batch: LogBatch, region: Region, se
   return hardState
 }
 
+/** The first region of a cluster. @throws Error when it has no peer here */
+export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Region): void {
+  const self = peerOnStore(region, deps.storeId)
+  if (self === undefined) throw new Error('the first region has no peer on this store')
+  const batch = log.batch()
+  birthHardState(log, batch, region, self.peerId)
+  batch.state(region.regionId, LogStateKind.Region, encodeLogRecord({ state: 'initial', peerId: self.peerId, region }))
+  log.append(batch, true, () => {})
+  const writer = new BatchWriter()
+  writeNewRegion(writer, region)
+  engine.write(writer.finish())
+}
+
 /**
  * Brings engine and log of a store together after any end (ARCHITECTURE.md, Durability and recovery): finishes raft
  * snapshots whose rows are all there, then replays each region from its applied index to the commit index that its

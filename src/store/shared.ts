@@ -3,6 +3,7 @@ import { isUnreadable } from '../common/errors.js'
 import type { PeerId, RegionId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type { Engine, RaftLog } from '../engine/api.js'
+import type { Entry } from '../raft/types.js'
 import { hasFeature } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
 import type { StoreConfig, StoreDependencies } from './api.js'
@@ -89,6 +90,8 @@ export class StoreShared {
   onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
   /** The older region whose raft snapshot is on its way here with some of these keys; see SnapshotReceiver. */
   arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
+  /** An entry of a consistency check is being applied; see CheckPoints. */
+  onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
   constructor(readonly deps: StoreDependencies, fateOf: (child: Region) => ChildFate) {
     this.env = deps.env

@@ -1,16 +1,13 @@
 import type { ServerError, StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { PeerRef, Region } from '../common/region.js'
-import { peerOnStore } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { LogStateKind } from '../engine/api.js'
-import { BatchWriter } from '../engine/batch-writer.js'
 import { MessageType } from '../raft/types.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { KeyRange, RegionObserver, RegionView, StoreApi, StoreDependencies } from './api.js'
-import { writeNewRegion } from './applier.js'
+import { CheckPoints } from './check-points.js'
 import { storeConfigMistakes, storeLimits } from './config.js'
 import { DiskWatch } from './disk-watch.js'
 import { ExpirySweeper } from './expiry-sweeper.js'
@@ -28,7 +25,7 @@ import { Operators } from './operators.js'
 import { Peer } from './peer.js'
 import type { PeerContext } from './peer.js'
 import { Quarantine } from './quarantine.js'
-import { birthHardState, Recovery } from './recovery.js'
+import { Recovery, writeFirstRegion } from './recovery.js'
 import { RegionBeats } from './region-beats.js'
 import { PeerView } from './region-view.js'
 import type { ViewSource } from './region-view.js'
@@ -41,7 +38,6 @@ import { SnapshotReceiver } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 import { SplitChecker } from './split-checker.js'
 import { Splits } from './splits.js'
-import { encodeLogRecord } from './state-records.js'
 import { Turn } from './turn.js'
 import type { TurnEvents } from './turn.js'
 import { VersionCollector } from './version-collector.js'
@@ -80,6 +76,7 @@ class Store implements StoreApi {
   /** Requests that another store has to serve. As long as they come, clients have not noticed yet. */
   #sentElsewhere = 0
   #isStarted = false
+  readonly checks: CheckPoints
   readonly snapshots: StoreApi['snapshots']
 
   constructor(deps: StoreDependencies) {
@@ -125,6 +122,7 @@ class Store implements StoreApi {
       shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer, disk: this.#disk,
       step: (peer, envelope) => { this.#step(peer, envelope) },
     })
+    this.checks = new CheckPoints(shared, this.#turn)
     this.#logGc = new LogGc(shared)
     const ofSweeper = { markDirty: (peer: Peer) => { this.#turn.markDirty(peer) }, isBusy: () => this.isBusy }
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
@@ -164,18 +162,7 @@ class Store implements StoreApi {
 
   // --- life ---------------------------------------------------------------------------------------------------------
 
-  bootstrapRegion(region: Region): void {
-    const { log, engine, deps } = this.#shared
-    const self = peerOnStore(region, deps.storeId)
-    if (self === undefined) throw new Error('the first region has no peer on this store')
-    const batch = log.batch()
-    birthHardState(log, batch, region, self.peerId)
-    batch.state(region.regionId, LogStateKind.Region, encodeLogRecord({ state: 'initial', peerId: self.peerId, region }))
-    log.append(batch, true, () => {})
-    const writer = new BatchWriter()
-    writeNewRegion(writer, region)
-    engine.write(writer.finish())
-  }
+  bootstrapRegion(region: Region): void { writeFirstRegion(this.#shared, region) }
 
   start(): void {
     const { env, peers, table, deps, leaving } = this.#shared

@@ -27,6 +27,8 @@ export const features = {
   merge: 1n << 6n,
   /** Members are added to PD and removed from it; before, one could only take the place of another. */
   pdMembers: 1n << 8n,
+  /** Replicas compare their rows at an entry of their log. */
+  consistencyCheck: 1n << 10n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -14,6 +14,7 @@ import type { PackedRows } from '../common/rows.js'
 import type { RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
+import type { UpkeepRequests, UpkeepResponses } from './upkeep-messages.js'
 
 export type { LockQueue, Member, RequestContext, RequestExtras }
 
@@ -262,7 +263,7 @@ export interface StoreSurvey {
 }
 
 /** Request of each RPC. A response frame has the same request id and answers Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests, MemberRequests {
+export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
   RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
@@ -330,7 +331,7 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses, MemberResponses {
+export interface Responses extends TxnResponses, MemberResponses, UpkeepResponses {
   RawGet: { readonly value: Uint8Array | undefined }
   RawPut: Empty
   RawDelete: Empty
@@ -448,6 +449,7 @@ export const FrameKind = {
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, SurveyStore: 48,
+  CheckRegion: 35, GetDigest: 36,
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,

@@ -55,6 +55,7 @@ export class Cluster implements SimWorld {
   /** Those that run. */
   readonly members = new Map<string, PdNode>()
   readonly stores = new Map<string, StoreApi>()
+  readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
   readonly storeIds = new Map<string, StoreId>()
   /** `name: reason` of processes that ended by themselves. A script takes out what it expects. */
   readonly ended: string[] = []
@@ -164,6 +165,7 @@ export class Cluster implements SimWorld {
     await assembly.listen(address)
     await assembly.join()
     this.stores.set(name, assembly.store!)
+    this.figures.set(name, () => assembly.metrics())
     this.storeIds.set(name, assembly.identity!.storeId)
   }
 

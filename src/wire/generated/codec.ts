@@ -3036,6 +3036,92 @@ export function readKvWatchResponse(r: BodyReader, t: number): Responses['KvWatc
   }
 }
 
+export function writeCheckRegionRequest(w: FrameWriter, v: Requests['CheckRegion']): number {
+  const t = w.table(layouts.checkRegionRequestLayout)
+  w.link(t + 12, writeRequestContext(w, v.context))
+  w.setBig(t + 4, v.safePoint)
+  return t
+}
+
+export function readCheckRegionRequest(r: BodyReader, t: number): Requests['CheckRegion'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    safePoint: r.fieldBig(t, vt, 6) as never,
+  }
+}
+
+export function writeReplicaVerdict(w: FrameWriter, v: Responses['CheckRegion']['replicas'][number]): number {
+  const t = w.table(layouts.replicaVerdictLayout)
+  w.setU64(t + 4, v.storeId)
+  w.string(t + 12, v.verdict)
+  w.string(t + 16, v.detail)
+  return t
+}
+
+export function readReplicaVerdict(r: BodyReader, t: number): Responses['CheckRegion']['replicas'][number] {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 4) as never,
+    verdict: r.string(t, vt, 6),
+    detail: r.string(t, vt, 8),
+  }
+}
+
+export function writeCheckRegionResponse(w: FrameWriter, v: Responses['CheckRegion']): number {
+  const t = w.table(layouts.checkRegionResponseLayout)
+  w.absent(t, 4)
+  blocks.writeRegion(w, t + 16, v.region)
+  w.setU64(t + 4, v.index)
+  {
+    const list = w.offsetVector(t + 20, v.replicas.length)
+    for (let i = 0; i < v.replicas.length; i++) w.link(list + i * 4, writeReplicaVerdict(w, v.replicas[i]!))
+  }
+  return t
+}
+
+export function readCheckRegionResponse(r: BodyReader, t: number): Responses['CheckRegion'] {
+  const vt = r.vtable(t)
+  return {
+    region: blocks.readRegion(r, r.target(t, vt, 6))!,
+    index: r.fieldU64(t, vt, 8) as never,
+    replicas: r.tables(t, vt, 10, readReplicaVerdict),
+  }
+}
+
+export function writeGetDigestRequest(w: FrameWriter, v: Requests['GetDigest']): number {
+  const t = w.table(layouts.getDigestRequestLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.index)
+  return t
+}
+
+export function readGetDigestRequest(r: BodyReader, t: number): Requests['GetDigest'] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    index: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
+export function writeGetDigestResponse(w: FrameWriter, v: Responses['GetDigest']): number {
+  const t = w.table(layouts.getDigestResponseLayout)
+  w.absent(t, 4)
+  w.string(t + 8, v.state)
+  w.string(t + 12, v.reason)
+  w.strings(t + 16, v.parts)
+  return t
+}
+
+export function readGetDigestResponse(r: BodyReader, t: number): Responses['GetDigest'] {
+  const vt = r.vtable(t)
+  return {
+    state: r.string(t, vt, 6),
+    reason: r.string(t, vt, 8),
+    parts: r.strings(t, vt, 10),
+  }
+}
+
 /** How one RPC is written, verified and read. */
 export interface RpcCodec<N extends RpcName> {
   readonly name: N
@@ -3126,6 +3212,18 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.listPeersRequestLayout, responseLayout: layouts.listPeersResponseLayout,
     writeRequest: writeListPeersRequest, readRequest: readListPeersRequest,
     writeResponse: writeListPeersResponse, readResponse: readListPeersResponse,
+  },
+  CheckRegion: {
+    name: 'CheckRegion', kind: 35,
+    requestLayout: layouts.checkRegionRequestLayout, responseLayout: layouts.checkRegionResponseLayout,
+    writeRequest: writeCheckRegionRequest, readRequest: readCheckRegionRequest,
+    writeResponse: writeCheckRegionResponse, readResponse: readCheckRegionResponse,
+  },
+  GetDigest: {
+    name: 'GetDigest', kind: 36,
+    requestLayout: layouts.getDigestRequestLayout, responseLayout: layouts.getDigestResponseLayout,
+    writeRequest: writeGetDigestRequest, readRequest: readGetDigestRequest,
+    writeResponse: writeGetDigestResponse, readResponse: readGetDigestResponse,
   },
   SnapshotBegin: {
     name: 'SnapshotBegin', kind: 40,

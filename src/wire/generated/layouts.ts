@@ -1673,3 +1673,48 @@ export const kvWatchResponseLayout: Layout = {
     { path: 'heldBy', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
   ],
 }
+
+export const checkRegionRequestLayout: Layout = {
+  name: 'CheckRegionRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'safePoint', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const replicaVerdictLayout: Layout = {
+  name: 'ReplicaVerdict', isResponse: false, tableBytes: 20, vtable: [10, 20, 4, 12, 16],
+  fields: [
+    { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'verdict', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'detail', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const checkRegionResponseLayout: Layout = {
+  name: 'CheckRegionResponse', isResponse: true, tableBytes: 24, vtable: [12, 24, 12, 16, 4, 20],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'region', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'index', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'replicas', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => replicaVerdictLayout },
+  ],
+}
+
+export const getDigestRequestLayout: Layout = {
+  name: 'GetDigestRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'index', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getDigestResponseLayout: Layout = {
+  name: 'GetDigestResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'state', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'reason', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'parts', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
