@@ -61,6 +61,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     engine_range_tombstones: stats.rangeTombstones, ...quarantine.metrics(), ...sweeper?.metrics(), ...versions?.metrics(),
     ...shared.pins.metrics(),
     ...callMetrics(stats.calls),
+    store_disk_hung_seconds: counters.diskHungMs / 1_000,
     store_disk_available_bytes: disk.space.availableBytes,
     store_disk_full: disk.isFull ? 1 : 0, raft_appends_refused_disk_full_total: counters.appendsRefused,
     snapshots_refused_disk_full_total: counters.snapshotsRefused, snapshots_sending: sender.count,

@@ -24,6 +24,8 @@ export interface StoreCounters {
   regionTicks: number
   appends: number
   syncs: number
+  /** For how long a sync has been under way and none has ended. */
+  diskHungMs: number
   writes: number
   leaseReads: number
   indexReads: number
@@ -78,7 +80,7 @@ export class StoreShared {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
-    elections: 0, appendsRefused: 0, snapshotsRefused: 0,
+    elections: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0,
   }
   /** Replicas whose own records cannot be read: silent, so that they break no promise, until the region has others instead. */
   readonly lost = new Map<RegionId, PeerId>()

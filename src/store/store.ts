@@ -15,6 +15,7 @@ import { peerInfo, storeFigures, storeStats } from './figures.js'
 import { pendingPeersOf } from './followers.js'
 import { HandOver } from './hand-over.js'
 import { Hibernation } from './hibernation.js'
+import { watchForHungDisk } from './hung-disk.js'
 import { JointExit } from './joint-exit.js'
 import { leave } from './leave.js'
 import { Lifecycle } from './lifecycle.js'
@@ -199,6 +200,7 @@ class Store implements StoreApi {
     this.#every(config.ttlCheckMs, () => { this.#sweeper?.run() })
     this.#every(config.gcCheckMs, () => { this.#versions?.run() })
     this.#every(storeLimits.patrolMs, () => { this.#patrol() })
+    this.#every(storeLimits.patrolMs, watchForHungDisk(this.#shared, this.#turn, this.#handOver))
     this.#every(config.splitCheckMs, () => { this.#splitChecker.run() })
     this.#every(1_000, () => { this.#loads.run() })
     this.#every(config.regionHeartbeatMs, () => { this.#beats.report() })

@@ -87,6 +87,7 @@ export class Turn {
     this.schedule()
   }
 
+  get isSyncing(): boolean { return this.#syncing.length > 0 }
   get answers(): (() => void)[] { return this.#answers }
 
   schedule(): void {
