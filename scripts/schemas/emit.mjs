@@ -12,7 +12,7 @@ const ownTypes = {
   LockKey: "Requests['KvPessimisticLock']['keys'][number]", LockedKey: 'LockedKeyAnswer', TxnFate: 'TxnFate', GcBarrier: 'GcBarrier',
   Deadlock: "Responses['ReportWaits']['deadlocks'][number]", LockQueue: 'LockQueue', LockWaiter: "LockQueue['waiters'][number]",
   ReplicaRead: 'ReplicaRead', SafeTsChange: 'SafeTsChange', HoldingLock: 'HoldingLock', BlockedRead: "Responses['KvReadIndex']['blocked'][number]",
-  ReplicaVerdict: "Responses['CheckRegion']['replicas'][number]",
+  ReplicaVerdict: "Responses['CheckRegion']['replicas'][number]", ReplicaReport: "Responses['SurveyReplicas']['replicas'][number]",
   DownPeer: "RegionBeat['downPeers'][number]", Label: '{ readonly name: string; readonly value: string }',
   RaftBatch: '{ readonly envelopes: readonly RaftEnvelope[] }', ProtocolError: '{ readonly reason: string }',
   Proof: '{ readonly proof: Uint8Array }', Cancel: 'Empty', Empty: 'Empty', EmptyResponse: 'Empty', ServerError: 'ServerError', Operator: 'ReceivedOperator',

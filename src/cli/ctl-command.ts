@@ -13,6 +13,7 @@ import { addMvcc } from './ctl-mvcc.js'
 import { addRegions } from './ctl-region.js'
 import { addResolved } from './ctl-resolved.js'
 import { addStatus, silentStores, stateText } from './ctl-status.js'
+import { addUnsafeRecover } from './ctl-unsafe-recover.js'
 import { CommandError, printJson, printLine, printTable } from './output.js'
 
 const help = `
@@ -41,6 +42,7 @@ Examples:
   karst ctl member remove pd-2                      take it out; 'karst pd --join' adds one
   karst ctl member replace pd-2                     a lost member out, an empty one in under its name
   karst ctl recover-pd --stores 10.0.0.2:20160      PD's data is gone: make it anew; a dry run without --yes
+  karst ctl unsafe-recover --stores 4,5             a majority is lost for good: go on without it; a dry run without --yes
   karst ctl mvcc hello                              versions and lock of a transactional key
   karst ctl lock                                    who waits for whose lock, and since when; all locks
   karst ctl gc                                      old versions: collected up to where, and who keeps them
@@ -62,6 +64,7 @@ export function register(program: Command): void {
   addResolved(ctl)
   addTso(ctl)
   addOperators(ctl)
+  addUnsafeRecover(ctl)
   addCommonOptions(ctl)
   addRecoverPd(ctl)
 }

@@ -2,22 +2,17 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import type { Rebuild } from '../pd/core/rebuild.js'
-import { openClusterSecret } from '../server/cluster-secret.js'
 import type { PdSettings } from '../server/config/pd-schema.js'
 import { pdSchema, pdSettings } from '../server/config/pd-schema.js'
-import { quietLog } from '../server/logging.js'
-import { openNodeEnv } from '../server/node-env.js'
 import { membersOf } from '../server/pd-member.js'
 import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } from '../server/pd-rebuild.js'
 import type { Surveyed } from '../server/pd-rebuild.js'
 import type { LogStorage } from '../server/storage.js'
-import { openChannel } from '../transport/rpc-channel.js'
-import type { RpcChannel } from '../transport/api.js'
-import { ownFeatures, spoken } from '../wire/features.js'
 import { addressesOption } from './arguments.js'
 import { addNodeOptions, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { CommandError, exitCodes, printJson, printLine } from './output.js'
+import { openTrusted } from './trusted-channels.js'
 
 const help = `
 For when the data of PD is gone: of its only member, or of all. Where one has its data still, \`karst ctl member replace\` is the way.
@@ -51,18 +46,7 @@ export function addRecoverPd(ctl: Command): void {
 }
 
 async function recover(settings: PdSettings, options: RecoverOptions): Promise<void> {
-  const secret = openClusterSecret(settings.clusterSecretFile)
-  const node = openNodeEnv({ name: 'recover-pd', log: quietLog() })
-  const { env } = node
-  const channels = new Map<string, RpcChannel>()
-  const open = (address: string): RpcChannel => {
-    let channel = channels.get(address)
-    if (channel === undefined) {
-      const hello = { ...spoken, features: ownFeatures, clusterId: 0n, role: 'pd', nodeId: 0 } as const
-      channels.set(address, channel = openChannel({ env, address, hello: () => hello, secret }))
-    }
-    return channel
-  }
+  const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile)
   const look = async (generation: number): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
     const found = await surveyStores(options.stores, open, generation)
     const refusal = rebuildRefusal(found)
@@ -83,8 +67,7 @@ async function recover(settings: PdSettings, options: RecoverOptions): Promise<v
       await storage.close()
     }
   } finally {
-    for (const channel of channels.values()) channel.close()
-    setImmediate(() => setImmediate(node.close))
+    close()
   }
 
   async function write(storage: LogStorage, { found, rebuild }: Awaited<ReturnType<typeof look>>): Promise<void> {

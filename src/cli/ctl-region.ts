@@ -99,7 +99,7 @@ async function mustRegion(pd: Connection['pd'], id: number): Promise<RegionRoute
 }
 
 /** A boundary as people know it: the user key, with its keyspace when that is not 0. */
-function boundText(engine: Uint8Array, open: string): string {
+export function boundText(engine: Uint8Array, open: string): string {
   if (engine.length === 0) return open
   const plain = decodeBytes(engine)?.plain
   if (plain === undefined || plain.length < 4 || plain[0] !== 0x72) return `x'${toHex(engine)}'`

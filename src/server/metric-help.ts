@@ -70,6 +70,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_disk_placeholder_bytes: 'Bytes held by the placeholder file, given back when the disk is full.',
   store_entries_applied_total: 'Entries of all regions that were applied here.',
   store_index_reads_total: 'Reads that asked a quorum first.',
+  store_regions_salvaged_total: 'Regions that unsafe recovery has made here, from one replica or from nothing.',
   store_replica_reads_total: 'Reads that a follower or learner answered.',
   store_leaders: 'Regions that this store leads.',
   store_expired_bytes: 'Bytes of rows in files here whose time to live is over, deleted or not; rough, as of the last check.',

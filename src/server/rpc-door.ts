@@ -12,7 +12,7 @@ export const storeRequests = [
   'KvCheckSecondaryLocks', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvScanLock', 'KvResolveLock', 'KvFlush', 'KvBufferGet', 'KvInspect',
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Ping',
-  'CheckRegion', 'GetDigest',
+  'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage',
 ] as const satisfies readonly RpcName[]
 /** Between members of PD. */
 export const memberRequests = ['GreetMember', 'SyncRegions'] as const satisfies readonly RpcName[]

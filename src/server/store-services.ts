@@ -32,6 +32,8 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns): RpcHandler
     TransferLeader: ({ context, toStoreId }, respond) => {
       store.transferLeader(context, toStoreId, error => { respond(error === undefined ? ok({}) : err(error)) })
     },
+    SurveyReplicas: store.salvage.survey,
+    Salvage: store.salvage.carryOut,
     ListPeers: ({ regionId }, respond) => { respond(ok({ peers: store.peers(regionId) })) },
     SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
       store.snapshots.begin(snapshotId, envelope, totalBytes, error => { respond(error === undefined ? ok({}) : err(error)) })

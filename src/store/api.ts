@@ -7,7 +7,7 @@ import type { LedSummary } from '../common/led-regions.js'
 import type { PeerRef, Region } from '../common/region.js'
 import type { Result } from '../common/result.js'
 import type { Cf, Engine, EngineReader, RaftLog, Row } from '../engine/api.js'
-import type { RaftLinks, RpcChannel } from '../transport/api.js'
+import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
 import type {
   PeerInfo, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, SplitIds, StoreStats,
@@ -388,6 +388,8 @@ export interface StoreApi extends RegionStore {
   splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
   readonly checks: StoreChecks
+  /** Unsafe recovery. */
+  readonly salvage: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
   stats(): StoreStats
   /** Hands leaderships over, at most for timeoutMs; then stops ticking, drains applies. The engine and log stay open. */

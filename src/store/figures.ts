@@ -52,6 +52,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     raft_elections_total: counters.elections, snapshots_sent_total: counters.snapshotsSent,
     snapshots_received_total: counters.snapshotsReceived, snapshots_failed_total: counters.snapshotsFailed,
     store_entries_applied_total: applier.entriesApplied, store_regions: peers.size, store_leaders: countOf(peers, peer => peer.isLeader),
+    store_regions_salvaged_total: counters.salvaged,
     store_regions_asleep: countOf(peers, peer => peer.isAsleep),
     store_writes_pending: ledger.count, store_write_bytes_pending: ledger.bytes,
     store_apply_bytes_pending: pump.pendingBytes, raft_log_disk_bytes: space.diskBytes,

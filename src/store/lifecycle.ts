@@ -253,7 +253,7 @@ export class Lifecycle {
    */
   onTaken(id: RegionId, by: Peer): void {
     const { table, applier, log } = this.#shared
-    const { peerId } = this.#dissolve(id)
+    const { peerId } = this.dissolve(id)
     table.set(by.region!)
     const batch = log.batch()
     batch.state(id, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into: by.regionId }))
@@ -264,11 +264,12 @@ export class Lifecycle {
 
   /** A raft snapshot takes the rows of another region's peer with those of its own; see SnapshotInstaller. */
   swallow(id: RegionId, into: RegionId): Doomed {
-    const { peerId, region } = this.#dissolve(id)
+    const { peerId, region } = this.dissolve(id)
     return { regionId: id, peerId, region, into }
   }
 
-  #dissolve(id: RegionId): Peer {
+  /** The peer ends in memory; the caller sees to its rows and its log. */
+  dissolve(id: RegionId): Peer {
     const { peers, leaving, table, observers } = this.#shared
     const peer = peers.get(id)!
     peer.isRemoved = true

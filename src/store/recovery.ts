@@ -355,8 +355,8 @@ export class Recovery {
       } else if (state !== undefined && self !== undefined) {
         const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
         peers.push({ regionId: id, self, state, hardState, guardVotes: true })
-      } else if (record !== undefined && this.#heirOf(id) !== undefined) {
-        // The engine knew of the merge before the log knew of the tombstone.
+      } else if (record !== undefined && (record.state === 'ending' || this.#heirOf(id) !== undefined)) {
+        // The engine knew of the merge, or the salvage, before the log knew of the tombstone.
         doomed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#heirOf(id) })
       } else if (record !== undefined) {
         const hasLog = (log.region(id)?.lastIndex ?? 0) > 0

@@ -37,6 +37,8 @@ export interface StoreCounters {
   messagesOut: number
   splits: number
   merges: number
+  /** Regions that unsafe recovery has made here. */
+  salvaged: number
   snapshotsSent: number
   snapshotsReceived: number
   snapshotsFailed: number
@@ -80,7 +82,7 @@ export class StoreShared {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
-    elections: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0,
+    elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0,
   }
   /** Replicas whose own records cannot be read: silent, so that they break no promise, until the region has others instead. */
   readonly lost = new Map<RegionId, PeerId>()

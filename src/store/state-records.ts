@@ -27,10 +27,11 @@ export interface ApplyState {
  * (bootstrap), in case the engine forgets it. `applying`: a raft snapshot is being written; what the engine has of the
  * region is not to be trusted unless it is at `index`; `swallowed`: peers of regions that are part of it by now, and go with its old rows.
  * `tombstone`: this peer id, and all before it, are gone for ever; `into`: because another region has taken theirs. `invited`: a message
- * called it into being, from a region whose members had this `confVer`, and no rows have come yet.
+ * called it into being, from a region whose members had this `confVer`, and no rows have come yet. `ending`: new regions are about
+ * to take its rows (salvage.ts); it lives as long as the engine has its records.
  */
 export type LogRecord =
-  | { readonly state: 'created'; readonly peerId: PeerId }
+  | { readonly state: 'created' | 'ending'; readonly peerId: PeerId }
   | { readonly state: 'initial'; readonly peerId: PeerId; readonly region: Region }
   | { readonly state: 'applying'; readonly peerId: PeerId; readonly index: LogIndex; readonly term: Term
       readonly region: Region; readonly swallowed?: readonly Swallowed[] }
@@ -60,9 +61,9 @@ export interface SnapshotData {
 const recordVersion = 1
 /** With a safe point. Of feature `gc`. */
 const gcSnapshotVersion = 2
-/** With what merges have made of the region. Of feature `merge`, as the last two states. */
+/** With what merges have made of the region. Of feature `merge`, as the states merged and swallowing. */
 const snapshotVersion = 3
-const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merged', 'swallowing'] as const
+const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merged', 'swallowing', 'ending'] as const
 
 const applyKind = 1
 const regionKind = 2
@@ -154,6 +155,7 @@ export function decodeLogRecord(bytes: Uint8Array | undefined): LogRecord | unde
 function readRest(reader: ByteReader, state: (typeof states)[number] | undefined, id: PeerId): LogRecord {
   switch (state) {
     case 'created':
+    case 'ending':
     case 'tombstone': return { state, peerId: id }
     case 'invited': return { state, peerId: id, confVer: reader.uint() }
     case 'initial': return { state, peerId: id, region: readRegion(reader) }

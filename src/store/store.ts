@@ -32,6 +32,7 @@ import { PeerView } from './region-view.js'
 import type { ViewSource } from './region-view.js'
 import { ReplicaReads } from './replica-reads.js'
 import { leaderFor, replicaFor, staleReadRefusal } from './requests.js'
+import { Salvage } from './salvage.js'
 import { StoreShared } from './shared.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'
 import { SnapshotInstaller } from './snapshot-installer.js'
@@ -78,6 +79,7 @@ class Store implements StoreApi {
   #sentElsewhere = 0
   #isStarted = false
   readonly checks: CheckPoints
+  readonly salvage: Salvage
   readonly snapshots: StoreApi['snapshots']
 
   constructor(deps: StoreDependencies) {
@@ -124,6 +126,7 @@ class Store implements StoreApi {
       step: (peer, envelope) => { this.#step(peer, envelope) },
     })
     this.checks = new CheckPoints(shared, this.#turn)
+    this.salvage = new Salvage({ shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer })
     this.#logGc = new LogGc(shared)
     const ofSweeper = { markDirty: (peer: Peer) => { this.#turn.markDirty(peer) }, isBusy: () => this.isBusy }
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)

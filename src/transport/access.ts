@@ -37,7 +37,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SplitRegion: anybody, TransferLeader: anybody, ListPeers: anybody,
-  CheckRegion: anybody, GetDigest: stores,
+  CheckRegion: anybody, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
   SnapshotBegin: {
     ...stores, refuses: ({ envelope, snapshotId }, nodeId) =>
       hasNoId(nodeId) ?? isOther('a snapshot', envelope.from.storeId, nodeId) ?? isOthersSnapshot(snapshotId, nodeId),

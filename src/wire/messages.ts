@@ -449,7 +449,7 @@ export const FrameKind = {
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, SurveyStore: 48,
-  CheckRegion: 35, GetDigest: 36,
+  CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38,
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,

@@ -1,5 +1,5 @@
 /** What operators ask of the replicas of a region. schemas/upkeep.fbs describes each field. */
-import type { LogIndex, RegionId, StoreId, Ts } from '../common/ids.js'
+import type { LogIndex, PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type { RequestContext } from './context.js'
 
@@ -10,12 +10,33 @@ export interface ReplicaVerdict {
   readonly detail: string
 }
 
+export interface ReplicaReport {
+  /** Without peers: it has no rows yet. */
+  readonly region: Region
+  readonly peerId: PeerId
+  readonly lastTerm: number
+  readonly lastIndex: number
+  /** Its log has entries that can be applied and are not. */
+  readonly hasTail: boolean
+  readonly isLeader: boolean
+  readonly isDamaged: boolean
+  readonly mergesInto: RegionId | 0
+}
+
 export interface UpkeepRequests {
+  SurveyReplicas: { readonly afterRegionId: RegionId | 0 }
+  /** action: replay, drop, refound or fill */
+  Salvage: {
+    readonly action: string; readonly regionId: RegionId; readonly lastIndex: number; readonly bounds: readonly Uint8Array[]
+    readonly version: number
+  }
   CheckRegion: { readonly context: RequestContext; readonly safePoint: Ts }
   GetDigest: { readonly regionId: RegionId; readonly index: LogIndex }
 }
 
 export interface UpkeepResponses {
+  SurveyReplicas: { readonly storeId: StoreId; readonly replicas: readonly ReplicaReport[] }
+  Salvage: { readonly regions: readonly Region[] }
   CheckRegion: { readonly region: Region; readonly index: LogIndex; readonly replicas: readonly ReplicaVerdict[] }
   /** state: unknown, running, done, unreadable or skipped */
   GetDigest: { readonly state: string; readonly reason: string; readonly parts: readonly string[] }

@@ -160,6 +160,8 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SyncRegions: [{ term: 0, sequence: 0, copyFrom: undefined }, { term: 3, sequence: 9, copyFrom: new Uint8Array(0) }],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
   GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
+  SurveyReplicas: [{ afterRegionId: 0 }],
+  Salvage: [{ action: 'refound', regionId: regionId(9), lastIndex: 77, bounds: [new Uint8Array(0), Uint8Array.of(1)], version: 1_003 }],
   GreetMember: [{ peerUrls: ['http://a:1'], searchingStoreIds: [storeId(7)] }],
   ReplaceMember: [{ name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] }, { name: 'x', peerUrls: [] }],
   GetGcStatus: [{}],
@@ -242,6 +244,9 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
   CheckRegion: [{ region, index: logIndex(77), replicas: [{ storeId: storeId(7), verdict: 'differs', detail: 'locks' }] }],
   GetDigest: [{ state: 'done', reason: '', parts: ['1 ab', '0 cd'] }],
+  SurveyReplicas: [{ storeId: storeId(7), replicas: [
+    { region, peerId: peerId(3), lastTerm: 6, lastIndex: 77, hasTail: true, isLeader: false, isDamaged: true, mergesInto: regionId(9) }] }],
+  Salvage: [{ regions: [region] }],
   GreetMember: [{ memberId: 7, members: [], isRemoved: true }],
   GetGcStatus: [gcStatus],
   SetGcBarrier: [{ ...gcStatus, barriers: [], heldBy: '' }],

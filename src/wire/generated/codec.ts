@@ -3122,6 +3122,86 @@ export function readGetDigestResponse(r: BodyReader, t: number): Responses['GetD
   }
 }
 
+export function writeSurveyReplicasRequest(w: FrameWriter, v: Requests['SurveyReplicas']): number {
+  const t = w.table(layouts.surveyReplicasRequestLayout)
+  w.setU64(t + 4, v.afterRegionId)
+  return t
+}
+
+export function readSurveyReplicasRequest(r: BodyReader, t: number): Requests['SurveyReplicas'] {
+  const vt = r.vtable(t)
+  return {
+    afterRegionId: r.fieldU64(t, vt, 4) as never,
+  }
+}
+
+export function writeReplicaReport(w: FrameWriter, v: Responses['SurveyReplicas']['replicas'][number]): number {
+  const t = w.table(layouts.replicaReportLayout)
+  blocks.writeRegion(w, t + 36, v.region)
+  w.setU64(t + 4, v.peerId)
+  w.setU64(t + 12, v.lastTerm)
+  w.setU64(t + 20, v.lastIndex)
+  w.setU8(t + 40, v.hasTail ? 1 : 0)
+  w.setU8(t + 41, v.isLeader ? 1 : 0)
+  w.setU8(t + 42, v.isDamaged ? 1 : 0)
+  w.setU64(t + 28, v.mergesInto)
+  return t
+}
+
+export function readReplicaReport(r: BodyReader, t: number): Responses['SurveyReplicas']['replicas'][number] {
+  const vt = r.vtable(t)
+  return {
+    region: blocks.readRegion(r, r.target(t, vt, 4))!,
+    peerId: r.fieldU64(t, vt, 6) as never,
+    lastTerm: r.fieldU64(t, vt, 8) as never,
+    lastIndex: r.fieldU64(t, vt, 10) as never,
+    hasTail: r.fieldU8(t, vt, 12) !== 0,
+    isLeader: r.fieldU8(t, vt, 14) !== 0,
+    isDamaged: r.fieldU8(t, vt, 16) !== 0,
+    mergesInto: r.fieldU64(t, vt, 18) as never,
+  }
+}
+
+export function writeSurveyReplicasResponse(w: FrameWriter, v: Responses['SurveyReplicas']): number {
+  const t = w.table(layouts.surveyReplicasResponseLayout)
+  w.absent(t, 4)
+  w.setU64(t + 4, v.storeId)
+  {
+    const list = w.offsetVector(t + 16, v.replicas.length)
+    for (let i = 0; i < v.replicas.length; i++) w.link(list + i * 4, writeReplicaReport(w, v.replicas[i]!))
+  }
+  return t
+}
+
+export function readSurveyReplicasResponse(r: BodyReader, t: number): Responses['SurveyReplicas'] {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 6) as never,
+    replicas: r.tables(t, vt, 8, readReplicaReport),
+  }
+}
+
+export function writeSalvageRequest(w: FrameWriter, v: Requests['Salvage']): number {
+  const t = w.table(layouts.salvageRequestLayout)
+  w.string(t + 20, v.action)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.lastIndex)
+  blocks.writeKeys(w, t + 24, v.bounds)
+  w.setU32(t + 28, v.version)
+  return t
+}
+
+export function readSalvageRequest(r: BodyReader, t: number): Requests['Salvage'] {
+  const vt = r.vtable(t)
+  return {
+    action: r.string(t, vt, 4),
+    regionId: r.fieldU64(t, vt, 6) as never,
+    lastIndex: r.fieldU64(t, vt, 8) as never,
+    bounds: blocks.readKeys(r, r.target(t, vt, 10))!,
+    version: r.fieldU32(t, vt, 12),
+  }
+}
+
 /** How one RPC is written, verified and read. */
 export interface RpcCodec<N extends RpcName> {
   readonly name: N
@@ -3224,6 +3304,18 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.getDigestRequestLayout, responseLayout: layouts.getDigestResponseLayout,
     writeRequest: writeGetDigestRequest, readRequest: readGetDigestRequest,
     writeResponse: writeGetDigestResponse, readResponse: readGetDigestResponse,
+  },
+  SurveyReplicas: {
+    name: 'SurveyReplicas', kind: 37,
+    requestLayout: layouts.surveyReplicasRequestLayout, responseLayout: layouts.surveyReplicasResponseLayout,
+    writeRequest: writeSurveyReplicasRequest, readRequest: readSurveyReplicasRequest,
+    writeResponse: writeSurveyReplicasResponse, readResponse: readSurveyReplicasResponse,
+  },
+  Salvage: {
+    name: 'Salvage', kind: 38,
+    requestLayout: layouts.salvageRequestLayout, responseLayout: layouts.splitRegionResponseLayout,
+    writeRequest: writeSalvageRequest, readRequest: readSalvageRequest,
+    writeResponse: writeSplitRegionResponse, readResponse: readSplitRegionResponse,
   },
   SnapshotBegin: {
     name: 'SnapshotBegin', kind: 40,

@@ -1718,3 +1718,44 @@ export const getDigestResponseLayout: Layout = {
     { path: 'parts', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
+
+export const surveyReplicasRequestLayout: Layout = {
+  name: 'SurveyReplicasRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  fields: [
+    { path: 'afterRegionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const replicaReportLayout: Layout = {
+  name: 'ReplicaReport', isResponse: false, tableBytes: 44, vtable: [20, 44, 36, 4, 12, 20, 40, 41, 42, 28],
+  fields: [
+    { path: 'region', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'peerId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'lastTerm', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'lastIndex', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'hasTail', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isLeader', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isDamaged', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'mergesInto', slot: 18, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const surveyReplicasResponseLayout: Layout = {
+  name: 'SurveyReplicasResponse', isResponse: true, tableBytes: 20, vtable: [10, 20, 12, 4, 16],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'storeId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'replicas', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => replicaReportLayout },
+  ],
+}
+
+export const salvageRequestLayout: Layout = {
+  name: 'SalvageRequest', isResponse: false, tableBytes: 32, vtable: [14, 32, 20, 4, 12, 24, 28],
+  fields: [
+    { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'regionId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'lastIndex', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'bounds', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'version', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}

@@ -430,3 +430,403 @@ static deserialize(buffer: Uint8Array):GetDigestResponse {
   return GetDigestResponse.getRootAsGetDigestResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class SurveyReplicasRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SurveyReplicasRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSurveyReplicasRequest(bb:flatbuffers.ByteBuffer, obj?:SurveyReplicasRequest):SurveyReplicasRequest {
+  return (obj || new SurveyReplicasRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSurveyReplicasRequest(bb:flatbuffers.ByteBuffer, obj?:SurveyReplicasRequest):SurveyReplicasRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SurveyReplicasRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+afterRegionId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startSurveyReplicasRequest(builder:flatbuffers.Builder) {
+  builder.startObject(1);
+}
+
+static addAfterRegionId(builder:flatbuffers.Builder, afterRegionId:bigint) {
+  builder.addFieldInt64(0, afterRegionId, BigInt('0'));
+}
+
+static endSurveyReplicasRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSurveyReplicasRequest(builder:flatbuffers.Builder, afterRegionId:bigint):flatbuffers.Offset {
+  SurveyReplicasRequest.startSurveyReplicasRequest(builder);
+  SurveyReplicasRequest.addAfterRegionId(builder, afterRegionId);
+  return SurveyReplicasRequest.endSurveyReplicasRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SurveyReplicasRequest {
+  return SurveyReplicasRequest.getRootAsSurveyReplicasRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ReplicaReport {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ReplicaReport {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsReplicaReport(bb:flatbuffers.ByteBuffer, obj?:ReplicaReport):ReplicaReport {
+  return (obj || new ReplicaReport()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsReplicaReport(bb:flatbuffers.ByteBuffer, obj?:ReplicaReport):ReplicaReport {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ReplicaReport()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+region(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+regionLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+regionArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+peerId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+lastTerm():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+lastIndex():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+hasTail():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+isLeader():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+isDamaged():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+mergesInto():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startReplicaReport(builder:flatbuffers.Builder) {
+  builder.startObject(8);
+}
+
+static addRegion(builder:flatbuffers.Builder, regionOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, regionOffset, 0);
+}
+
+static createRegionVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startRegionVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addPeerId(builder:flatbuffers.Builder, peerId:bigint) {
+  builder.addFieldInt64(1, peerId, BigInt('0'));
+}
+
+static addLastTerm(builder:flatbuffers.Builder, lastTerm:bigint) {
+  builder.addFieldInt64(2, lastTerm, BigInt('0'));
+}
+
+static addLastIndex(builder:flatbuffers.Builder, lastIndex:bigint) {
+  builder.addFieldInt64(3, lastIndex, BigInt('0'));
+}
+
+static addHasTail(builder:flatbuffers.Builder, hasTail:boolean) {
+  builder.addFieldInt8(4, +hasTail, +false);
+}
+
+static addIsLeader(builder:flatbuffers.Builder, isLeader:boolean) {
+  builder.addFieldInt8(5, +isLeader, +false);
+}
+
+static addIsDamaged(builder:flatbuffers.Builder, isDamaged:boolean) {
+  builder.addFieldInt8(6, +isDamaged, +false);
+}
+
+static addMergesInto(builder:flatbuffers.Builder, mergesInto:bigint) {
+  builder.addFieldInt64(7, mergesInto, BigInt('0'));
+}
+
+static endReplicaReport(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // region
+  return offset;
+}
+
+static createReplicaReport(builder:flatbuffers.Builder, regionOffset:flatbuffers.Offset, peerId:bigint, lastTerm:bigint, lastIndex:bigint, hasTail:boolean, isLeader:boolean, isDamaged:boolean, mergesInto:bigint):flatbuffers.Offset {
+  ReplicaReport.startReplicaReport(builder);
+  ReplicaReport.addRegion(builder, regionOffset);
+  ReplicaReport.addPeerId(builder, peerId);
+  ReplicaReport.addLastTerm(builder, lastTerm);
+  ReplicaReport.addLastIndex(builder, lastIndex);
+  ReplicaReport.addHasTail(builder, hasTail);
+  ReplicaReport.addIsLeader(builder, isLeader);
+  ReplicaReport.addIsDamaged(builder, isDamaged);
+  ReplicaReport.addMergesInto(builder, mergesInto);
+  return ReplicaReport.endReplicaReport(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ReplicaReport {
+  return ReplicaReport.getRootAsReplicaReport(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class SurveyReplicasResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SurveyReplicasResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSurveyReplicasResponse(bb:flatbuffers.ByteBuffer, obj?:SurveyReplicasResponse):SurveyReplicasResponse {
+  return (obj || new SurveyReplicasResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSurveyReplicasResponse(bb:flatbuffers.ByteBuffer, obj?:SurveyReplicasResponse):SurveyReplicasResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SurveyReplicasResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+storeId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+replicas(index: number, obj?:ReplicaReport):ReplicaReport|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? (obj || new ReplicaReport()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+replicasLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+static startSurveyReplicasResponse(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
+  builder.addFieldInt64(1, storeId, BigInt('0'));
+}
+
+static addReplicas(builder:flatbuffers.Builder, replicasOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, replicasOffset, 0);
+}
+
+static createReplicasVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startReplicasVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static endSurveyReplicasResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSurveyReplicasResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, storeId:bigint, replicasOffset:flatbuffers.Offset):flatbuffers.Offset {
+  SurveyReplicasResponse.startSurveyReplicasResponse(builder);
+  SurveyReplicasResponse.addError(builder, errorOffset);
+  SurveyReplicasResponse.addStoreId(builder, storeId);
+  SurveyReplicasResponse.addReplicas(builder, replicasOffset);
+  return SurveyReplicasResponse.endSurveyReplicasResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SurveyReplicasResponse {
+  return SurveyReplicasResponse.getRootAsSurveyReplicasResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class SalvageRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SalvageRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSalvageRequest(bb:flatbuffers.ByteBuffer, obj?:SalvageRequest):SalvageRequest {
+  return (obj || new SalvageRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSalvageRequest(bb:flatbuffers.ByteBuffer, obj?:SalvageRequest):SalvageRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SalvageRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+action():string|null
+action(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+action(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+regionId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+lastIndex():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+bounds(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+boundsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+boundsArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+version():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+static startSalvageRequest(builder:flatbuffers.Builder) {
+  builder.startObject(5);
+}
+
+static addAction(builder:flatbuffers.Builder, actionOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, actionOffset, 0);
+}
+
+static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
+  builder.addFieldInt64(1, regionId, BigInt('0'));
+}
+
+static addLastIndex(builder:flatbuffers.Builder, lastIndex:bigint) {
+  builder.addFieldInt64(2, lastIndex, BigInt('0'));
+}
+
+static addBounds(builder:flatbuffers.Builder, boundsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, boundsOffset, 0);
+}
+
+static createBoundsVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startBoundsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addVersion(builder:flatbuffers.Builder, version:number) {
+  builder.addFieldInt32(4, version, 0);
+}
+
+static endSalvageRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // action
+  builder.requiredField(offset, 10) // bounds
+  return offset;
+}
+
+static createSalvageRequest(builder:flatbuffers.Builder, actionOffset:flatbuffers.Offset, regionId:bigint, lastIndex:bigint, boundsOffset:flatbuffers.Offset, version:number):flatbuffers.Offset {
+  SalvageRequest.startSalvageRequest(builder);
+  SalvageRequest.addAction(builder, actionOffset);
+  SalvageRequest.addRegionId(builder, regionId);
+  SalvageRequest.addLastIndex(builder, lastIndex);
+  SalvageRequest.addBounds(builder, boundsOffset);
+  SalvageRequest.addVersion(builder, version);
+  return SalvageRequest.endSalvageRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SalvageRequest {
+  return SalvageRequest.getRootAsSalvageRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}

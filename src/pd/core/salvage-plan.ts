@@ -1,0 +1,128 @@
+import { peerId } from '../../common/ids.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { epochIsStale, haveMajority } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import type { RegionRoute } from '../../wire/messages.js'
+import type { ReplicaReport } from '../../wire/upkeep-messages.js'
+import { allKeys, KeyCover } from './key-cover.js'
+import type { Span } from './key-cover.js'
+import { RegionTree } from './region-tree.js'
+
+export interface Survivor extends ReplicaReport { readonly storeId: StoreId }
+
+export interface SalvageSurvey {
+  readonly failed: ReadonlySet<StoreId>
+  /** Of all other stores. */
+  readonly survivors: readonly Survivor[]
+  /** What PD knows; perhaps nothing of what is lost. */
+  readonly routes: readonly RegionRoute[]
+}
+
+/** Keys whose majority is gone. */
+export interface Loss extends Span {
+  /** What they go on from; writes behind the end of its log are lost. undefined: no replica is left, and all rows are lost. */
+  readonly source: Survivor | undefined
+  /** PD knows a later epoch than the source has applied. */
+  readonly isBehind: boolean
+}
+
+export interface SalvageStep {
+  readonly action: 'replay' | 'drop' | 'refound' | 'fill'
+  readonly replica: Survivor | undefined
+  /** Each becomes a region. */
+  readonly losses: readonly Loss[]
+}
+
+export interface SalvagePlan {
+  /** What can be done now, in any order. */
+  readonly steps: readonly SalvageStep[]
+  /** What all steps together will come to, as far as can be told before logs are replayed. */
+  readonly losses: readonly Loss[]
+  /** Regions that have a majority left and no leader: they are left to themselves. */
+  readonly waiting: readonly RegionId[]
+  /** Every key is served, PD says so too, and nothing is left of the lost regions. */
+  readonly isDone: boolean
+  /** For new regions. */
+  readonly version: number
+}
+
+/** The failed stores, and clients, may know of splits that nobody else has heard of. */
+const versionMargin = 1_000
+
+const hasRows = ({ region }: Survivor): boolean => region.peers.length > 0
+/** Raft's rule for who may lead, among those that can be read. */
+const byLog = (left: Survivor, right: Survivor): number => Number(left.isDamaged) - Number(right.isDamaged)
+  || right.lastTerm - left.lastTerm || right.lastIndex - left.lastIndex || left.storeId - right.storeId
+
+/** The next steps of unsafe recovery, from what is there now and nothing else: it is asked again until it says done. */
+export function planSalvage(survey: SalvageSurvey): SalvagePlan {
+  const { survivors, routes, failed } = survey
+  const lost = lostRegions(survey)
+  const isLost = ({ region }: { readonly region: Region }): boolean => lost.has(region.regionId)
+  const served = new KeyCover(survivors.filter(one => one.isLeader && !isLost(one)).map(one => one.region))
+  const isNeeded = ({ region }: { readonly region: Region }): boolean => region.peers.length > 0 && served.gapsIn(region).length > 0
+  const led = routes.filter(route => route.leader !== undefined && !failed.has(route.leader.storeId) && !isLost(route))
+  const waiting = [...survivors.filter(one => !isLost(one)), ...led].filter(isNeeded).map(one => one.region)
+  const remains = survivors.filter(isLost)
+  const sources = remains.filter(isNeeded).sort(byLog)
+  const best = new Set(new Map(sources.toReversed().map(one => [one.region.regionId, one])).values())
+  const { refounds, losses, holes } = shareOut(sources, waiting, served, routes)
+  const step = (action: SalvageStep['action']) => (replica: Survivor): SalvageStep => ({ action, replica, losses: [] })
+  // Replaying may split and merge, so nothing else is decided before. Holes come last: only then is it certain that they are holes.
+  const replays = [...best].filter(one => one.hasTail).map(step('replay'))
+  const steps = replays.length > 0 ? replays : [
+    ...refounds.map(one => one.replica!.hasTail ? step('replay')(one.replica!) : one),
+    ...remains.filter(one => !isNeeded(one) && !isAwaited(one, survivors, lost)).map(step('drop')),
+    ...sources.length > 0 ? [] : holes.map(hole => ({ action: 'fill', replica: undefined, losses: [hole] } as const)),
+  ]
+  const isWhole = [served, new KeyCover(led.map(route => route.region))].every(cover => cover.gapsIn(allKeys).length === 0)
+  return {
+    steps, losses: [...losses, ...holes], waiting: [...new Set(waiting.map(region => region.regionId))],
+    isDone: isWhole && remains.length === 0,
+    version: versionMargin + [...survivors, ...routes].reduce((most, { region }) => Math.max(most, region.epoch.version), 0),
+  }
+}
+
+/** Without a majority among the newest members that survivors know, or newer ones that PD knows; or frozen for a merge into such a one. */
+function lostRegions({ failed, survivors, routes }: SalvageSurvey): ReadonlySet<RegionId> {
+  const newest = new Map<RegionId, Survivor>()
+  const isNewer = ({ regionId, epoch }: Region): boolean => !newest.has(regionId) || epochIsStale(newest.get(regionId)!.region.epoch, epoch)
+  for (const one of survivors) if (hasRows(one) && isNewer(one.region)) newest.set(one.region.regionId, one)
+  const lost = new Set<RegionId>()
+  for (const { region } of [...newest.values(), ...routes.filter(route => isNewer(route.region))]) {
+    if (!haveMajority(region.peers, peer => !failed.has(peer.storeId))) lost.add(region.regionId)
+  }
+  for (const [id, { mergesInto }] of newest) if (mergesInto !== 0 && (lost.has(mergesInto) || !newest.has(mergesInto))) lost.add(id)
+  return lost
+}
+
+/** A living region has taken it, and that one's replica beside it has yet to. */
+const isAwaited = ({ mergesInto, storeId }: Survivor, survivors: readonly Survivor[], lost: ReadonlySet<RegionId>): boolean =>
+  mergesInto !== 0 && !lost.has(mergesInto) && survivors.some(one => one.storeId === storeId && one.region.regionId === mergesInto)
+
+/**
+ * Each key that nobody serves goes to the claim with the highest version. Refounding deletes the rest of a replica's rows, so it waits
+ * until all better claims on them serve.
+ * @param sources  the best log first
+ */
+function shareOut(sources: readonly Survivor[], waiting: readonly Region[], served: KeyCover, routes: readonly RegionRoute[]):
+{ readonly refounds: readonly SalvageStep[]; readonly losses: readonly Loss[]; readonly holes: readonly Loss[] } {
+  const known = new RegionTree()
+  for (const { region } of routes) known.putRegion(region, peerId(0))
+  const claims = [...waiting.map(region => ({ region, source: undefined })), ...sources.map(source => ({ region: source.region, source }))]
+  const claimed = new KeyCover()
+  const refounds: SalvageStep[] = []
+  const losses: Loss[] = []
+  for (const { region, source } of claims.sort((left, right) => right.region.epoch.version - left.region.epoch.version)) {
+    const open = served.gapsIn(region)
+    if (source !== undefined) {
+      const own = open.flatMap(span => claimed.gapsIn(span)).map(span =>
+        ({ ...span, source, isBehind: known.scan(span.startKey, span.endKey, Infinity).some(other => epochIsStale(region.epoch, other)) }))
+      losses.push(...own)
+      if (!open.some(span => claimed.overlaps(span))) refounds.push({ action: 'refound', replica: source, losses: own })
+    }
+    claimed.add(region)
+  }
+  const holes = served.gapsIn(allKeys).flatMap(span => claimed.gapsIn(span)).map(span => ({ ...span, source: undefined, isBehind: false }))
+  return { refounds, losses, holes }
+}
