@@ -72,6 +72,9 @@ export class StorageError extends Error {
   }
 }
 
+/** A call to the disk does not return, and so neither does the thread that made it. */
+export class HungDiskError extends StorageError {}
+
 /** Nothing is broken: the others of the cluster use what this version of the program does not know. The message says what to do. */
 export class OutdatedError extends Error {
   override readonly name = 'OutdatedError'

@@ -66,7 +66,7 @@ const sentences: Readonly<Record<string, string>> = {
   snapshots_sent_total: 'Raft snapshots that another store took whole.',
   store_disk_available_bytes: 'Bytes free on the disk of the data folder.',
   store_disk_full: '1 while less than the reserve is free and writes are refused.',
-  store_disk_hung_seconds: 'For how long the raft log has synced nothing although it should; at 50 the store ends.',
+  store_disk_hung_seconds: 'For how long the raft log has synced nothing although it should; at 45 the store ends.',
   store_disk_placeholder_bytes: 'Bytes held by the placeholder file, given back when the disk is full.',
   store_entries_applied_total: 'Entries of all regions that were applied here.',
   store_index_reads_total: 'Reads that asked a quorum first.',

@@ -1,5 +1,5 @@
 import { setFlagsFromString } from 'node:v8'
-import { OutdatedError, StorageError } from '../common/errors.js'
+import { HungDiskError, OutdatedError, StorageError } from '../common/errors.js'
 import type { LiveConfig } from './config/live.js'
 import { formatLine } from './logging.js'
 import type { NodeLog } from './logging.js'
@@ -49,6 +49,8 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     const isWanted = error instanceof StartupError
     sayFatal(log, node.name, error)
     manager?.failed(reasonOf(error))
+    // An exit would wait for the thread that hangs.
+    if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
     process.exit(isWanted ? 1 : fatalExitCode)
   }
   const node = options.create(die)

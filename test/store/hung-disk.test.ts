@@ -15,7 +15,7 @@ t.test('a store whose disk hangs gives its regions away, without PD, says so and
   t.ok(c.logged.has(`${name} store.disk-hangs`))
   await c.until('it ends', () => c.ended.length > 0)
   t.ok(c.now - from <= 60_000)
-  t.match(c.ended.splice(0, 1), [/has not returned for 50 s/])
+  t.match(c.ended.splice(0, 1), [/has not returned for 45 s/])
   t.same((await end()).errors, [])
 }))
 
