@@ -115,7 +115,8 @@ export class TxnClient implements TxnSource {
     const values = new Map<string, string>()
     let open: EngineRange | undefined = { start: engineKeyOf(start), end: engineKeyOf(end) }
     while (open !== undefined) {
-      const { value: { rows, errors }, rest } = await this.#regions.page(open, isReverse, { at: readAt(ts, passed), rowsMax: 3 })
+      const rowsMax = Math.max(3, values.size)
+      const { value: { rows, errors }, rest } = await this.#regions.page(open, isReverse, { at: readAt(ts, passed), rowsMax })
       if (errors.length > 0) {
         passed.push(...await this.#makeWay(locksOf(errors), ts, since))
         continue

@@ -73,7 +73,7 @@ export class AppendWorkload implements Workload {
   async act(source: TxnSource): Promise<void> {
     const { random } = this
     const options = drawOptions(random)
-    const lists = Array.from({ length: this.lists }, (_, list) => list)
+    const lists = this.#appended.map((_, list) => list)
     const plan = Array.from({ length: 1 + random.below(Math.min(4, this.lists)) }, () => {
       const [list] = lists.splice(random.below(lists.length), 1)
       const key = this.#key(list!)
@@ -131,7 +131,9 @@ export class BankWorkload implements Workload {
   }
 
   act(source: TxnSource): Promise<void> {
-    return this.random.below(3) === 0 ? this.readAll(source).then(() => undefined) : this.#transfer(source)
+    // A read of all is as much work as a transfer for every few accounts.
+    const readEach = Math.max(3, this.accounts.length >> 3)
+    return this.random.below(readEach) === 0 ? this.readAll(source).then(() => undefined) : this.#transfer(source)
   }
 
   async #transfer(source: TxnSource): Promise<void> {
