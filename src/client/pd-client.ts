@@ -1,4 +1,5 @@
 import { unreachable } from '../common/assert.js'
+import { emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
@@ -12,6 +13,7 @@ import type {
   RpcName, StoreMeta,
   StoreStats,
 } from '../wire/messages.js'
+import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
 import { PdLeader } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
 
@@ -237,6 +239,20 @@ class RemotePdClient implements PdClient {
   async transferPdLeader(memberId: number): Promise<void> { await this.#call('TransferPdLeader', { memberId }) }
 
   async addOperator(operator: Operator): Promise<void> { await this.#call('AddOperator', { operator }) }
+
+  async pollOperators(): Promise<Responses['PollOperators']> { return await this.#call('PollOperators', {}) }
+  async getOperators(regionIds: readonly RegionId[] = []): Promise<readonly OperatorRecord[]> {
+    return (await this.#call('GetOperators', { regionIds })).operators
+  }
+  async getScheduling(): Promise<SchedulingStatus> { return await this.#call('GetScheduling', {}) }
+  async changeScheduling(wish: Parameters<PdClient['changeScheduling']>[0]): Promise<void> {
+    await this.#call('ChangeScheduling', { scheduler: '', start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...wish })
+  }
+  async explain(subject: string, name: string): Promise<Explanation> { return await this.#call('Explain', { subject, name }) }
+  async scatterRegions(regionIds: readonly RegionId[], group = ''): Promise<readonly Rejection[]> {
+    return (await this.#call('ScatterRegions', { regionIds, group })).refused
+  }
+  async getHotRegions(): Promise<readonly HotRegion[]> { return (await this.#call('GetHotRegions', {})).regions }
 
   async getHealth(): Promise<ClusterHealth> { return await this.#call('GetHealth', {}) }
 

@@ -5,6 +5,7 @@ import type {
   ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta,
   StoreStats,
 } from '../wire/messages.js'
+import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus, SchedulingWish } from '../wire/schedule-messages.js'
 
 /** A client asks for PD's members so often, also while it has nothing else to ask. */
 export const memberRefreshMs = 5_000
@@ -63,6 +64,8 @@ export interface PdClient {
   storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number): Promise<Responses['StoreHeartbeat']>
   /** @param led  a store has told all, with these: does PD know the same? */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>
+  /** For the regions that the asking store leads. */
+  pollOperators(): Promise<Responses['PollOperators']>
   askSplit(region: Region, count: number): Promise<readonly SplitIds[]>
   reportSplit(regions: readonly Region[]): Promise<void>
   /** `key` is an engine key. */
@@ -74,6 +77,15 @@ export interface PdClient {
   /** `count` consecutive timestamps; the first is returned. Concurrent calls are batched. */
   tso(count: number): Promise<Ts>
   addOperator(operator: Operator): Promise<void>
+  /** Those that have not ended, then the history from the newest on. @param regionIds  none: of all regions */
+  getOperators(regionIds?: readonly RegionId[]): Promise<readonly OperatorRecord[]>
+  getScheduling(): Promise<SchedulingStatus>
+  changeScheduling(wish: Pick<SchedulingWish, 'action'> & Partial<SchedulingWish>): Promise<void>
+  /** @param subject  region, store or scheduler; `name`: its id or name */
+  explain(subject: string, name: string): Promise<Explanation>
+  /** @returns the regions that were not accepted; getOperators tells what becomes of the others */
+  scatterRegions(regionIds: readonly RegionId[], group?: string): Promise<readonly Rejection[]>
+  getHotRegions(): Promise<readonly HotRegion[]>
   /** What the leader knows to be wrong now. */
   getHealth(): Promise<ClusterHealth>
   /** A lost PD member out, a new one awaited under its name. @returns the new member's id */

@@ -6,10 +6,12 @@ import type { PdMember } from './core/records.js'
 import type { LivenessConfig } from './core/store-liveness.js'
 import type { OperatorConfig } from './core/operators.js'
 import type { ReplicaConfig } from './core/replica-checker.js'
+import { defaultScheduleConfig } from './core/schedule/config.js'
+import type { ScheduleConfig } from './core/schedule/config.js'
 import type { TsoConfig } from './core/tso.js'
 
 /** Outside names are PD's (in `…`). Times in ms, sizes in bytes. */
-export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig {
+export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig, ScheduleConfig {
   /** `tick-interval`. */
   readonly tickMs: number
   readonly heartbeatTicks: number
@@ -38,6 +40,7 @@ export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, Oper
 }
 
 export const defaultPdConfig: PdConfig = {
+  ...defaultScheduleConfig,
   tickMs: 100,
   heartbeatTicks: 2,
   electionTicks: 15,

@@ -8,6 +8,7 @@ import type { Result } from '../common/result.js'
 import { describeFeatures, hasFeature } from '../wire/features.js'
 import type { Operator, Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
+import { Coordinator } from './coordinator.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { IdAllocator } from './core/id-allocator.js'
@@ -22,6 +23,7 @@ import type { TsoBatch, TsoNow } from './core/tso.js'
 import { FeatureSurvey } from './feature-survey.js'
 import { GcKeeper } from './gc-keeper.js'
 import { Health } from './health.js'
+import { OperatorDispatch } from './operator-dispatch.js'
 import { PlacementKeeper } from './placement-keeper.js'
 import { RegionMerger } from './region-merger.js'
 import { ReplicaScheduler } from './replica-scheduler.js'
@@ -65,6 +67,8 @@ export class Leadership {
   readonly scheduler: ReplicaScheduler
   readonly silent: SilentRegions
   readonly merger: RegionMerger
+  readonly coordinator: Coordinator
+  readonly dispatch: OperatorDispatch
   readonly health: Health
   readonly features: FeatureSurvey
   readonly gc: GcKeeper
@@ -92,6 +96,8 @@ export class Leadership {
     this.scheduler = new ReplicaScheduler({
       env, config, tree, liveness, stores: () => state().stores, idBound: () => state().idBound, takeId: () => this.#takeId(),
       hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
+      settings: () => state().scheduling, leadsNot: store => this.coordinator.leaderBar(store),
+      onBeat: (before, after) => { this.coordinator.onBeat(before, after) },
     })
     this.merger = new RegionMerger({
       env, config, tree, operators: this.operators, takeId: () => this.#takeId(),
@@ -100,6 +106,11 @@ export class Leadership {
     })
     this.health = new Health({ config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs })
     this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
+    this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
+    this.coordinator = new Coordinator({
+      env, config, tree, liveness, state, propose, notLeader, checker: this.scheduler, merger: this.merger, takeId: () => this.#takeId(),
+      isLed: region => this.health.leaderOf(region) !== undefined,
+    })
     this.features = new FeatureSurvey(port.ownFeatures)
     this.#ids = new IdAllocator(port.config.idWindowIds)
     this.#tso = new TsoOracle(port.config)
@@ -150,11 +161,13 @@ export class Leadership {
     if (this.#waitingIds.length > 0) this.#askIds(0)
     this.health.onTick()
     this.silent.onTick(nowMs)
+    this.coordinator.onTick()
+    this.dispatch.onTick(nowMs)
     this.#enableFeatures()
     if (nowMs < this.#patrolAtMs) return
     this.#patrolAtMs = nowMs + this.#config.patrolMs
     this.scheduler.patrol(nowMs)
-    this.merger.patrol(nowMs)
+    this.merger.patrol(nowMs, this.#port.state().scheduling.isPaused)
     this.routes.patrol()
     this.#forgetStores()
     this.#buryEmptyStores()
@@ -300,6 +313,7 @@ export class Leadership {
   reportSplit(regions: readonly Region[]): void {
     const nowMs = this.#nowMs
     this.merger.onSplit(regions)
+    this.coordinator.onSplit(regions)
     let leaderStore: StoreId | undefined
     for (const region of regions) leaderStore ??= this.tree.byId(region.regionId)?.leader?.storeId
     for (const region of regions) {
@@ -319,15 +333,20 @@ export class Leadership {
         + 'of this folder')
     }
     const { wallMs, monotonicMs } = this.#now()
-    this.liveness.heard(stats, monotonicMs, wallMs)
+    const { load, ...rest } = stats
+    this.liveness.heard(rest, monotonicMs, wallMs)
+    this.coordinator.onStoreBeat(stats.storeId, load)
     return undefined
   }
 
   /** What changed; and, when the store has told all, whether that is what we know. Then the answer is for the silent ones, too. */
   regionHeartbeat({ beats, led }: Requests['RegionHeartbeat']): Responses['RegionHeartbeat'] {
     const operators = this.scheduler.onBeats(beats)
-    if (led === undefined || !this.tree.confirm(led.storeId, led, this.#nowMs)) return { operators, knowsAll: false }
-    return { operators: [...operators, ...this.silent.operatorsFor(led.storeId, beats)], knowsAll: true }
+    const knowsAll = led !== undefined && this.tree.confirm(led.storeId, led, this.#nowMs)
+    if (led !== undefined) this.coordinator.onDigest(led.storeId, knowsAll)
+    const all = knowsAll ? [...operators, ...this.silent.operatorsFor(led.storeId, beats)] : operators
+    this.dispatch.sent(all)
+    return { operators: all, knowsAll }
   }
 
   #takeId(): number | undefined {
@@ -383,6 +402,7 @@ export class Leadership {
       if (state !== 'tombstone') continue
       this.liveness.forget(storeId)
       this.features.forget(storeId)
+      this.coordinator.forget(storeId)
     }
   }
 

@@ -11,6 +11,7 @@ import type { Greetings } from './greetings.js'
 import type { Leadership } from './leadership.js'
 import { Membership } from './membership.js'
 import type { MemberNode } from './member-node.js'
+import { scheduleHandlers } from './schedule-handlers.js'
 
 /** Ids that one request may take. */
 const idsPerRequestMax = 1 << 16
@@ -59,7 +60,7 @@ export class PdServer {
     this.#membership = new Membership(node, origin, origin.tokens)
     this.handlers = { ...this.#memberHandlers(greetings),
       ...this.#clusterHandlers(), ...this.#storeHandlers(), ...this.#regionHandlers(), ...this.#gcHandlers(),
-      ...this.#placementHandlers() }
+      ...this.#placementHandlers(), ...scheduleHandlers(handle => this.#asLeader(handle)) }
   }
 
   /** For requests that are answered from what the leader knows. */
@@ -250,10 +251,10 @@ export class PdServer {
 
   get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
 
-  #storeAnswer({ liveness }: Leadership): Responses['StoreHeartbeat'] {
+  #storeAnswer({ liveness, dispatch }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
     const { features, tsoBoundMs, gc: { safePoint } } = this.#node.state
-    return { stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, safePoint }
+    return { stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, safePoint, pollMs: dispatch.pollMs }
   }
 
   /** What the state machine cannot know: who asks, what it understands, and which replicas a burial would cost. */

@@ -90,7 +90,8 @@ export class RegionMerger {
     return typeof target === 'string' ? target : `region ${target.regionId} will take it`
   }
 
-  patrol(nowMs: number): void {
+  /** @param isPaused  no merge is begun */
+  patrol(nowMs: number, isPaused = false): void {
     const { operators, tree, config } = this.#port
     operators.settleMerges(id => tree.byId(id) !== undefined)
     const merging = this.#reconsider()
@@ -98,7 +99,7 @@ export class RegionMerger {
     for (const [id, atMs] of this.#triedAtMs) if (nowMs - atMs >= tryAgainMs) this.#triedAtMs.delete(id)
     const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
     const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()
-    if (isOff || nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return
+    if (isOff || isPaused || nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return
     this.#look(config.mergeScheduleLimit - merging.size / 2, merging, nowMs)
   }
 
@@ -115,7 +116,7 @@ export class RegionMerger {
           : this.#mistake(source, tree.byId(wish.target), operator.kind !== 'mergeRegion')
       if (reason === undefined) merging.add(wish.regionId).add(wish.target)
       else {
-        operators.cancel(wish.regionId)
+        operators.cancel(wish.regionId, reason)
         env.log('info', 'pd.merge-given-up', { region: wish.regionId, target: wish.target, reason })
       }
     }

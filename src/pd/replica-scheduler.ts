@@ -13,8 +13,11 @@ import { Operators } from './core/operators.js'
 import { rulesOf } from './core/placement.js'
 import type { RegionRecord } from './core/region-record.js'
 import type { RegionTree } from './core/region-tree.js'
+import { missingVoters, RepairPriority } from './core/repair-priority.js'
 import { checkReplicas } from './core/replica-checker.js'
 import type { Circumstances, ReplicaStep } from './core/replica-checker.js'
+import type { SchedulingState } from './core/schedule/scheduling-state.js'
+import { StoreLimits } from './core/schedule/store-limits.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { noSpaceKnown } from './core/store-space.js'
@@ -31,6 +34,11 @@ export interface SchedulerPort {
   readonly takeId: () => number | undefined
   /** Several members may change in one. */
   readonly hasJointMembers: () => boolean
+  readonly settings: () => SchedulingState
+  /** Why no leader should go to a store now. */
+  readonly leadsNot: (store: StoreId) => string | undefined
+  /** A heartbeat was taken; the region's operator has not seen it yet. */
+  readonly onBeat: (before: RegionRecord | undefined, after: RegionRecord) => void
 }
 
 /** Operators for other regions of the same store that one answer carries, and how many are looked at for them. */
@@ -44,6 +52,8 @@ const waitingLookedAtMax = 512
 export class ReplicaScheduler {
   readonly operators: Operators
   readonly learners = new Learners()
+  readonly priority = new RepairPriority()
+  readonly limits: StoreLimits
   readonly #port: SchedulerPort
   readonly #lateRegions: Backoffs<RegionId>
   readonly #badStores: Backoffs<StoreId>
@@ -53,6 +63,8 @@ export class ReplicaScheduler {
     this.#port = port
     const { operatorBackoffMsMin, operatorBackoffMsMax } = port.config
     this.operators = new Operators(port.config)
+    this.operators.onEnd(({ operator }, outcome) => { if (outcome !== 'done') this.learners.givenUp(operator.regionId) })
+    this.limits = new StoreLimits(store => port.settings().limitOf(store) ?? port.config.storeLimit)
     this.#lateRegions = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
     this.#badStores = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
   }
@@ -80,6 +92,7 @@ export class ReplicaScheduler {
       joiningOn: store => this.learners.on(store),
       avoided: store => this.#badStores.reason(store, nowMs),
       mayReplace: this.#port.hasJointMembers(),
+      leadsNot: this.#port.leadsNot,
     }
   }
 
@@ -90,10 +103,12 @@ export class ReplicaScheduler {
     const nowMs = this.#nowMs
     let from: StoreId | undefined
     for (const beat of beats) {
+      const before = tree.byId(beat.region.regionId)
       if (tree.putBeat(beat, nowMs) === 'stale') continue
       from ??= beat.leader.storeId
       const record = tree.byId(beat.region.regionId)
       if (record === undefined) continue
+      this.#port.onBeat(before, record)
       this.#observe(record, nowMs)
       if (beat.unknownOperator) this.#isUnknown(record.regionId)
       this.#reconsider(record, views)
@@ -123,24 +138,25 @@ export class ReplicaScheduler {
     if (end === 'late') this.#isLate(regionId)
     else if (end === 'done') this.#lateRegions.succeeded(regionId)
     if (end === 'done') for (const { storeId } of pending?.steps.flatMap(votersOf) ?? []) this.#badStores.succeeded(storeId)
-    if (end !== undefined && end !== 'done') this.learners.givenUp(regionId)
     const staying = record.hasLearner ? rulesOf(this.#port.config, record.peerCount).at(record.start).learners : 0
-    this.learners.observe(record, nowMs, staying)
+    // Whole learners may be kept for a silent voter for long, and must not hold places meanwhile.
+    const areKept = record.down.some(down => 1_000 * down.downSeconds < this.#port.config.maxStoreDownMs)
+    this.learners.observe(record, nowMs, areKept ? Infinity : staying)
   }
 
-  /** What was harmless when people asked for it may cost the quorum by now. */
+  /** What was harmless when people or a scheduler asked for it may cost the quorum by now. */
   #reconsider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
     const pending = this.operators.pendingOf(record.regionId)
-    if (pending?.source !== 'manual') return
+    if (pending === undefined || pending.source === 'checker') return
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
     const refusal = isBegun(operator, record) ? this.#stuckText(record)
       : operatorRefusal(operator, record, views.value, this.#port.config, this.#port.idBound(), isForced)
     if (refusal === undefined) return
-    this.operators.cancel(record.regionId)
-    this.learners.givenUp(record.regionId)
     const reason = 'reason' in refusal ? refusal.reason : refusal.kind
-    this.#port.env.log('warn', 'pd.operator-withdrawn', { region: record.regionId, kind: operator.kind, reason })
+    this.operators.cancel(record.regionId, reason)
+    const level = pending.source === 'manual' ? 'warn' : 'info'
+    this.#port.env.log(level, 'pd.operator-withdrawn', { region: record.regionId, kind: operator.kind, reason })
   }
 
   /** A learner that others wait for. The checker sees to what is left of it. */
@@ -154,22 +170,23 @@ export class ReplicaScheduler {
     const pending = this.operators.pendingOf(regionId)
     if (pending === undefined) return
     this.operators.cancel(regionId)
-    this.learners.givenUp(regionId)
     this.#lateRegions.failed(regionId, 'the store that leads it does not know such an operator', this.#nowMs)
     this.#port.env.log('warn', 'pd.operator-unknown', { region: regionId, kind: pending.operator.kind })
   }
 
   #isLate(regionId: RegionId): void {
-    this.learners.givenUp(regionId)
     this.#lateRegions.failed(regionId, 'an operator was not carried out in time', this.#nowMs)
     this.#port.env.log('warn', 'pd.operator-late', { region: regionId })
   }
 
   #schedule(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number): Operator | undefined {
     const { regionId } = record
-    if (this.#lateRegions.reason(regionId, nowMs) !== undefined) return undefined
+    if (this.#port.settings().isPaused || this.#lateRegions.reason(regionId, nowMs) !== undefined) return undefined
     const step = checkReplicas(record, views.value, this.#port.config, this.#around(record, nowMs))
+    const isCrowded = step.kind === 'none' ? step.isCrowded === true : step.kind === 'addLearner' && !this.#mayAdd
+    if (isCrowded) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
     if (step.kind === 'none') return undefined
+    if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
     // What ends a learner's time needs no place: it gives one back.
     const hasRoom = step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasRoom || this.learners.has(regionId)
     if (!hasRoom) {
@@ -179,14 +196,25 @@ export class ReplicaScheduler {
     const plan = this.#planFor(record, step)
     if (plan === undefined) return undefined
     const [operator] = plan.steps
-    if (step.kind === 'addLearner') this.learners.wished(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
-    else if ('isFailure' in step) this.#badStores.failed(step.peer.storeId, step.reason, nowMs)
+    if (step.kind === 'addLearner') {
+      this.learners.wished(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
+      this.limits.take(step.storeId, 'add', record.approximateBytes, nowMs)
+    } else if ('isFailure' in step) this.#badStores.failed(step.peer.storeId, step.reason, nowMs)
     this.operators.add(plan, 'checker', nowMs, step.reason)
     this.#log(plan, 'checker', step.reason)
     return operator
   }
 
-  get #mayAdd(): boolean { return this.learners.size < this.#port.config.replicaScheduleLimit }
+  /** Why a new replica waits although there is a place for it. A region that lacks a copy does not wait for the store's limit. */
+  #delay(record: RegionRecord, store: StoreId, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+    const missing = missingVoters(record, views, this.#port.config)
+    return this.priority.refusal(missing, this.#nowMs) ?? (missing > 0 ? undefined : this.limits.refusal(store, 'add', this.#nowMs))
+  }
+
+  /** The learners of schedulers have a limit of their own. */
+  get #mayAdd(): boolean {
+    return Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
+  }
 
   #remember(record: RegionRecord): void {
     const store = record.leader?.storeId
@@ -244,7 +272,9 @@ export class ReplicaScheduler {
     const late = this.#lateRegions.reason(record.regionId, nowMs)
     if (late !== undefined) return `${step.reason}; ${late}`
     if (step.kind === 'addLearner' && !this.#mayAdd) return `${step.reason}; it waits: ${this.learners.size} replicas are being made`
-    return step.reason
+    const delay = this.#port.settings().isPaused ? 'all scheduling is paused'
+      : step.kind === 'addLearner' ? this.#delay(record, step.storeId, this.storeViews()) : undefined
+    return delay === undefined ? step.reason : `${step.reason}; it waits: ${delay}`
   }
 
   /** Why a wish of people is not passed on; the region was found and its epoch is right. */
@@ -267,6 +297,12 @@ export class ReplicaScheduler {
     if (first.kind === 'addLearner') this.learners.wished(first.regionId, first.peer, nowMs)
     this.#log(plan, 'manual', 'by hand')
     return undefined
+  }
+
+  /** The region has no operator, or one of a scheduler, which gives way. */
+  addScheduled(plan: OperatorPlan, reason: string): void {
+    this.operators.add(plan, 'scheduler', this.#nowMs, reason)
+    this.#log(plan, plan.by ?? 'scheduler', reason)
   }
 
   /** Why a store is not buried without force. */

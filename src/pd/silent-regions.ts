@@ -14,8 +14,8 @@ const operatorsMax = 1_024
 
 /**
  * Regions that report nothing because nothing has changed in them. They may need something all the same: a store is gone, or
- * another one came. PD goes round all of them, a piece at a time, and what it wishes waits for the next report of the store that
- * leads them.
+ * another one came. PD goes round all of them, a piece at a time, and what it wishes waits for the next report or poll of the store
+ * that leads them.
  */
 export class SilentRegions {
   readonly #tree: RegionTree
@@ -41,8 +41,8 @@ export class SilentRegions {
     const from = this.#after
     this.#after = undefined
     this.#tree.walkAfter(from, region => {
-      // Confirmed by its store since it last spoke itself: the others are answered when they speak.
-      if (this.#tree.heardAtMs(region) > region.heardAtMs && this.#isLed(region)) this.#scheduler.consider(region, views)
+      // Term 0: others have told of it, and its leader is only a guess.
+      if (region.term > 0 && this.#isLed(region)) this.#scheduler.consider(region, views)
       if (--left > 0) return true
       this.#after = region.start
       return false

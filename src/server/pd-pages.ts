@@ -3,6 +3,7 @@ import type { Env } from '../common/env.js'
 import { regionId, storeId } from '../common/ids.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { PdNode } from '../pd/pd-node.js'
+import { scheduleFigures } from '../pd/schedule-views.js'
 import {
   viewCluster, viewExplain, viewHealth, viewMembers, viewMinResolvedTs, viewOperators, viewRegion, viewRegions, viewStatus, viewStore,
   viewStores,
@@ -72,6 +73,7 @@ export function pdFigures(node: PdNode): Record<string, number> {
       pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
       pd_regions_unconfirmed: leadership.routes.unconfirmed,
       pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs, ...regionFigures(leadership), ...storeFigures(node, leadership),
+      ...scheduleFigures(leadership),
     }),
   }
 }

@@ -17,6 +17,7 @@ export const storeRequests = [
 /** Between members of PD. */
 export const memberRequests = ['GreetMember', 'SyncRegions'] as const satisfies readonly RpcName[]
 export const pdRequests = [
+  'PollOperators', 'GetScheduling', 'ChangeScheduling', 'GetOperators', 'Explain', 'ScatterRegions', 'GetHotRegions',
   'GetMembers', 'IsBootstrapped', 'Bootstrap', 'AllocId', 'PutStore', 'GetStores', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit',
   'ReportSplit', 'GetRegion', 'GetPreviousRegion', 'GetRegionById', 'ScanRegions', 'Tso', 'AddOperator', 'GetHealth',
   'JoinMember', 'ReplaceMember', 'GetGcStatus', 'SetGcBarrier', 'RaiseSafePoint', 'Ping',

@@ -19,6 +19,9 @@ const youngBeatMs = 150
 const againMs = 30_000
 /** One request carries at most this many region heartbeats. */
 const beatsPerRequestMax = 256
+/** Between two polls for operators, whatever PD asks for. */
+const pollMsMin = 50
+const pollMsMax = 10_000
 
 export interface StorePdOptions {
   readonly env: Env
@@ -61,6 +64,7 @@ export class StorePdAdapter implements StorePd {
   #known = new Set<StoreId>()
   #bornAtMs: number | undefined
   #isReporting = false
+  #isPolling = false
   #isClosed = false
   #awaySinceMs: number | undefined
   #saidAwayAtMs = Number.NEGATIVE_INFINITY
@@ -174,9 +178,24 @@ export class StorePdAdapter implements StorePd {
         this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)
         this.#options.onSafePoint(answer.safePoint)
         this.#options.onFeatures(answer.features)
+        this.#poll(answer.pollMs)
       }
       const newer = this.#stats
       if (newer !== undefined) this.storeHeartbeat(newer)
+    })
+  }
+
+  /** Sleeping regions send no heartbeats that an operator could answer: while PD moves regions, the store asks on their behalf. */
+  #poll(afterMs: number): void {
+    if (afterMs === 0 || this.#isPolling) return
+    this.#isPolling = true
+    this.#options.env.setTimer(Math.min(Math.max(afterMs, pollMsMin), pollMsMax), () => {
+      if (this.#isClosed) return
+      this.#ask('PollOperators', this.#pd.pollOperators(), answer => {
+        this.#isPolling = false
+        this.#answer?.(answer?.operators ?? [], undefined)
+        this.#poll(answer?.pollMs ?? 0)
+      })
     })
   }
 

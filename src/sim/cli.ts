@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import { InvalidArgumentError } from 'commander'
 import type { Level, Outcome } from './outcome.js'
 import { report } from './outcome.js'
+import { addPdModel } from './pd-model/command.js'
 import { runSeed, runTwice } from './run.js'
 
 interface Flags {
@@ -22,7 +23,7 @@ interface Flags {
 
 /** `karst sim` */
 export function register(program: Command): void {
-  program.command('sim')
+  const sim = program.command('sim')
     .description('simulate whole clusters under faults, one per seed; any failure prints the line that replays it')
     .option('--seed <n>', 'one seed', wholeNumber)
     .option('--seeds <k>', 'this many seeds', wholeNumber)
@@ -40,6 +41,7 @@ examples
   karst sim --seed 42 --log full           one of them, event by event
   karst sim --seeds 5 --twice              same seed, same hash`)
     .action(async (flags: Flags) => { process.exitCode = await main(flags) })
+  addPdModel(sim)
 }
 
 async function main(flags: Flags): Promise<number> {

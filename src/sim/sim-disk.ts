@@ -60,6 +60,8 @@ export class SimDisk {
   quality: DiskQuality = calmDisk
   /** Syncs end not before this true time: a stuck disk. */
   stuckUntil = 0
+  /** Each sync takes so much longer. */
+  syncDelayMs = 0
   /** The engine applies nothing before this true time. */
   stalledUntil = 0
   /** The next sync fails. */
@@ -216,7 +218,7 @@ export class SimDisk {
 
   #scheduleSync(env: SimEnv, run: (error?: StorageError) => void, bytes: number): void {
     const { now } = env.node.world.scheduler
-    const took = 0.05 + this.#random.exponential(this.quality.syncMeanMs) + bytes / 200_000
+    const took = 0.05 + this.syncDelayMs + this.#random.exponential(this.quality.syncMeanMs) + bytes / 200_000
     const at = Math.max(now + took, this.#lastSyncAt + 0.001, this.stuckUntil)
     this.#lastSyncAt = at
     env.post(at - now, () => { this.#endSync(env, run) })

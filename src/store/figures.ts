@@ -7,6 +7,7 @@ import type { ApplyPump } from './apply-pump.js'
 import type { DiskWatch } from './disk-watch.js'
 import type { ExpirySweeper } from './expiry-sweeper.js'
 import type { Lifecycle } from './lifecycle.js'
+import { storeLoad } from './load-report.js'
 import type { Peer } from './peer.js'
 import type { Quarantine } from './quarantine.js'
 import type { StoreShared } from './shared.js'
@@ -73,15 +74,15 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
 
 /** For PD. */
 export function storeStats(
-  { peers, engine, log, deps, env, config }: StoreShared, disk: DiskWatch,
-  now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
+  shared: StoreShared, disk: DiskWatch, now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
 ): StoreStats {
+  const { peers, engine, log, deps, env, config } = shared
   return {
     storeId: deps.storeId, ...disk.space, usedBytes: engine.stats().diskBytes + log.space.diskBytes, regionCount: peers.size,
     leaderCount: countOf(peers, peer => peer.isLeader), isBusy: now.isBusy, isDiskFull: disk.isFull,
     snapshotsReceiving: now.receiving, snapshotsSending: now.sending, reserveBytes: config.reserveDiskBytes, wallMs: env.clock.wallMs(),
     regionHeartbeatMs: config.regionHeartbeatMs, regionSplitBytes: config.regionSplitBytes, regionSplitKeys: config.regionSplitKeys,
-    resolvedTs: tsZero, heldBy: undefined,
+    resolvedTs: tsZero, heldBy: undefined, load: storeLoad(shared),
   }
 }
 

@@ -1,5 +1,6 @@
 import type { PeerId } from '../common/ids.js'
 import { keepsVote } from '../common/region.js'
+import type { StoreStats } from '../wire/messages.js'
 import { storeLimits } from './config.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from './shared.js'
@@ -7,6 +8,8 @@ import type { StoreShared } from './shared.js'
 export interface Leaving {
   /** Requests so far that another store had to serve. As long as they come, clients have not noticed yet. */
   readonly sentElsewhere: () => number
+  /** For PD, which then sends no more leaders here. */
+  readonly stats: () => StoreStats
   /** @returns whom it asked to take over */
   readonly handOver: (peer: Peer, but: ReadonlySet<PeerId>) => PeerId | undefined
   /** Nothing more is begun: whoever waits hears so. */
@@ -17,9 +20,11 @@ export interface Leaving {
  * Hands over, answers what is under way, then stays until no request comes any more that belongs to another store: a client
  * whose connection ends under a write cannot know what became of it.
  */
-export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, handOver, end }: Leaving, done: () => void): void {
+export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, handOver, end, stats }: Leaving, done: () => void): void {
   const { env, peers, ledger, applier, observers } = shared
   const deadlineMs = env.clock.monotonicMs() + timeoutMs
+  shared.isStopping = true
+  shared.guarded(() => { shared.deps.pd.storeHeartbeat(stats()) })
   const finish = (): void => {
     shared.guarded(() => {
       end()

@@ -8,8 +8,6 @@ import type { Splits } from './splits.js'
 export class LoadSplits {
   readonly #shared: StoreShared
   readonly #splits: Splits
-  /** Those that somebody asks. */
-  readonly #asked = new Set<Peer>()
 
   constructor(shared: StoreShared, splits: Splits) {
     this.#shared = shared
@@ -17,25 +15,27 @@ export class LoadSplits {
   }
 
   // hot path: bench get, bench put
-  /** @param key  of a request that this leader serves; borrowed */
-  count(peer: Peer, key: Uint8Array): void {
+  /** @param key  of a request that this leader serves; borrowed. `writtenBytes` 0: a read */
+  count(peer: Peer, key: Uint8Array, writtenBytes = 0): void {
     let { load } = peer
     if (load === undefined) {
       peer.load = load = new RegionLoad()
-      this.#asked.add(peer)
+      this.#shared.asked.add(peer)
     }
-    load.count(key, this.#shared.env.random)
+    load.count(key, this.#shared.env.random, writtenBytes)
   }
 
   /** Once a second. */
   run(): void {
     const { splitRequestsMin, splitDetectSeconds } = this.#shared.config
-    for (const peer of this.#asked) {
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    for (const peer of this.#shared.asked) {
+      peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
       const key = peer.load?.endSecond(splitRequestsMin, splitDetectSeconds)
       if (key !== undefined) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {
         peer.load = undefined
-        this.#asked.delete(peer)
+        this.#shared.asked.delete(peer)
       }
     }
   }

@@ -82,7 +82,8 @@ export class Operators {
       case 'removePeer': return this.#change(peer, [{ type: 'removeNode', peer: operator.peer }])
       case 'changePeers': return this.#change(peer, operator.peers.map(asWished))
       case 'transferLeader':
-        if (operator.peer.peerId !== peer.peerId) this.#tools.handOver.handOver(peer, operator.peer)
+        // A hand-over to somebody else would be broken off. PD asks again.
+        if (operator.peer.peerId !== peer.peerId && peer.node.leadTransferee === 0) this.#tools.handOver.handOver(peer, operator.peer)
         return
       case 'mergeRegion':
         return this.#tools.merges.begin(peer, operator.target, mistake => { if (mistake !== undefined) this.#refused(operator, mistake) })

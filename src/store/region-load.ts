@@ -1,10 +1,13 @@
 import { compareBytes, copyBytes } from '../common/bytes.js'
 import type { Random } from '../common/env.js'
+import type { Flow } from '../wire/schedule-messages.js'
 
 /** Keys kept of one second. */
 const samplesMax = 20
 /** Where the sides of a border differ by more than this share of the load, it is none. */
 const imbalanceMax = 0.25
+/** The flow is the average of so many seconds. */
+const flowSeconds = 5
 
 /**
  * What is asked of one region that is led here: how often, and where. A region that is asked too much for long is cut where about half of
@@ -19,10 +22,17 @@ export class RegionLoad {
   #hotSeconds = 0
   #sampled: Uint8Array[] = []
   readonly #keys: Uint8Array[] = []
+  /** Since the region was first asked, and as that was at the end of each of the last seconds. */
+  readonly #total = { reads: 0, writes: 0, writtenBytes: 0 }
+  #marks: (Flow & { readonly atMs: number; readonly version: number })[] = []
+  flow: Flow = { reads: 0, writes: 0, writtenBytes: 0 }
 
   // hot path: bench get, bench put
   /** @param key  of a request, or where its range begins; borrowed */
-  count(key: Uint8Array, random: Random): void {
+  count(key: Uint8Array, random: Random, writtenBytes = 0): void {
+    if (writtenBytes === 0) this.#total.reads++
+    else this.#total.writes++
+    this.#total.writtenBytes += writtenBytes
     const requests = ++this.#requests
     // Each of the second is as likely to be among the samples (Vitter's algorithm R).
     const place = requests <= samplesMax ? requests - 1 : random.below(requests)
@@ -49,6 +59,15 @@ export class RegionLoad {
     if (++this.#hotSeconds < secondsMin) return undefined
     this.#hotSeconds = 0
     return fairBorder(this.#keys.splice(0))
+  }
+
+  /** Once a second. @param version  of the region's epoch: what was asked before a split was asked of other keys, too */
+  average(atMs: number, version: number): void {
+    const last = { ...this.#total, atMs, version }
+    this.#marks = [...this.#marks.filter(mark => mark.version === version).slice(-flowSeconds), last]
+    const first = this.#marks[0]!
+    const rate = (of: keyof Flow): number => Math.round((last[of] - first[of]) * 1_000 / Math.max(1, atMs - first.atMs))
+    this.flow = { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
   }
 
   get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }

@@ -10,6 +10,7 @@ import type { StoreConfig, StoreDependencies } from './api.js'
 import { Applier } from './applier.js'
 import type { ChildFate } from './applier.js'
 import type { Peer } from './peer.js'
+import { LatencyWatch } from './latency-watch.js'
 import { Observers } from './observers.js'
 import { Pins } from './pins.js'
 import { RegionTable } from './region-table.js'
@@ -86,6 +87,12 @@ export class StoreShared {
   }
   /** Replicas whose own records cannot be read: silent, so that they break no promise, until the region has others instead. */
   readonly lost = new Map<RegionId, PeerId>()
+  /** Leaders that somebody has asked lately: those that have a `load`. */
+  readonly asked = new Set<Peer>()
+  readonly syncLatency: LatencyWatch
+  readonly applyLatency: LatencyWatch
+  /** It hands its leaderships over, and then stops. */
+  isStopping = false
   isStopped = false
   #onTicksNeeded: () => void = () => {}
   /** Bits of what is on in the cluster. None until PD has said so in this life. */
@@ -103,6 +110,8 @@ export class StoreShared {
     this.engine = deps.engine
     this.log = deps.raftLog
     const { engine, evaluator } = deps
+    this.syncLatency = new LatencyWatch(deps.env.clock)
+    this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({ engine, evaluator, fateOf, guarded: run => { this.guarded(run) } })

@@ -19,6 +19,7 @@ import { watchForHungDisk } from './hung-disk.js'
 import { JointExit } from './joint-exit.js'
 import { leave } from './leave.js'
 import { Lifecycle } from './lifecycle.js'
+import { lookAtLatency } from './load-report.js'
 import { LoadSplits } from './load-splits.js'
 import { LogGc } from './log-gc.js'
 import { Merges } from './merges.js'
@@ -110,9 +111,7 @@ class Store implements StoreApi {
       snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId), onOperator: operator => { operators.carryOut(operator) },
     })
     this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
-    this.#source = {
-      reader: shared.engine, pins: shared.pins, failed: (regionId, error) => this.#quarantine.readFailed(regionId, error),
-    }
+    this.#source = { reader: shared.engine, pins: shared.pins, failed: (regionId, error) => this.#quarantine.readFailed(regionId, error) }
     this.#replicaReads = new ReplicaReads(shared, (peer, context) => this.#view(peer, context))
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
@@ -258,7 +257,8 @@ class Store implements StoreApi {
   #patrol(): void {
     const { env, deps, engine } = this.#shared
     const now = env.clock.monotonicMs()
-    if (this.#disk.look(deps.diskSpace?.(), engine.stats().isOutOfSpace) || this.#disk.isUrgent) deps.pd.storeHeartbeat(this.stats())
+    const isShort = this.#disk.look(deps.diskSpace?.(), engine.stats().isOutOfSpace) || this.#disk.isUrgent
+    if (lookAtLatency(this.#shared) || isShort) deps.pd.storeHeartbeat(this.stats())
     this.#shared.pins.patrol(now)
     this.#quarantine.patrol()
     this.#sender.patrol(now)
@@ -292,7 +292,7 @@ class Store implements StoreApi {
 
   stop(timeoutMs: number, done: () => void): void {
     leave(this.#shared, timeoutMs, {
-      sentElsewhere: () => this.#sentElsewhere,
+      sentElsewhere: () => this.#sentElsewhere, stats: () => this.stats(),
       handOver: (peer, but) => this.#handOver.handOverToAny(peer, true, but),
       end: () => {
         this.#sender.stop()
@@ -324,7 +324,7 @@ class Store implements StoreApi {
     const refusal = this.#refusal(peer, records, options.isRelief === true, context.extras?.priority === 'low' ? 0.5 : 1)
     if (refusal !== undefined) return done(err(refusal))
     this.#shared.counters.writes++
-    this.#loads.count(peer, range.start)
+    this.#loads.count(peer, range.start, records.length)
     const write: QueuedWrite = { records, bytes: records.length, version: peer.region!.epoch.version, done, options }
     this.#shared.ledger.begin(write)
     peer.queue.push(write)
@@ -481,8 +481,7 @@ class Store implements StoreApi {
   metrics(): Readonly<Record<string, number>> {
     return storeFigures({
       shared: this.#shared, pump: this.#turn.pump, lifecycle: this.#lifecycle, quarantine: this.#quarantine, sweeper: this.#sweeper,
-      versions: this.#versions,
-      disk: this.#disk, sender: this.#sender, receiver: this.#receiver, pressure: this.#pressure,
+      versions: this.#versions, disk: this.#disk, sender: this.#sender, receiver: this.#receiver, pressure: this.#pressure,
     })
   }
 }

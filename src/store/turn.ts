@@ -231,6 +231,7 @@ export class Turn {
     if (!work.sync) return
     shared.env.failpoint('store.before-append')
     shared.counters.appends++
+    shared.syncLatency.begin()
     this.#syncing.push(work.after)
     shared.log.append(work.batch, true, () => { shared.guarded(() => { this.#durable(work.after) }) })
     shared.env.failpoint('store.after-append')
@@ -243,6 +244,7 @@ export class Turn {
   bear(batch: LogBatch): (peer: Peer) => void {
     const shared = this.#shared
     const after: Responses[] = []
+    shared.syncLatency.begin()
     this.#syncing.push(after)
     shared.log.append(batch, true, () => { shared.guarded(() => { this.#durable(after) }) })
     return peer => {
@@ -255,6 +257,7 @@ export class Turn {
     const shared = this.#shared
     shared.env.failpoint('store.durable')
     shared.counters.syncs++
+    shared.syncLatency.end()
     this.#syncing.splice(this.#syncing.indexOf(after), 1)
     for (const responses of after) {
       responses.peer.syncsPending--

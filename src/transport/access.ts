@@ -52,6 +52,9 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   AddMember: anybody, RemoveMember: anybody, TransferPdLeader: anybody, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
   AllocId: stores,
+  PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
+  GetScheduling: anybody, ChangeScheduling: anybody, GetOperators: anybody, Explain: anybody, ScatterRegions: anybody,
+  GetHotRegions: anybody,
   PutStore: {
     // An operator says what shall become of a store, and says nothing else of it.
     roles: ['store', 'client'], refuses: ({ store, force }, nodeId, role) => {

@@ -23,6 +23,8 @@ export const features = {
   kilobyteValues: 1n << 5n,
   /** PD keeps placement rules, and labels that people gave to stores at run time. */
   placement: 1n << 7n,
+  /** PD keeps which schedulers run; stores tell their load and poll for operators. */
+  scheduling: 1n << 12n,
   /** Regions become part of their neighbours. */
   merge: 1n << 6n,
   /** Members are added to PD and removed from it; before, one could only take the place of another. */

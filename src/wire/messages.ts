@@ -13,6 +13,7 @@ import type { Message } from '../raft/types.js'
 import type { PackedRows } from '../common/rows.js'
 import type { RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
+import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { UpkeepRequests, UpkeepResponses } from './upkeep-messages.js'
 
@@ -92,6 +93,7 @@ export interface StoreStats {
   readonly resolvedTs: Ts
   /** Why not later. */
   readonly heldBy: HoldingLock | undefined
+  readonly load?: StoreLoad | undefined
 }
 
 export interface RegionBeat {
@@ -263,7 +265,7 @@ export interface StoreSurvey {
 }
 
 /** Request of each RPC. A response frame has the same request id and answers Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests {
+export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, ScheduleRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
   RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
@@ -298,6 +300,7 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests {
   StoreHeartbeat: { readonly stats: StoreStats; readonly incarnation: number; readonly tsoBoundMs: number }
   /** led: of a store that has told of all regions it leads, with these beats; without: it has more to tell. */
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
+  PollOperators: Empty
   AskSplit: { readonly region: Region; readonly count: number }
   ReportSplit: { readonly regions: readonly Region[] }
   GetRegion: { readonly key: Uint8Array }
@@ -331,7 +334,7 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses, MemberResponses, UpkeepResponses {
+export interface Responses extends TxnResponses, MemberResponses, UpkeepResponses, ScheduleResponses {
   RawGet: { readonly value: Uint8Array | undefined }
   RawPut: Empty
   RawDelete: Empty
@@ -371,7 +374,10 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
     /** Timestamps that were issued so far are below this, by milliseconds. */
     readonly tsoBoundMs: number
     readonly safePoint: Ts
+    /** Regions are being moved: the store shall poll for operators after so long. 0: no need. */
+    readonly pollMs: number
   }
+  PollOperators: { readonly operators: readonly ReceivedOperator[]; readonly pollMs: number }
   /** knowsAll: regions that have not changed may be silent. A PD that knows no digests never says so. */
   RegionHeartbeat: { readonly operators: readonly ReceivedOperator[]; readonly knowsAll: boolean }
   AskSplit: { readonly ids: readonly SplitIds[] }
@@ -450,6 +456,7 @@ export const FrameKind = {
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, SurveyStore: 48,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38,
+  PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,

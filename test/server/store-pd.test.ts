@@ -35,7 +35,7 @@ class World {
       }),
       storeHeartbeat: () => new Promise<Responses['StoreHeartbeat']>((resolve, reject) => {
         this.reports.push({
-          resolve: stores => { resolve({ stores, fullStoreIds: [], lowStoreIds: [], features: 0n, tsoBoundMs: 0, safePoint: tsZero }) }, reject,
+          resolve: stores => { resolve({ stores, fullStoreIds: [], lowStoreIds: [], features: 0n, tsoBoundMs: 0, safePoint: tsZero, pollMs: 0 }) }, reject,
         })
       }),
     } as unknown as PdClient

@@ -6,6 +6,7 @@ import type { ServerError } from '../../src/common/errors.js'
 import { logIndex, peerId, regionId, storeId, term, ts } from '../../src/common/ids.js'
 import type { PeerRef, Region } from '../../src/common/region.js'
 import type { Message } from '../../src/raft/types.js'
+import { load, scheduleRequests, scheduleResponses } from './schedule-samples.js'
 import { txnRequests, txnResponses } from './txn-samples.js'
 import type { RaftEnvelope, ReceivedOperator, RequestContext, Requests, Responses, RpcName, StoreMeta } from '../../src/wire/messages.js'
 
@@ -108,7 +109,7 @@ const stats = {
   storeId: storeId(1), capacityBytes: 2 ** 50, availableBytes: 2 ** 49, usedBytes: 17, regionCount: 3, leaderCount: 2, isBusy: true,
   snapshotsReceiving: 4, snapshotsSending: 2, isDiskFull: true, reserveBytes: 2 ** 28, wallMs: 1_790_000_000_123.5,
   regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000,
-  resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) },
+  resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) }, load,
 }
 export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   RawGet: [{ context, key }, { context: noContext, key: emptyBytes }],
@@ -137,6 +138,8 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
     { store: { ...store, state: 'offline' }, force: true, incarnation: 0, previous: [] },
   ],
   GetStores: [{}],
+  ...scheduleRequests,
+  PollOperators: [{}],
   StoreHeartbeat: [{ stats, incarnation: 77, tsoBoundMs: 1_790_000_000_123 }],
   RegionHeartbeat: [{ beats: [
     { region, leader: peer, term: 9, downPeers: [{ peer: learner, downSeconds: 61 }], pendingPeers: [learner, peer],
@@ -213,8 +216,10 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   GetStores: [{ stores: [store, bareStore] }],
   StoreHeartbeat: [{
     stores: [], fullStoreIds: [storeId(2)], lowStoreIds: [storeId(2), storeId(3)], features: 2n ** 63n + 1n, tsoBoundMs: 1_790_000_000_123,
-    safePoint: ts(2n ** 60n),
+    safePoint: ts(2n ** 60n), pollMs: 100,
   }],
+  PollOperators: [{ operators, pollMs: 100 }],
+  ...scheduleResponses,
   RegionHeartbeat: [{ operators, knowsAll: true }],
   AskSplit: [{ ids: [{ regionId: regionId(9), peerIds: [peerId(10), peerId(top)] }, { regionId: regionId(1), peerIds: [] }] }],
   ReportSplit: [{}],

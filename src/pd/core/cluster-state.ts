@@ -13,6 +13,7 @@ import { GcState } from './gc-state.js'
 import { readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
 import { PlacementState } from './rules/placement-state.js'
+import { SchedulingState } from './schedule/scheduling-state.js'
 import { StoreLabels } from './store-labels.js'
 
 /** allocIds: the first id. bootstrap, claimMember: 1 = it is the caller's, 0 = somebody was faster. */
@@ -20,9 +21,9 @@ export type CommandResult = Result<number, RequestError>
 
 /**
  * 2: members that were replaced, lives of stores; 3: features; 4: PD was made anew; 5: safe point and barriers; 6: placement rules, and
- * labels that people gave. States without any are written as before, and older versions are read.
+ * labels that people gave; 7: schedulers. States without any are written as before, and older versions are read.
  */
-const stateVersions = { first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6 } as const
+const stateVersions = { first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
 
@@ -79,6 +80,7 @@ export class ClusterState {
   /** Stores up to here that were not known then were empty, or buried. */
   #rebuiltIdBound = 0
   readonly gc = new GcState()
+  readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
 
@@ -163,6 +165,7 @@ export class ClusterState {
         this.#placement = changed.value
         return ok(0)
       }
+      case 'changeScheduling': return this.scheduling.apply(command.change, this.#stores)
       case 'labelStore': return this.#applyLabels(command.storeId, command.labels)
       default: return unreachable(command, 'command')
     }
@@ -240,7 +243,10 @@ export class ClusterState {
       if (twin !== undefined) return invalid(`address ${known.address} belongs to store ${twin.storeId} now`)
     }
     this.#stores.set(id, { ...known, state })
-    if (state === 'tombstone') this.#labels.forget(id)
+    if (state === 'tombstone') {
+      this.#labels.forget(id)
+      this.scheduling.forget(id)
+    }
     return ok(0)
   }
 
@@ -284,7 +290,8 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
+    const version = !this.scheduling.isUntouched ? stateVersions.scheduling
+      : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
       : this.#features !== 0n ? stateVersions.features
       : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0 ? stateVersions.first : stateVersions.bearers
@@ -318,6 +325,7 @@ export class ClusterState {
       this.#placement.write(writer)
       this.#labels.write(writer)
     }
+    if (version >= stateVersions.scheduling) this.scheduling.write(writer)
     return writer.finish()
   }
 
@@ -325,7 +333,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.placement)
+    const version = reader.version(stateVersions.scheduling)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -359,6 +367,7 @@ export class ClusterState {
       state.#placement = PlacementState.read(reader)
       state.#labels.read(reader)
     }
+    if (version >= stateVersions.scheduling) state.scheduling.read(reader)
     reader.end()
     return state
   }

@@ -11,6 +11,8 @@ import { readLabels, readMember, readStore, readStoreState, storeStateCode, writ
 import type { PdMember } from './records.js'
 import { readChange, writeChange } from './rules/placement-state.js'
 import type { PlacementChange } from './rules/placement-state.js'
+import { readSchedulingChange, writeSchedulingChange } from './schedule/scheduling-state.js'
+import type { SchedulingChange } from './schedule/scheduling-state.js'
 
 /**
  * Everything that changes PD's replicated state. Each is safe to repeat: who does not know the outcome asks again. A member stops
@@ -53,12 +55,14 @@ export type PdCommand =
   | { readonly kind: 'removeMember'; readonly memberId: number }
   /** Nothing was issued from `fromMs` on, nor will be before the next tsoWindow. Of feature `pdMembers`. */
   | { readonly kind: 'tsoRelease'; readonly fromMs: number }
+  /** Which schedulers run, and how fast (core/schedule/scheduling-state.ts). Of feature `scheduling`. */
+  | { readonly kind: 'changeScheduling'; readonly change: SchedulingChange }
 
 const commandVersion = 1
 const kinds: readonly PdCommand['kind'][] =
   ['initCluster', 'bootstrap', 'allocIds', 'putStore', 'setStoreState', 'tsoWindow', 'putMember', 'replaceMember',
     'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
-    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease']
+    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling']
 
 export const tooOld = 'the others of this cluster run a newer version of karst; start this member with that one'
 
@@ -110,6 +114,7 @@ export function encodeProposal(id: ProposalId, command: PdCommand): Uint8Array {
       writer.uint(command.changes.length)
       for (const change of command.changes) writeChange(writer, change)
       break
+    case 'changeScheduling': writeSchedulingChange(writer, command.change); break
     case 'labelStore': writeLabels(writer.uint(command.storeId), command.labels); break
     default: return unreachable(command, 'command')
   }
@@ -154,6 +159,7 @@ function readCommand(reader: ByteReader, kind: PdCommand['kind']): PdCommand {
     }
     case 'gcSafePoint': return { kind, nowMs: reader.uint(), safePoint: ts(reader.u64()), foreignMs: reader.uint() }
     case 'changePlacement': return { kind, changes: Array.from({ length: reader.uint() }, () => readChange(reader)) }
+    case 'changeScheduling': return { kind, change: readSchedulingChange(reader) }
     case 'labelStore': return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
     default: return unreachable(kind, 'command kind')
   }

@@ -9,6 +9,8 @@ export interface OperatorPlan {
   /** What people read: the kind of a single step, or what several are for. */
   readonly name: string
   readonly steps: readonly [Operator, ...Operator[]]
+  /** The scheduler that made it, if one did. */
+  readonly by?: string
 }
 
 export const planOf = (step: Operator): OperatorPlan => ({ name: step.kind, steps: [step] })

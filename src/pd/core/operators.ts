@@ -16,7 +16,7 @@ export interface OperatorConfig {
   readonly operatorBackoffMsMax: number
 }
 
-export type OperatorSource = 'checker' | 'manual'
+export type OperatorSource = 'checker' | 'scheduler' | 'manual'
 
 export interface PendingOperator extends OperatorPlan {
   /** Index of the step under way. */
@@ -25,6 +25,7 @@ export interface PendingOperator extends OperatorPlan {
   readonly operator: Operator
   readonly source: OperatorSource
   readonly reason: string
+  readonly startedAtMs: number
   /** Of the step. */
   readonly deadlineMs: number
 }
@@ -32,6 +33,8 @@ export interface PendingOperator extends OperatorPlan {
 /** done: carried out. void: the region changed in another way. late: out of time. */
 export type OperatorEnd = 'done' | 'void' | 'late'
 export type OperatorOutcome = OperatorEnd | 'made' | 'replaced' | 'refused'
+/** @param detail  why it was refused, where that is known */
+export type EndListener = (ended: PendingOperator, outcome: OperatorOutcome, detail: string) => void
 
 /**
  * At most one operator a region, of one step or several. Its step is repeated with each heartbeat of the region until that shows it
@@ -40,12 +43,18 @@ export type OperatorOutcome = OperatorEnd | 'made' | 'replaced' | 'refused'
 export class Operators {
   readonly #pending = new Map<RegionId, PendingOperator>()
   readonly #outcomes = new Map<string, number>()
-  #fromChecker = 0
+  readonly #listeners: EndListener[] = []
+  readonly #bySource = { checker: 0, scheduler: 0, manual: 0 }
 
   constructor(readonly config: Pick<OperatorConfig, 'operatorTimeoutMs' | 'replicaScheduleLimit'>) {}
 
   get size(): number { return this.#pending.size }
-  get checkerHasRoom(): boolean { return this.#fromChecker < this.config.replicaScheduleLimit }
+  get checkerHasRoom(): boolean { return this.#bySource.checker < this.config.replicaScheduleLimit }
+
+  countOf(source: OperatorSource): number { return this.#bySource[source] }
+
+  /** Whatever an operator holds is given back here: it is called for each end, of whichever kind. */
+  onEnd(listener: EndListener): void { this.#listeners.push(listener) }
 
   of(regionId: RegionId): Operator | undefined { return this.#pending.get(regionId)?.operator }
   pendingOf(regionId: RegionId): PendingOperator | undefined { return this.#pending.get(regionId) }
@@ -60,15 +69,15 @@ export class Operators {
     this.#outcomes.set(key, (this.#outcomes.get(key) ?? 0) + 1)
   }
 
-  /** Takes the place of an operator of the checker. @returns false when another manual one is under way */
+  /** Takes the place of an operator that is not manual. @returns false when another manual one is under way */
   add(plan: OperatorPlan, source: OperatorSource, nowMs: number, reason = ''): boolean {
     const { steps: [operator], name } = plan
     const known = this.#pending.get(operator.regionId)
     if (known !== undefined && known.source === 'manual' && nowMs < known.deadlineMs) return source === 'manual' && isSamePlan(known, plan)
-    if (known !== undefined) this.count(known.name, 'replaced')
-    this.#remove(operator.regionId)
-    this.#pending.set(operator.regionId, { ...plan, at: 0, operator, source, reason, deadlineMs: nowMs + this.config.operatorTimeoutMs })
-    if (source === 'checker') this.#fromChecker++
+    if (known !== undefined) this.#end(known, 'replaced')
+    const deadlineMs = nowMs + this.config.operatorTimeoutMs
+    this.#pending.set(operator.regionId, { ...plan, at: 0, operator, source, reason, startedAtMs: nowMs, deadlineMs })
+    this.#bySource[source]++
     this.count(name, 'made')
     return true
   }
@@ -81,25 +90,18 @@ export class Operators {
     const end = typeof pending === 'string' ? pending : nowMs >= pending.deadlineMs ? 'late' : undefined
     if (typeof pending !== 'string') this.#pending.set(region.regionId, pending)
     if (end === undefined) return undefined
-    this.#remove(region.regionId)
-    this.count(before.name, end)
+    this.#end(before, end)
     return end
   }
 
-  cancel(id: RegionId): void {
+  cancel(id: RegionId, why = ''): void {
     const pending = this.#pending.get(id)
-    if (pending === undefined) return
-    this.#remove(id)
-    this.count(pending.name, 'refused')
+    if (pending !== undefined) this.#end(pending, 'refused', why)
   }
 
   /** A region that has become part of its neighbour reports no more, and PD does not know it any more. */
   settleMerges(isKnown: (id: RegionId) => boolean): void {
-    for (const [id, { operator, name }] of this.#pending) {
-      if (operator.kind !== 'mergeRegion' || isKnown(id)) continue
-      this.#remove(id)
-      this.count(name, 'done')
-    }
+    for (const [id, pending] of this.#pending) if (pending.operator.kind === 'mergeRegion' && !isKnown(id)) this.#end(pending, 'done')
   }
 
   /** Regions that no longer report must not hold the checker's places for ever. @returns theirs */
@@ -107,16 +109,17 @@ export class Operators {
     const late: RegionId[] = []
     for (const [id, pending] of this.#pending) {
       if (nowMs < pending.deadlineMs) continue
-      this.#remove(id)
-      this.count(pending.name, 'late')
+      this.#end(pending, 'late')
       late.push(id)
     }
     return late
   }
 
-  #remove(id: RegionId): void {
-    if (this.#pending.get(id)?.source === 'checker') this.#fromChecker--
-    this.#pending.delete(id)
+  #end(pending: PendingOperator, outcome: OperatorOutcome, detail = ''): void {
+    this.#bySource[pending.source]--
+    this.#pending.delete(pending.operator.regionId)
+    this.count(pending.name, outcome)
+    for (const listener of this.#listeners) listener(pending, outcome, detail)
   }
 }
 

@@ -61,6 +61,11 @@ export class RegionRecord {
       this.approximateBytes, this.approximateKeys, this.pending, this.down, this.pendingProgress, Math.round(nowMs))
   }
 
+  /** As it would be with other members, for plans of several moves. */
+  withPeers(peers: readonly PeerRef[]): RegionRecord { return RegionRecord.fromRegion({ ...this.region(), peers }, this.leaderId) }
+
+  peerOn(store: StoreId): PeerRef | undefined { return this.peers().find(peer => peer.storeId === store) }
+
   get peerCount(): number { return this.packedPeers.length / idsPerPeer }
   storeAt(index: number): StoreId { return this.packedPeers[index * idsPerPeer + 1] as StoreId }
   peerIdAt(index: number): PeerId { return this.packedPeers[index * idsPerPeer] as PeerId }

@@ -6,6 +6,7 @@ import type { RegionBeat } from '../../wire/messages.js'
 import { keyText } from './key-text.js'
 import { RegionIndex } from './region-index.js'
 import { RegionRecord } from './region-record.js'
+import { StoreRegions } from './store-regions.js'
 
 export interface StoreCounts {
   readonly regions: number
@@ -26,6 +27,7 @@ export class RegionTree {
   readonly #byStart = new RegionIndex()
   readonly #byId = new Map<RegionId, RegionRecord>()
   readonly #counts = new Map<StoreId, Counts>()
+  readonly byStore = new StoreRegions()
 
   /** Told of each record that is accepted, with the one that its region had before. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
@@ -57,6 +59,7 @@ export class RegionTree {
   #put(record: RegionRecord, known: RegionRecord | undefined): PutResult {
     if (known !== undefined && known.start === record.start && known.end === record.end) {
       this.#count(known, -1)
+      this.byStore.replace(known, record)
       this.#byStart.put(record)
     } else {
       const overlaps = this.#overlaps(record)
@@ -65,6 +68,7 @@ export class RegionTree {
       }
       for (const other of overlaps) this.#drop(other)
       if (known !== undefined && this.#byId.has(known.regionId)) this.#drop(known)
+      this.byStore.add(record)
       this.#byStart.put(record)
     }
     this.#byId.set(record.regionId, record)
@@ -89,6 +93,7 @@ export class RegionTree {
     this.#byStart.remove(record.start)
     this.#byId.delete(record.regionId)
     this.#count(record, -1)
+    this.byStore.remove(record)
   }
 
   #count(record: RegionRecord, by: 1 | -1): void {
@@ -119,6 +124,9 @@ export class RegionTree {
     const store = record.leaderStore
     return Math.max(record.heardAtMs, store === undefined ? -Infinity : this.#counts.get(store)?.knownAtMs ?? -Infinity)
   }
+
+  /** Has a digest of the store ever matched? */
+  isConfirmed(store: StoreId): boolean { return (this.#counts.get(store)?.knownAtMs ?? -Infinity) > -Infinity }
 
   countsOf(store: StoreId): StoreCounts { return this.#counts.get(store) ?? nothing }
 

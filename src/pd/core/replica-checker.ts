@@ -57,7 +57,8 @@ export type ReplicaStep =
   | { readonly kind: 'replacePeer'; readonly peer: PeerRef; readonly by: PeerRef; readonly reason: string; readonly stays?: true }
   /** Other rules hold for the keys behind each of these. */
   | { readonly kind: 'splitRegion'; readonly keys: readonly Uint8Array[]; readonly reason: string }
-  | { readonly kind: 'none'; readonly reason: string }
+  /** isCrowded: it would get a replica, but the store for it is getting too many others. */
+  | { readonly kind: 'none'; readonly reason: string; readonly isCrowded?: true }
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
 /** People are told of a learner that stands still for this long. */
@@ -111,9 +112,13 @@ const isLearner = ({ peer }: PeerView): boolean => peer.role === 'learner'
 const serving = ({ fit, rules }: Site, isVote: boolean): readonly PeerView[] =>
   fit.served.flatMap((views, at) => isVoting(rules.rules[at]!) === isVote ? views : [])
 
-function leaveUseless({ views, fit }: Site): ReplicaStep | undefined {
+function leaveUseless({ views, voters, fit }: Site): ReplicaStep | undefined {
+  const mayBeNeeded = voters.some(view => !view.isHealthy && !view.isLost)
+    && voters.filter(view => view.isHealthy).length >= majorityOf(voters.length)
   for (const view of views.filter(isLearner)) {
     if (view.isLost) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is on a store that is lost or leaves' }
+    // A whole copy is not thrown away while a voter is silent: it may have to take that one's place.
+    if (mayBeNeeded && view.isHealthy && !view.isPending) continue
     if (fit.spare.includes(view)) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is not needed' }
   }
   return undefined
@@ -226,7 +231,10 @@ function addMissing(site: Site): ReplicaStep | undefined {
     const anew = isVoting(rule) && voters.length <= site.rules.voters ? replaceInPlace(site) : undefined
     if (anew !== undefined) return anew
   }
-  return obstacle === undefined ? undefined : none(obstacle)
+  if (obstacle === undefined) return undefined
+  const roomy: Site = { ...site, around: { ...site.around, joiningOn: () => 0 } }
+  const isCrowded = missing.some(({ rule, at }) => isVoting(rule) && typeof storeFor(at, roomy, new Set([at])) !== 'string')
+  return { kind: 'none', reason: obstacle, ...(isCrowded && { isCrowded }) }
 }
 
 /**

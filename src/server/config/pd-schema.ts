@@ -8,6 +8,7 @@ import { budgetSettings, connectionFields, connectionSettings } from './connecti
 import { isAddress, withoutScheme } from './fields.js'
 import type { Field, Rule, Schema } from './fields.js'
 import type { ConfigValues } from './load.js'
+import { scheduleFields, scheduleSettings } from './schedule-schema.js'
 
 const second = 1_000
 const minute = 60 * second
@@ -105,6 +106,7 @@ const stateFields: readonly Field[] = [
     key: 'schedule.low-space-ratio', kind: 'ratio', default: initial.lowSpaceRatio, min: 0.01, max: 1,
     doc: 'A store whose disk is fuller than this gets no more replicas; one with few regions and 8 GiB left still does.',
   },
+  ...scheduleFields,
   {
     key: 'schedule.learner-timeout', kind: 'duration', default: initial.learnerTimeoutMs, min: second, max: 24 * 60 * minute,
     doc: 'A new replica that gets no further for so long is taken away, and another store is tried.',
@@ -222,6 +224,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
     clusterSecretFile: values.text('security.cluster-secret-file'),
     connections: connectionSettings(values, ''), budgets: budgetSettings(values, ''),
     config: {
+      ...scheduleSettings(values),
       tickMs, electionTicks: Math.round(values.number('election-interval') / tickMs), leaseMs: values.number('lease'),
       saveIntervalMs: values.number('tso-save-interval'), maxStoreDownMs: values.number('schedule.max-store-down-time'),
       replicaScheduleLimit: values.number('schedule.replica-schedule-limit'), patrolMs: values.number('schedule.patrol-region-interval'),

@@ -36,6 +36,8 @@ export interface ClusterPlan {
   readonly pdProbeMs: number
   /** Mean ms between readers who need old versions for seconds; 0: there are none. */
   readonly barrierMs: number
+  /** Mean ms between changes of PD's schedulers; 0: none, and nothing is balanced. */
+  readonly schedulersMs: number
   /** Mean ms between raft messages that arrive seconds late. */
   readonly oldLettersMs: number
   /** So many processes end while the cluster forms, each at some step of that. */
@@ -112,6 +114,7 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean, isMerging
   const gc = random.fork('gc')
   const placement = random.fork('placement')
   const merging = random.fork('merge')
+  const schedulersMs = random.fork('schedulers').pick([0, 0, 0, 500, 2_500])!
   const noisy = random.chance(0.5)
   const faults = drawFaults(random)
   const transactions = drawTransactions(random.fork('transactions'))
@@ -131,6 +134,8 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean, isMerging
       storeDisconnectMs: 3_000, maxStoreDownMs: 10_000, operatorTimeoutMs: 5_000, idWindowIds: 20,
       // Who comes back knows what was saved, and the rest from the log: there is much of one, or of the other.
       ...random.fork('pd-log').pick([{ compactEntries: 60, compactKeepEntries: 10 }, { compactEntries: 6, compactKeepEntries: 3 }])!,
+      cooldownMs: 1_000, slowRecoveryMs: 1_000, tolerantRegions: 1,
+      ...(schedulersMs === 0 && { leaderScheduleLimit: 0, regionScheduleLimit: 0 }),
       gcLifeTimeMs: gc.pick([0, 300, 1_500, 6_000])!,
       // All regions of a run are small.
       enableRegionMerge: isMerging, mergeScheduleLimit: merging.pick([0, 0, 1, 8])!, splitMergeIntervalMs: merging.pick([300, 3_000])!,
@@ -154,7 +159,7 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean, isMerging
       replace: isKept || isSpoilt ? 0 : joint.pick([0, 0, 700, 3_000])!,
       merge: isMerging ? merging.pick([0, 200, 1_000, 4_000])! : 0,
     },
-    transactions, placement: drawPlacement(placement, stores),
+    transactions, placement: drawPlacement(placement, stores), schedulersMs,
   }
 }
 
@@ -221,7 +226,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.enableRegionMerge === true ? plan.pd.mergeScheduleLimit : 'off'} barriers=${plan.barrierMs}ms ` +
-    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.birthKills}; ` +
+    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.birthKills} schedulers=${plan.schedulersMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)
 }

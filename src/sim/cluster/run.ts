@@ -121,7 +121,19 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   for (const key of world.keys) void writer.read(key)
   void writer.scan(false)
   await comeToRest(world, runUntil)
+  if (world.plan.schedulersMs > 0) await endBalancing(world, runUntil)
   await checkQuiet(world, runUntil)
+}
+
+/** One move may call for another when its cooldown is over. That has an end, too. */
+async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
+  const places = (): string => [...leaderships(world)].sort().join('; ')
+  for (const untilMs = world.scheduler.now + convergeMsMax; ;) {
+    const before = places()
+    await comeToRest(world, runUntil)
+    if (places() === before) return
+    if (world.scheduler.now > untilMs) throw new OracleFailure('balancing comes to an end', file, `${before}; then ${places()}`)
+  }
 }
 
 /** One change of borders may call for another, after a while. That has an end. */
@@ -173,8 +185,9 @@ function unconverged(world: ClusterWorld): string | undefined {
   const leaders = world.leaders()
   const mistake = tilingMistake(leaders.map(info => info.region))
   if (mistake !== undefined) return `leaders do not tile: ${mistake}`
-  const rules = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd?.leadership?.placement.describe() ?? ''
-  const misplaced = world.placement.mistake(leaders, rules)
+  const pd = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd
+  const rules = pd?.leadership?.placement.describe() ?? ''
+  const misplaced = world.schedulers.mistake(pd?.state.scheduling) ?? world.placement.mistake(leaders, rules)
   if (misplaced !== undefined) return misplaced
   const wanted = Math.min(3, world.plan.stores)
   for (const leader of leaders) {

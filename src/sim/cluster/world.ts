@@ -38,6 +38,7 @@ import { PdProber } from './pd-prober.js'
 import { Placement, zoneAt } from './placement.js'
 import type { ClusterPlan } from './plan.js'
 import { Prober } from './prober.js'
+import { Schedulers } from './schedulers.js'
 import { decodeLogRecord } from '../../store/state-records.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { LogOp } from '../../engine/log-records.js'
@@ -102,6 +103,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly book = new VersionBook()
   readonly barriers: Barriers
   readonly placement: Placement
+  readonly schedulers: Schedulers
   #failure: unknown
   #value = 0
 
@@ -127,6 +129,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.#operatorPd = this.#openOperator()
     this.barriers = new Barriers(this, this.book, this.#operatorPd)
     this.placement = new Placement(this, this.#operatorPd, id => this.storeHosts.find(host => host.identity?.storeId === id)?.zone)
+    this.schedulers = new Schedulers(this, this.#operatorPd, () => this.leaders())
     this.transactions = new Transactions(this, name => this.#machine(name))
     this.watcher = this.transactions.hasAny ? new Watcher(this, this.#machine('watcher')) : undefined
     this.nemesis = new Nemesis(plan.faults, this, this.scheduler, random.fork('nemesis'), (kind, detail) => {
@@ -200,6 +203,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     for (const disk of this.#disks) disk.quality = { ...disk.quality, stallChance, stallMeanMs, slowReadChance }
     this.nemesis.start()
     this.admin.start()
+    this.schedulers.start()
     this.diskFaults.start()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
     for (const client of this.clients) client.start()
@@ -210,6 +214,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   heal(): void {
     this.isHealed = true
     this.admin.stop()
+    this.schedulers.stop()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.stop()
     for (const client of this.clients) client.stop()
     this.transactions.stop()

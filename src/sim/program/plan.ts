@@ -39,7 +39,7 @@ export function drawProgramPlan(random: SimRandom, settings: Settings): ClusterP
     clients: 0, loops: 0, keys: 0, valueBytes: 0, thinkMs: 0, fleetingMs: 0, probeMs: 0, pdProbeMs: 0, oldLettersMs: 0, birthKills: 0,
     barrierMs: 0,
     transactions: { clients: 0, most: 0, workload: 'bank', keys: 0, thinkMs: 0, lockTtlMs: 3_000, isCut: false, death: 0, nap: 0 },
-    placement: undefined,
+    placement: undefined, schedulersMs: 0,
   }
 }
 

@@ -9,6 +9,7 @@ import * as blocks from '../blocks.js'
 import * as raftBlock from '../raft-block.js'
 import type { Layout } from '../layout.js'
 import type { Empty, Hello, Member, ReceivedOperator, PeerInfo, RaftEnvelope, RegionBeat, RequestContext, RequestExtras, Requests, Responses, RpcName, SplitIds, StoreMeta, StoreStats, StoreHealth, HealthProblem, LedRegions, GcBarrier, HoldingLock } from '../messages.js'
+import type { DecisionRecord, HotRegion, OperatorRecord, RegionFlow, Rejection, SchedulerStatus, StoreLoad, StoreProgress, StoreStatus } from '../schedule-messages.js'
 import * as txnBlocks from '../txn-blocks.js'
 import type { LockedKeyAnswer, LockQueue, ReplicaRead, SafeTsChange, TxnFate } from '../txn-messages.js'
 import { flattenKeyError, restoreKeyError } from '../txn-variants.js'
@@ -746,6 +747,53 @@ export function readHoldingLock(r: BodyReader, t: number): HoldingLock {
   }
 }
 
+export function writeRegionFlow(w: FrameWriter, v: RegionFlow): number {
+  const t = w.table(layouts.regionFlowLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.reads)
+  w.setU64(t + 20, v.writes)
+  w.setU64(t + 28, v.writtenBytes)
+  return t
+}
+
+export function readRegionFlow(r: BodyReader, t: number): RegionFlow {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    reads: r.fieldU64(t, vt, 6) as never,
+    writes: r.fieldU64(t, vt, 8) as never,
+    writtenBytes: r.fieldU64(t, vt, 10) as never,
+  }
+}
+
+export function writeStoreLoad(w: FrameWriter, v: StoreLoad): number {
+  const t = w.table(layouts.storeLoadLayout)
+  w.setU64(t + 4, v.reads)
+  w.setU64(t + 12, v.writes)
+  w.setU64(t + 20, v.writtenBytes)
+  {
+    const list = w.offsetVector(t + 44, v.busiest.length)
+    for (let i = 0; i < v.busiest.length; i++) w.link(list + i * 4, writeRegionFlow(w, v.busiest[i]!))
+  }
+  w.setF64(t + 28, v.syncMs)
+  w.setF64(t + 36, v.applyMs)
+  w.setU8(t + 48, v.isStopping ? 1 : 0)
+  return t
+}
+
+export function readStoreLoad(r: BodyReader, t: number): StoreLoad {
+  const vt = r.vtable(t)
+  return {
+    reads: r.fieldU64(t, vt, 4) as never,
+    writes: r.fieldU64(t, vt, 6) as never,
+    writtenBytes: r.fieldU64(t, vt, 8) as never,
+    busiest: r.tables(t, vt, 10, readRegionFlow),
+    syncMs: r.fieldF64(t, vt, 12),
+    applyMs: r.fieldF64(t, vt, 14),
+    isStopping: r.fieldU8(t, vt, 16) !== 0,
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -754,10 +802,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 112, v.isBusy ? 1 : 0)
+  w.setU8(t + 116, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 113, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 117, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -766,6 +814,8 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 108, writeHoldingLock(w, v.heldBy))
   w.setU64(t + 84, v.regionSplitBytes)
   w.setU64(t + 92, v.regionSplitKeys)
+  if (v.load === undefined) w.absent(t, 38)
+  else w.link(t + 112, writeStoreLoad(w, v.load))
   return t
 }
 
@@ -789,6 +839,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     heldBy: r.tableOrNone(t, vt, 32, readHoldingLock),
     regionSplitBytes: r.fieldU64(t, vt, 34) as never,
     regionSplitKeys: r.fieldU64(t, vt, 36) as never,
+    load: r.tableOrNone(t, vt, 38, readStoreLoad),
   }
 }
 
@@ -1056,6 +1107,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setBig(t + 4, v.features)
   w.setU64(t + 12, v.tsoBoundMs)
   w.setBig(t + 20, v.safePoint)
+  w.setU32(t + 44, v.pollMs)
   return t
 }
 
@@ -1068,6 +1120,26 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     features: r.fieldBig(t, vt, 12) as never,
     tsoBoundMs: r.fieldU64(t, vt, 14) as never,
     safePoint: r.fieldBig(t, vt, 16) as never,
+    pollMs: r.fieldU32(t, vt, 18),
+  }
+}
+
+export function writePollOperatorsResponse(w: FrameWriter, v: Responses['PollOperators']): number {
+  const t = w.table(layouts.pollOperatorsResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.operators.length)
+    for (let i = 0; i < v.operators.length; i++) w.link(list + i * 4, writeOperator(w, v.operators[i]!))
+  }
+  w.setU32(t + 12, v.pollMs)
+  return t
+}
+
+export function readPollOperatorsResponse(r: BodyReader, t: number): Responses['PollOperators'] {
+  const vt = r.vtable(t)
+  return {
+    operators: r.tables(t, vt, 6, readOperator),
+    pollMs: r.fieldU32(t, vt, 8),
   }
 }
 
@@ -1736,6 +1808,329 @@ export function readRaftBatch(r: BodyReader, t: number): { readonly envelopes: r
   const vt = r.vtable(t)
   return {
     envelopes: raftBlock.readEnvelopes(r, r.target(t, vt, 4))!,
+  }
+}
+
+export function writeSchedulerStatus(w: FrameWriter, v: SchedulerStatus): number {
+  const t = w.table(layouts.schedulerStatusLayout)
+  w.string(t + 4, v.name)
+  w.setU8(t + 16, v.isPaused ? 1 : 0)
+  w.setU32(t + 8, v.operators)
+  w.string(t + 12, v.verdict)
+  return t
+}
+
+export function readSchedulerStatus(r: BodyReader, t: number): SchedulerStatus {
+  const vt = r.vtable(t)
+  return {
+    name: r.string(t, vt, 4),
+    isPaused: r.fieldU8(t, vt, 6) !== 0,
+    operators: r.fieldU32(t, vt, 8),
+    verdict: r.string(t, vt, 10),
+  }
+}
+
+export function writeStoreProgress(w: FrameWriter, v: StoreProgress): number {
+  const t = w.table(layouts.storeProgressLayout)
+  w.setF64(t + 4, v.percent)
+  w.setF64(t + 12, v.secondsLeft)
+  return t
+}
+
+export function readStoreProgress(r: BodyReader, t: number): StoreProgress {
+  const vt = r.vtable(t)
+  return {
+    percent: r.fieldF64(t, vt, 4),
+    secondsLeft: r.fieldF64(t, vt, 6),
+  }
+}
+
+export function writeStoreStatus(w: FrameWriter, v: StoreStatus): number {
+  const t = w.table(layouts.storeStatusLayout)
+  w.setU64(t + 4, v.storeId)
+  w.string(t + 44, v.state)
+  w.string(t + 48, v.liveness)
+  w.setU64(t + 12, v.leaders)
+  w.setU64(t + 20, v.regions)
+  w.setF64(t + 28, v.regionBytes)
+  w.setF64(t + 36, v.requests)
+  w.setU32(t + 52, v.slowScore)
+  w.setU32(t + 56, v.limit)
+  w.string(t + 60, v.leaderBar)
+  if (v.progress === undefined) w.absent(t, 24)
+  else w.link(t + 64, writeStoreProgress(w, v.progress))
+  return t
+}
+
+export function readStoreStatus(r: BodyReader, t: number): StoreStatus {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 4) as never,
+    state: r.string(t, vt, 6),
+    liveness: r.string(t, vt, 8),
+    leaders: r.fieldU64(t, vt, 10) as never,
+    regions: r.fieldU64(t, vt, 12) as never,
+    regionBytes: r.fieldF64(t, vt, 14),
+    requests: r.fieldF64(t, vt, 16),
+    slowScore: r.fieldU32(t, vt, 18),
+    limit: r.fieldU32(t, vt, 20),
+    leaderBar: r.string(t, vt, 22),
+    progress: r.tableOrNone(t, vt, 24, readStoreProgress),
+  }
+}
+
+export function writeSchedulingResponse(w: FrameWriter, v: Responses['GetScheduling']): number {
+  const t = w.table(layouts.schedulingResponseLayout)
+  w.absent(t, 4)
+  w.setU8(t + 20, v.isPaused ? 1 : 0)
+  w.string(t + 8, v.unknown)
+  {
+    const list = w.offsetVector(t + 12, v.schedulers.length)
+    for (let i = 0; i < v.schedulers.length; i++) w.link(list + i * 4, writeSchedulerStatus(w, v.schedulers[i]!))
+  }
+  {
+    const list = w.offsetVector(t + 16, v.stores.length)
+    for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeStoreStatus(w, v.stores[i]!))
+  }
+  return t
+}
+
+export function readSchedulingResponse(r: BodyReader, t: number): Responses['GetScheduling'] {
+  const vt = r.vtable(t)
+  return {
+    isPaused: r.fieldU8(t, vt, 6) !== 0,
+    unknown: r.string(t, vt, 8),
+    schedulers: r.tables(t, vt, 10, readSchedulerStatus),
+    stores: r.tables(t, vt, 12, readStoreStatus),
+  }
+}
+
+export function writeChangeSchedulingRequest(w: FrameWriter, v: Requests['ChangeScheduling']): number {
+  const t = w.table(layouts.changeSchedulingRequestLayout)
+  w.string(t + 12, v.action)
+  w.string(t + 16, v.scheduler)
+  w.bytes(t + 20, v.start)
+  w.bytes(t + 24, v.end)
+  w.setU64(t + 4, v.storeId)
+  w.setU32(t + 28, v.limit)
+  return t
+}
+
+export function readChangeSchedulingRequest(r: BodyReader, t: number): Requests['ChangeScheduling'] {
+  const vt = r.vtable(t)
+  return {
+    action: r.string(t, vt, 4),
+    scheduler: r.string(t, vt, 6),
+    start: r.bytes(t, vt, 8),
+    end: r.bytes(t, vt, 10),
+    storeId: r.fieldU64(t, vt, 12) as never,
+    limit: r.fieldU32(t, vt, 14),
+  }
+}
+
+export function writeOperatorRecord(w: FrameWriter, v: OperatorRecord): number {
+  const t = w.table(layouts.operatorRecordLayout)
+  w.setU64(t + 4, v.regionId)
+  w.string(t + 28, v.name)
+  w.string(t + 32, v.by)
+  w.string(t + 36, v.reason)
+  w.strings(t + 40, v.steps)
+  w.setU32(t + 44, v.stepsDone)
+  w.string(t + 48, v.status)
+  w.string(t + 52, v.detail)
+  w.setU64(t + 12, v.startedMsAgo)
+  w.setU64(t + 20, v.tookMs)
+  return t
+}
+
+export function readOperatorRecord(r: BodyReader, t: number): OperatorRecord {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    name: r.string(t, vt, 6),
+    by: r.string(t, vt, 8),
+    reason: r.string(t, vt, 10),
+    steps: r.strings(t, vt, 12),
+    stepsDone: r.fieldU32(t, vt, 14),
+    status: r.string(t, vt, 16),
+    detail: r.string(t, vt, 18),
+    startedMsAgo: r.fieldU64(t, vt, 20) as never,
+    tookMs: r.fieldU64(t, vt, 22) as never,
+  }
+}
+
+export function writeGetOperatorsRequest(w: FrameWriter, v: Requests['GetOperators']): number {
+  const t = w.table(layouts.getOperatorsRequestLayout)
+  w.u64s(t + 4, v.regionIds)
+  return t
+}
+
+export function readGetOperatorsRequest(r: BodyReader, t: number): Requests['GetOperators'] {
+  const vt = r.vtable(t)
+  return {
+    regionIds: r.u64s(t, vt, 4) as never,
+  }
+}
+
+export function writeOperatorsResponse(w: FrameWriter, v: Responses['GetOperators']): number {
+  const t = w.table(layouts.operatorsResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.operators.length)
+    for (let i = 0; i < v.operators.length; i++) w.link(list + i * 4, writeOperatorRecord(w, v.operators[i]!))
+  }
+  return t
+}
+
+export function readOperatorsResponse(r: BodyReader, t: number): Responses['GetOperators'] {
+  const vt = r.vtable(t)
+  return {
+    operators: r.tables(t, vt, 6, readOperatorRecord),
+  }
+}
+
+export function writeRejection(w: FrameWriter, v: Rejection): number {
+  const t = w.table(layouts.rejectionLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.storeId)
+  w.string(t + 20, v.reason)
+  return t
+}
+
+export function readRejection(r: BodyReader, t: number): Rejection {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    storeId: r.fieldU64(t, vt, 6) as never,
+    reason: r.string(t, vt, 8),
+  }
+}
+
+export function writeDecisionRecord(w: FrameWriter, v: DecisionRecord): number {
+  const t = w.table(layouts.decisionRecordLayout)
+  w.string(t + 12, v.scheduler)
+  w.setU64(t + 4, v.msAgo)
+  w.string(t + 16, v.text)
+  {
+    const list = w.offsetVector(t + 20, v.rejected.length)
+    for (let i = 0; i < v.rejected.length; i++) w.link(list + i * 4, writeRejection(w, v.rejected[i]!))
+  }
+  return t
+}
+
+export function readDecisionRecord(r: BodyReader, t: number): DecisionRecord {
+  const vt = r.vtable(t)
+  return {
+    scheduler: r.string(t, vt, 4),
+    msAgo: r.fieldU64(t, vt, 6) as never,
+    text: r.string(t, vt, 8),
+    rejected: r.tables(t, vt, 10, readRejection),
+  }
+}
+
+export function writeExplainRequest(w: FrameWriter, v: Requests['Explain']): number {
+  const t = w.table(layouts.explainRequestLayout)
+  w.string(t + 4, v.subject)
+  w.string(t + 8, v.name)
+  return t
+}
+
+export function readExplainRequest(r: BodyReader, t: number): Requests['Explain'] {
+  const vt = r.vtable(t)
+  return {
+    subject: r.string(t, vt, 4),
+    name: r.string(t, vt, 6),
+  }
+}
+
+export function writeExplainResponse(w: FrameWriter, v: Responses['Explain']): number {
+  const t = w.table(layouts.explainResponseLayout)
+  w.absent(t, 4)
+  w.strings(t + 8, v.facts)
+  w.strings(t + 12, v.obstacles)
+  {
+    const list = w.offsetVector(t + 16, v.decisions.length)
+    for (let i = 0; i < v.decisions.length; i++) w.link(list + i * 4, writeDecisionRecord(w, v.decisions[i]!))
+  }
+  return t
+}
+
+export function readExplainResponse(r: BodyReader, t: number): Responses['Explain'] {
+  const vt = r.vtable(t)
+  return {
+    facts: r.strings(t, vt, 6),
+    obstacles: r.strings(t, vt, 8),
+    decisions: r.tables(t, vt, 10, readDecisionRecord),
+  }
+}
+
+export function writeScatterRegionsRequest(w: FrameWriter, v: Requests['ScatterRegions']): number {
+  const t = w.table(layouts.scatterRegionsRequestLayout)
+  w.u64s(t + 4, v.regionIds)
+  w.string(t + 8, v.group)
+  return t
+}
+
+export function readScatterRegionsRequest(r: BodyReader, t: number): Requests['ScatterRegions'] {
+  const vt = r.vtable(t)
+  return {
+    regionIds: r.u64s(t, vt, 4) as never,
+    group: r.string(t, vt, 6),
+  }
+}
+
+export function writeScatterRegionsResponse(w: FrameWriter, v: Responses['ScatterRegions']): number {
+  const t = w.table(layouts.scatterRegionsResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.refused.length)
+    for (let i = 0; i < v.refused.length; i++) w.link(list + i * 4, writeRejection(w, v.refused[i]!))
+  }
+  return t
+}
+
+export function readScatterRegionsResponse(r: BodyReader, t: number): Responses['ScatterRegions'] {
+  const vt = r.vtable(t)
+  return {
+    refused: r.tables(t, vt, 6, readRejection),
+  }
+}
+
+export function writeHotRegion(w: FrameWriter, v: HotRegion): number {
+  const t = w.table(layouts.hotRegionLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.storeId)
+  w.setU64(t + 20, v.reads)
+  w.setU64(t + 28, v.writes)
+  w.setU64(t + 36, v.writtenBytes)
+  return t
+}
+
+export function readHotRegion(r: BodyReader, t: number): HotRegion {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    storeId: r.fieldU64(t, vt, 6) as never,
+    reads: r.fieldU64(t, vt, 8) as never,
+    writes: r.fieldU64(t, vt, 10) as never,
+    writtenBytes: r.fieldU64(t, vt, 12) as never,
+  }
+}
+
+export function writeHotRegionsResponse(w: FrameWriter, v: Responses['GetHotRegions']): number {
+  const t = w.table(layouts.hotRegionsResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.regions.length)
+    for (let i = 0; i < v.regions.length; i++) w.link(list + i * 4, writeHotRegion(w, v.regions[i]!))
+  }
+  return t
+}
+
+export function readHotRegionsResponse(r: BodyReader, t: number): Responses['GetHotRegions'] {
+  const vt = r.vtable(t)
+  return {
+    regions: r.tables(t, vt, 6, readHotRegion),
   }
 }
 
@@ -3340,6 +3735,48 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.surveyStoreRequestLayout, responseLayout: layouts.surveyStoreResponseLayout,
     writeRequest: writeSurveyStoreRequest, readRequest: readSurveyStoreRequest,
     writeResponse: writeSurveyStoreResponse, readResponse: readSurveyStoreResponse,
+  },
+  PollOperators: {
+    name: 'PollOperators', kind: 57,
+    requestLayout: layouts.emptyLayout, responseLayout: layouts.pollOperatorsResponseLayout,
+    writeRequest: writeEmpty, readRequest: readEmpty,
+    writeResponse: writePollOperatorsResponse, readResponse: readPollOperatorsResponse,
+  },
+  GetScheduling: {
+    name: 'GetScheduling', kind: 58,
+    requestLayout: layouts.emptyLayout, responseLayout: layouts.schedulingResponseLayout,
+    writeRequest: writeEmpty, readRequest: readEmpty,
+    writeResponse: writeSchedulingResponse, readResponse: readSchedulingResponse,
+  },
+  ChangeScheduling: {
+    name: 'ChangeScheduling', kind: 59,
+    requestLayout: layouts.changeSchedulingRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeChangeSchedulingRequest, readRequest: readChangeSchedulingRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  GetOperators: {
+    name: 'GetOperators', kind: 60,
+    requestLayout: layouts.getOperatorsRequestLayout, responseLayout: layouts.operatorsResponseLayout,
+    writeRequest: writeGetOperatorsRequest, readRequest: readGetOperatorsRequest,
+    writeResponse: writeOperatorsResponse, readResponse: readOperatorsResponse,
+  },
+  Explain: {
+    name: 'Explain', kind: 61,
+    requestLayout: layouts.explainRequestLayout, responseLayout: layouts.explainResponseLayout,
+    writeRequest: writeExplainRequest, readRequest: readExplainRequest,
+    writeResponse: writeExplainResponse, readResponse: readExplainResponse,
+  },
+  ScatterRegions: {
+    name: 'ScatterRegions', kind: 62,
+    requestLayout: layouts.scatterRegionsRequestLayout, responseLayout: layouts.scatterRegionsResponseLayout,
+    writeRequest: writeScatterRegionsRequest, readRequest: readScatterRegionsRequest,
+    writeResponse: writeScatterRegionsResponse, readResponse: readScatterRegionsResponse,
+  },
+  GetHotRegions: {
+    name: 'GetHotRegions', kind: 63,
+    requestLayout: layouts.emptyLayout, responseLayout: layouts.hotRegionsResponseLayout,
+    writeRequest: writeEmpty, readRequest: readEmpty,
+    writeResponse: writeHotRegionsResponse, readResponse: readHotRegionsResponse,
   },
   GetMembers: {
     name: 'GetMembers', kind: 64,

@@ -342,6 +342,215 @@ static deserialize(buffer: Uint8Array):HoldingLock {
 }
 }
 
+export class RegionFlow {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):RegionFlow {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsRegionFlow(bb:flatbuffers.ByteBuffer, obj?:RegionFlow):RegionFlow {
+  return (obj || new RegionFlow()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsRegionFlow(bb:flatbuffers.ByteBuffer, obj?:RegionFlow):RegionFlow {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new RegionFlow()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+regionId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+reads():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+writes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+writtenBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startRegionFlow(builder:flatbuffers.Builder) {
+  builder.startObject(4);
+}
+
+static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
+  builder.addFieldInt64(0, regionId, BigInt('0'));
+}
+
+static addReads(builder:flatbuffers.Builder, reads:bigint) {
+  builder.addFieldInt64(1, reads, BigInt('0'));
+}
+
+static addWrites(builder:flatbuffers.Builder, writes:bigint) {
+  builder.addFieldInt64(2, writes, BigInt('0'));
+}
+
+static addWrittenBytes(builder:flatbuffers.Builder, writtenBytes:bigint) {
+  builder.addFieldInt64(3, writtenBytes, BigInt('0'));
+}
+
+static endRegionFlow(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createRegionFlow(builder:flatbuffers.Builder, regionId:bigint, reads:bigint, writes:bigint, writtenBytes:bigint):flatbuffers.Offset {
+  RegionFlow.startRegionFlow(builder);
+  RegionFlow.addRegionId(builder, regionId);
+  RegionFlow.addReads(builder, reads);
+  RegionFlow.addWrites(builder, writes);
+  RegionFlow.addWrittenBytes(builder, writtenBytes);
+  return RegionFlow.endRegionFlow(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):RegionFlow {
+  return RegionFlow.getRootAsRegionFlow(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class StoreLoad {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):StoreLoad {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsStoreLoad(bb:flatbuffers.ByteBuffer, obj?:StoreLoad):StoreLoad {
+  return (obj || new StoreLoad()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsStoreLoad(bb:flatbuffers.ByteBuffer, obj?:StoreLoad):StoreLoad {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new StoreLoad()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+reads():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+writes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+writtenBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+busiest(index: number, obj?:RegionFlow):RegionFlow|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? (obj || new RegionFlow()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+busiestLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+syncMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+applyMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+isStopping():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+static startStoreLoad(builder:flatbuffers.Builder) {
+  builder.startObject(7);
+}
+
+static addReads(builder:flatbuffers.Builder, reads:bigint) {
+  builder.addFieldInt64(0, reads, BigInt('0'));
+}
+
+static addWrites(builder:flatbuffers.Builder, writes:bigint) {
+  builder.addFieldInt64(1, writes, BigInt('0'));
+}
+
+static addWrittenBytes(builder:flatbuffers.Builder, writtenBytes:bigint) {
+  builder.addFieldInt64(2, writtenBytes, BigInt('0'));
+}
+
+static addBusiest(builder:flatbuffers.Builder, busiestOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, busiestOffset, 0);
+}
+
+static createBusiestVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startBusiestVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addSyncMs(builder:flatbuffers.Builder, syncMs:number) {
+  builder.addFieldFloat64(4, syncMs, 0.0);
+}
+
+static addApplyMs(builder:flatbuffers.Builder, applyMs:number) {
+  builder.addFieldFloat64(5, applyMs, 0.0);
+}
+
+static addIsStopping(builder:flatbuffers.Builder, isStopping:boolean) {
+  builder.addFieldInt8(6, +isStopping, +false);
+}
+
+static endStoreLoad(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createStoreLoad(builder:flatbuffers.Builder, reads:bigint, writes:bigint, writtenBytes:bigint, busiestOffset:flatbuffers.Offset, syncMs:number, applyMs:number, isStopping:boolean):flatbuffers.Offset {
+  StoreLoad.startStoreLoad(builder);
+  StoreLoad.addReads(builder, reads);
+  StoreLoad.addWrites(builder, writes);
+  StoreLoad.addWrittenBytes(builder, writtenBytes);
+  StoreLoad.addBusiest(builder, busiestOffset);
+  StoreLoad.addSyncMs(builder, syncMs);
+  StoreLoad.addApplyMs(builder, applyMs);
+  StoreLoad.addIsStopping(builder, isStopping);
+  return StoreLoad.endStoreLoad(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):StoreLoad {
+  return StoreLoad.getRootAsStoreLoad(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class StoreStats {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -445,8 +654,13 @@ regionSplitKeys():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+load(obj?:StoreLoad):StoreLoad|null {
+  const offset = this.bb!.__offset(this.bb_pos, 38);
+  return offset ? (obj || new StoreLoad()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(17);
+  builder.startObject(18);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -515,6 +729,10 @@ static addRegionSplitBytes(builder:flatbuffers.Builder, regionSplitBytes:bigint)
 
 static addRegionSplitKeys(builder:flatbuffers.Builder, regionSplitKeys:bigint) {
   builder.addFieldInt64(16, regionSplitKeys, BigInt('0'));
+}
+
+static addLoad(builder:flatbuffers.Builder, loadOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(17, loadOffset, 0);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -1729,8 +1947,13 @@ safePoint():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+pollMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
 static startStoreHeartbeatResponse(builder:flatbuffers.Builder) {
-  builder.startObject(7);
+  builder.startObject(8);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -1797,12 +2020,16 @@ static addSafePoint(builder:flatbuffers.Builder, safePoint:bigint) {
   builder.addFieldInt64(6, safePoint, BigInt('0'));
 }
 
+static addPollMs(builder:flatbuffers.Builder, pollMs:number) {
+  builder.addFieldInt32(7, pollMs, 0);
+}
+
 static endStoreHeartbeatResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createStoreHeartbeatResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, storesOffset:flatbuffers.Offset, fullStoreIdsOffset:flatbuffers.Offset, lowStoreIdsOffset:flatbuffers.Offset, features:bigint, tsoBoundMs:bigint, safePoint:bigint):flatbuffers.Offset {
+static createStoreHeartbeatResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, storesOffset:flatbuffers.Offset, fullStoreIdsOffset:flatbuffers.Offset, lowStoreIdsOffset:flatbuffers.Offset, features:bigint, tsoBoundMs:bigint, safePoint:bigint, pollMs:number):flatbuffers.Offset {
   StoreHeartbeatResponse.startStoreHeartbeatResponse(builder);
   StoreHeartbeatResponse.addError(builder, errorOffset);
   StoreHeartbeatResponse.addStores(builder, storesOffset);
@@ -1811,6 +2038,7 @@ static createStoreHeartbeatResponse(builder:flatbuffers.Builder, errorOffset:fla
   StoreHeartbeatResponse.addFeatures(builder, features);
   StoreHeartbeatResponse.addTsoBoundMs(builder, tsoBoundMs);
   StoreHeartbeatResponse.addSafePoint(builder, safePoint);
+  StoreHeartbeatResponse.addPollMs(builder, pollMs);
   return StoreHeartbeatResponse.endStoreHeartbeatResponse(builder);
 }
 
@@ -1820,6 +2048,94 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):StoreHeartbeatResponse {
   return StoreHeartbeatResponse.getRootAsStoreHeartbeatResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class PollOperatorsResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):PollOperatorsResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsPollOperatorsResponse(bb:flatbuffers.ByteBuffer, obj?:PollOperatorsResponse):PollOperatorsResponse {
+  return (obj || new PollOperatorsResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsPollOperatorsResponse(bb:flatbuffers.ByteBuffer, obj?:PollOperatorsResponse):PollOperatorsResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new PollOperatorsResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+operators(index: number, obj?:Operator):Operator|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new Operator()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+operatorsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+pollMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+static startPollOperatorsResponse(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addOperators(builder:flatbuffers.Builder, operatorsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, operatorsOffset, 0);
+}
+
+static createOperatorsVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startOperatorsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addPollMs(builder:flatbuffers.Builder, pollMs:number) {
+  builder.addFieldInt32(2, pollMs, 0);
+}
+
+static endPollOperatorsResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createPollOperatorsResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, operatorsOffset:flatbuffers.Offset, pollMs:number):flatbuffers.Offset {
+  PollOperatorsResponse.startPollOperatorsResponse(builder);
+  PollOperatorsResponse.addError(builder, errorOffset);
+  PollOperatorsResponse.addOperators(builder, operatorsOffset);
+  PollOperatorsResponse.addPollMs(builder, pollMs);
+  return PollOperatorsResponse.endPollOperatorsResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):PollOperatorsResponse {
+  return PollOperatorsResponse.getRootAsPollOperatorsResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
 

@@ -1,0 +1,38 @@
+import type { Operator } from '../../wire/messages.js'
+import type { OperatorRecord } from '../../wire/schedule-messages.js'
+import type { PendingOperator } from './operators.js'
+
+export const historyMax = 4_096
+
+/** An OperatorRecord that does not grow old. */
+export interface OperatorNote extends Omit<OperatorRecord, 'startedMsAgo' | 'tookMs'> { readonly startedAtMs: number }
+
+function stepText(step: Operator): string {
+  if (step.kind === 'splitRegion') return `split at ${step.keys.length} keys`
+  if (step.kind === 'mergeRegion') return `merge into region ${step.target}`
+  if (step.kind === 'changePeers') return step.peers.map(({ storeId, role }) => `${role} on store ${storeId}`).join(' and ')
+  const verbs = { addLearner: 'add learner on', promoteLearner: 'promote on', removePeer: 'remove from', transferLeader: 'leader to' }
+  return `${verbs[step.kind]} store ${step.peer.storeId}`
+}
+
+export function noteOf(pending: PendingOperator, status: string, detail = ''): OperatorNote {
+  const { operator: { regionId }, name, source, by = source, reason, steps, at, startedAtMs } = pending
+  const stepsDone = status === 'done' ? steps.length : at
+  return { regionId, name, by, reason, steps: steps.map(stepText), stepsDone, status, detail, startedAtMs }
+}
+
+export function recordOf({ startedAtMs, ...rest }: OperatorNote, nowMs: number, endedAtMs = nowMs): OperatorRecord {
+  return { ...rest, startedMsAgo: Math.round(nowMs - startedAtMs), tookMs: Math.round(endedAtMs - startedAtMs) }
+}
+
+/** The operators that ended last, in this leadership. */
+export class OperatorHistory {
+  readonly #ended: { readonly note: OperatorNote; readonly atMs: number }[] = []
+
+  add(note: OperatorNote, atMs: number): void { if (this.#ended.push({ note, atMs }) > historyMax) this.#ended.shift() }
+
+  /** The newest first. */
+  list(isWanted: (note: OperatorNote) => boolean, nowMs: number): readonly OperatorRecord[] {
+    return this.#ended.filter(({ note }) => isWanted(note)).map(({ note, atMs }) => recordOf(note, nowMs, atMs)).reverse()
+  }
+}

@@ -1,0 +1,105 @@
+import type { StoreId } from '../../../common/ids.js'
+import type { RegionRecord } from '../region-record.js'
+import type { Decisions } from './decisions.js'
+import { requestsOf } from './hot-regions.js'
+import { Leveller } from './leveller.js'
+import type { Measure } from './leveller.js'
+import { moveLeader, moveReplica, transferLeader } from './moves.js'
+import type { Round, Scheduler } from './round.js'
+import { meanOf } from './store-sums.js'
+import type { StoreSums } from './store-sums.js'
+
+/** Reads and writes are work for the leader; written bytes for each replica. */
+type Load = 'requests' | 'writtenBytes'
+
+/** Per second. A store that has less is not hot, however idle the others are. */
+const loadMin: Readonly<Record<Load, number>> = { requests: 500, writtenBytes: 1 << 20 }
+/** Of the mean: a store is hot above the first, is relieved down to the second, and other schedulers fill it up to the third. */
+const hotRatio = 1.2
+const relievedRatio = 1.05
+const guardedRatio = 1.15
+const candidatesMax = 64
+
+const storesOf = (round: Round, load: Load): readonly StoreSums[] => load === 'requests' ? round.leading : round.serving
+
+function loadOf(round: Round, region: RegionRecord, load: Load): number {
+  const { heat } = round.cluster
+  const flow = heat.flowOf(region)
+  if (load === 'writtenBytes') return flow?.writtenBytes ?? 0
+  if (flow !== undefined) return requestsOf(flow)
+  const leader = round.leaderOf(region)
+  return leader === undefined ? 0 : heat.restOn(leader.storeId) / Math.max(1, leader.leaders)
+}
+
+/**
+ * From this load on a region is worth moving off a hot store: if it is nearly the store's average region, or 2 % of an average store.
+ * Other schedulers bring such a store only regions well below it, so the two never pass the same ones back and forth.
+ */
+const notableLoad = (store: StoreSums, load: Load, mean: number): number =>
+  Math.min(0.02 * mean, 0.9 * store[load] / Math.max(1, load === 'requests' ? store.leaders : store.view.regions))
+
+/** For other schedulers: why a move would be undone by this one. */
+export function heatGuard(round: Round, load: Load): NonNullable<Measure['refusal']> {
+  if (!round.cluster.settings().isOn('balance-hot-region')) return () => undefined
+  const mean = meanOf(storesOf(round, load), store => store[load])
+  return (region, to) => {
+    const added = loadOf(round, region, load)
+    const isHarmless = to[load] + added <= Math.max(guardedRatio * mean, loadMin[load]) || added <= 0.75 * notableLoad(to, load, mean)
+    return isHarmless ? undefined : `with it store ${to.storeId} would be hot`
+  }
+}
+
+/**
+ * Hot read and hot write. Stores are hot, not regions: many lukewarm regions count as much as one hot one. The cheapest cure comes
+ * first, a transfer to a follower; data moves only for heat that outlasts it.
+ */
+export class BalanceHot implements Scheduler {
+  readonly #hotSinceMs: Record<Load, Map<StoreId, number>> = { requests: new Map(), writtenBytes: new Map() }
+  readonly #transfers = new Leveller(transferLeader, round => this.#measure(round, 'requests', 0.5))
+  readonly #leaderMoves = new Leveller(moveLeader, round => this.#measure(round, 'requests', 1))
+  readonly #replicaMoves = new Leveller(moveReplica, round => this.#measure(round, 'writtenBytes', 1))
+
+  run(round: Round, decisions: Decisions): string {
+    this.#watch(round, 'requests')
+    this.#watch(round, 'writtenBytes')
+    const requests = this.#transfers.run(round, decisions)
+    this.#leaderMoves.run(round, decisions)
+    return `${requests}; ${this.#replicaMoves.run(round, decisions)}`
+  }
+
+  explain(round: Round, region: RegionRecord): readonly string[] {
+    return round.cluster.heat.flowOf(region) === undefined ? ['it is not among the busiest'] : this.#transfers.explain(round, region)
+  }
+
+  /** A store that is being filled gets its share of the load with its share of the regions. */
+  #stores(round: Round, load: Load): readonly StoreSums[] {
+    return storesOf(round, load).filter(store => !round.cluster.isPreparing(store.storeId))
+  }
+
+  #watch(round: Round, load: Load): void {
+    const stores = this.#stores(round, load)
+    const bound = Math.max(loadMin[load], hotRatio * meanOf(stores, store => store[load]))
+    const before = this.#hotSinceMs[load]
+    const hot = stores.filter(store => store[load] > bound)
+    this.#hotSinceMs[load] = new Map(hot.map(({ storeId }) => [storeId, before.get(storeId) ?? round.nowMs]))
+  }
+
+  /** @param patience  for how many cooldowns a store has to be hot */
+  #measure(round: Round, load: Load, patience: number): Measure {
+    const stores = this.#stores(round, load)
+    const mean = meanOf(stores, store => store[load])
+    const weight = (region: RegionRecord): number => loadOf(round, region, load)
+    const isLongHot = ({ storeId }: StoreSums): boolean =>
+      round.nowMs - (this.#hotSinceMs[load].get(storeId) ?? Infinity) >= patience * round.cluster.config.cooldownMs
+    return {
+      name: load === 'requests' ? 'requests' : 'written bytes', stores, weight,
+      score: (store, added) => store[load] + added,
+      isUneven: (from, to, isLevelling) =>
+        to[load] < mean && from[load] > Math.max(loadMin[load], relievedRatio * mean) && (isLevelling || isLongHot(from)),
+      candidates: from => from.hot.filter(region => load === 'writtenBytes' || region.leaderStore === from.storeId)
+        .sort((left, right) => weight(right) - weight(left)).slice(0, candidatesMax),
+      regionRefusal: (region, from) => weight(region) >= notableLoad(from, load, mean) ? undefined : 'its load is too small to matter',
+      text: store => load === 'requests' ? `${store.requests} requests/s` : `${Math.round(store.writtenBytes / 1024)} KiB/s`,
+    }
+  }
+}

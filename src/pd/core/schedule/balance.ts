@@ -1,0 +1,83 @@
+/** balance-leader and balance-region. */
+import type { RegionRecord } from '../region-record.js'
+import { weightOf } from '../store-regions.js'
+import { heatGuard } from './balance-hot.js'
+import { spaceAfter } from './filters.js'
+import { Leveller } from './leveller.js'
+import type { Measure } from './leveller.js'
+import { moveReplica, transferLeader } from './moves.js'
+import type { Round, Scheduler } from './round.js'
+import { isInRange } from './scatter-range.js'
+import { meanOf } from './store-sums.js'
+import type { StoreSums } from './store-sums.js'
+
+/** Balancing begins where two stores differ by more than this share of the higher one, and goes on down to that one. */
+const beginShare = 0.05
+const endShare = 0.02
+/** Of the cooldown, after a split. Who cuts a few regions may want to place them next; nobody does that with hundreds. */
+const splitShares = { ofFew: 1 / 2, ofMany: 1 / 20 }
+const fewRegionsMax = 256
+/** Regions of one store that are looked at for one move. */
+const sampleSize = 8
+/** At the low-space line a store's data weighs so many times as much as on an empty disk. */
+const spaceFactorMax = 100
+
+/** @param unit  the score of an average region */
+function exceedsTolerance({ cluster }: Round, high: number, low: number, unit: number, isLevelling: boolean): boolean {
+  return high - low > (isLevelling ? Math.max(unit, endShare * high) : Math.max(cluster.config.tolerantRegions * unit, beginShare * high))
+}
+
+function regionRefusal({ cluster, ranges, nowMs }: Round, region: RegionRecord): string | undefined {
+  const range = ranges.find(one => isInRange(region, one))
+  const share = cluster.tree.size > fewRegionsMax ? splitShares.ofMany : splitShares.ofFew
+  return range === undefined ? cluster.cooldowns.refusal(region.regionId, 'split', nowMs, share) : `it is left to ${range.name}`
+}
+
+export const balanceLeader = (): Scheduler => new Leveller(transferLeader, (round): Measure => ({
+  name: 'leaders',
+  stores: round.leading,
+  score: (store, added) => store.leaders + added,
+  weight: () => 1,
+  isUneven: (from, to, isLevelling) => exceedsTolerance(round, from.leaders, to.leaders, 1, isLevelling),
+  // Among many stores few regions of the source have a replica on the lowest one.
+  candidates: (from, lowest) => {
+    const followed = round.sample(lowest, 'followed', sampleSize)
+    const leadersOf = (region: RegionRecord): number => round.leaderOf(region)?.leaders ?? 0
+    return [...followed, ...round.sample(from, 'led', sampleSize)].sort((left, right) => leadersOf(right) - leadersOf(left))
+  },
+  regionRefusal: region => regionRefusal(round, region),
+  refusal: heatGuard(round, 'requests'),
+  text: store => `${store.leaders} leaders`,
+}))
+
+/** 1 up to high-space-ratio, then ever more steeply: disks of any size fill alike at first, and reach the low-space line together. */
+function spaceFactor(round: Round, store: StoreSums, added: number): number {
+  const { highSpaceRatio, lowSpaceRatio } = round.cluster.config
+  const { capacityBytes, availableBytes } = spaceAfter(round, store, added)
+  const used = capacityBytes === 0 ? 0 : 1 - availableBytes / capacityBytes
+  if (used >= lowSpaceRatio) return spaceFactorMax
+  return used <= highSpaceRatio ? 1 : Math.min(spaceFactorMax, (lowSpaceRatio - highSpaceRatio) / (lowSpaceRatio - used))
+}
+
+export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round): Measure => {
+  const stores = round.serving
+  const regionWeight = meanOf(stores, store => store.weight) / Math.max(Number.EPSILON, meanOf(stores, store => store.view.regions))
+  // Stores are sorted by it again and again.
+  const factors = new Map(stores.map(store => [store, spaceFactor(round, store, 0)]))
+  const factorOf = (store: StoreSums): number => factors.get(store) ?? 1
+  const score: Measure['score'] = (store, added) =>
+    (store.weight + added) * (added === 0 ? factorOf(store) : spaceFactor(round, store, added))
+  const heatRefusal = heatGuard(round, 'writtenBytes')
+  return {
+    name: 'replicas', stores, score, weight: weightOf,
+    isUneven: (from, to, isLevelling) => exceedsTolerance(round, score(from, 0), score(to, 0), regionWeight * factorOf(to), isLevelling),
+    // Followers first: no client notices their move.
+    candidates: from => [...round.sample(from, 'followed', sampleSize), ...round.sample(from, 'led', sampleSize)],
+    regionRefusal: region => regionRefusal(round, region),
+    // One region changes the score of a filling disk by much: what it has just given away must not come back.
+    refusal: (region, to, from) => factorOf(from) === 1 && spaceFactor(round, to, weightOf(region)) > 1 && 2 * score(to, 0) > score(from, 0)
+      ? `store ${to.storeId} would be beyond high-space-ratio` : heatRefusal(region, to, from),
+    moved: (from, to) => { for (const store of [from, to]) factors.set(store, spaceFactor(round, store, 0)) },
+    text: store => `${Math.round(store.weight / 2 ** 20)} MiB${factorOf(store) > 1 ? ' on a disk beyond high-space-ratio' : ''}`,
+  }
+})

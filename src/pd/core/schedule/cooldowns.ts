@@ -1,0 +1,35 @@
+import type { RegionId } from '../../../common/ids.js'
+
+export type Change = 'leader' | 'replica' | 'split' | 'failure'
+
+const texts = { leader: 'its leader changed', replica: 'its replicas changed', split: 'it was split', failure: 'a move of it failed' }
+
+/** What has just changed is left alone by balance: somebody may have wanted it so, and its figures are not settled yet. */
+export class Cooldowns {
+  /** Each in the order of time. */
+  readonly #changedAtMs: Record<Change, Map<RegionId, number>> =
+    { leader: new Map(), replica: new Map(), split: new Map(), failure: new Map() }
+
+  constructor(readonly cooldownMs: number) {}
+
+  changed(region: RegionId, change: Change, nowMs: number): void {
+    this.#changedAtMs[change].delete(region)
+    this.#changedAtMs[change].set(region, nowMs)
+  }
+
+  /** @param share  of the cooldown that has to pass */
+  refusal(region: RegionId, change: Change, nowMs: number, share = 1): string | undefined {
+    const agoMs = nowMs - (this.#changedAtMs[change].get(region) ?? -Infinity)
+    const leftMs = share * this.cooldownMs - agoMs
+    return leftMs <= 0 ? undefined : `${texts[change]} ${Math.round(agoMs / 1_000)} s ago; it stays for ${Math.ceil(leftMs / 1_000)} s more`
+  }
+
+  expire(nowMs: number): void {
+    for (const times of Object.values(this.#changedAtMs)) {
+      for (const [region, atMs] of times) {
+        if (nowMs - atMs < this.cooldownMs) break
+        times.delete(region)
+      }
+    }
+  }
+}

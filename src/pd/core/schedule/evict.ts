@@ -1,0 +1,48 @@
+/** evict-leader, evict-slow-store and evict-stopping-store; and their opposite, grant-leader. None of them waits for a cooldown. */
+import type { StoreId } from '../../../common/ids.js'
+import { planOf } from '../operator-steps.js'
+import type { RegionRecord } from '../region-record.js'
+import type { Decisions } from './decisions.js'
+import { busyRefusal, heirRefusal, leaderTargetRefusal, transferRefusal } from './filters.js'
+import { transferStep } from './moves.js'
+import type { Round, Scheduler } from './round.js'
+import type { StoreSums } from './store-sums.js'
+
+/** Transfers under way for one store. */
+const batchMax = 128
+
+/** @param idleText  the verdict while `storesOf` names none */
+export const evictLeaders = (storesOf: (round: Round) => readonly StoreId[], idleText: string): Scheduler => ({
+  run: (round, decisions) => storesOf(round).flatMap(id => round.stores.get(id) ?? []).map(store => {
+    const reason = round.cluster.conditions.leaderBar(store.storeId) ?? ''
+    for (const region of round.sample(store, 'led', batchMax)) if (store.transfers < batchMax) evict(round, decisions, region, reason)
+    return `${reason}; it leads ${round.cluster.tree.countsOf(store.storeId).leaders} regions`
+  }).join('; ') || idleText,
+})
+
+function evict(round: Round, decisions: Decisions, region: RegionRecord, reason: string): void {
+  const { regionId } = region
+  const pending = round.cluster.operators.pendingOf(regionId)
+  // A move for balance that waits for a raft snapshot gives way.
+  const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
+  if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
+  const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId, heirRefusal(round, region, to)))
+  // An eviction goes before what the placement rules prefer.
+  const heir = able.find(to => transferRefusal(round, region, to) === undefined) ?? able[0]
+  if (heir === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
+  else round.start(decisions, region, planOf(transferStep(region, heir)), reason)
+}
+
+export const grantLeaders = (id: StoreId): Scheduler => ({
+  run(round, decisions) {
+    const store: StoreSums = round.stores.get(id)!
+    const refusal = leaderTargetRefusal(round, store)
+    if (refusal !== undefined) return refusal
+    for (const region of round.sample(store, 'followed', batchMax)) {
+      if (store.transfers >= batchMax) break
+      if (!decisions.accepts(region.regionId, id, busyRefusal(round, region) ?? transferRefusal(round, region, store))) continue
+      round.start(decisions, region, planOf(transferStep(region, store)), `leaders are granted to store ${id}`)
+    }
+    return `store ${id} leads ${round.cluster.tree.countsOf(id).leaders} of its ${store.view.regions} regions`
+  },
+})

@@ -1,0 +1,107 @@
+/** Why a region or a store is no candidate; undefined: it is one. A *refusal* lasts; a *delay* is over when other moves are. */
+import { peerViewOf } from '../peer-view.js'
+import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
+import type { RegionRecord } from '../region-record.js'
+import { hasRoomFor, isLowSpace, spaceText } from '../store-space.js'
+import type { StoreSpace } from '../store-space.js'
+import type { Round } from './round.js'
+import { meanOf } from './store-sums.js'
+import type { StoreSums } from './store-sums.js'
+
+export function leaderlessRefusal({ cluster }: Round, region: RegionRecord): string | undefined {
+  return region.term > 0 && cluster.isLed(region) ? undefined : 'no leader of it has reported'
+}
+
+export function busyRefusal(round: Round, region: RegionRecord): string | undefined {
+  if (round.mergeTargets.has(region.regionId)) return 'a neighbour is being merged into it'
+  const pending = round.cluster.operators.pendingOf(region.regionId)
+  return pending === undefined ? leaderlessRefusal(round, region) : `${pending.name} is under way, by ${pending.by ?? pending.source}`
+}
+
+/** Replicas move only where all are well and as the rules want them. All else is the checker's. */
+export function illRefusal({ cluster: { config }, views }: Round, region: RegionRecord): string | undefined {
+  for (const peer of region.peers()) {
+    const { isHealthy, isLost, isPending } = peerViewOf(peer, region, views, config, true)
+    if (isLost || !isHealthy) return `its replica on store ${peer.storeId} ${isLost ? 'is to be replaced' : 'does not answer'}`
+    if (isPending) return `its replica on store ${peer.storeId} has not caught up`
+    if (peer.role !== 'voter' && peer.role !== 'learner') return 'its members are changing'
+  }
+  return regionViolations(region, views, config, rulesOf(config, region.peerCount))[0]
+}
+
+export function absenceRefusal({ storeId, view: { meta, liveness } }: StoreSums): string | undefined {
+  if (meta.state !== 'up') return `store ${storeId} is ${meta.state}`
+  return liveness === 'up' ? undefined : `store ${storeId} is ${liveness}`
+}
+
+// —— leaders
+
+export function leaderTargetRefusal(round: Round, store: StoreSums): string | undefined {
+  const { conditions } = round.cluster
+  const { storeId, view } = store
+  const refusal = absenceRefusal(store) ?? conditions.leaderBar(storeId)
+  if (refusal !== undefined) return refusal
+  if (view.space.isDiskFull) return `store ${storeId} has a full disk`
+  const share = conditions.slow.shareOf(storeId, round.nowMs)
+  const hasEnough = share < 1 && store.leaders >= share * meanOf(round.serving, one => one.leaders)
+  return hasEnough ? `store ${storeId} was slow, and gets its leaders back gradually` : undefined
+}
+
+/** Whatever the placement rules prefer: could this store take the lead now? */
+export function heirRefusal(round: Round, region: RegionRecord, store: StoreSums): string | undefined {
+  const { storeId } = store
+  const peer = region.peerOn(storeId)
+  if (peer?.role !== 'voter') return `store ${storeId} has no voter of it`
+  if (region.down.some(down => down.peerId === peer.peerId)) return `its replica on store ${storeId} does not answer`
+  if (region.pending.includes(peer.peerId)) return `its replica on store ${storeId} has not caught up`
+  return leaderTargetRefusal(round, store) ?? round.cluster.conditions.doubtOf(storeId)
+}
+
+export function grantRefusal({ cluster }: Round, { leaderStore: store }: RegionRecord): string | undefined {
+  return store !== undefined && cluster.conditions.isGranted(store) ? `leaders are granted to store ${store}` : undefined
+}
+
+export function transferRefusal(round: Round, region: RegionRecord, to: StoreSums): string | undefined {
+  return heirRefusal(round, region, to) ?? grantRefusal(round, region)
+    ?? leaderRefusal(region, region.peerOn(to.storeId)!, round.views, round.cluster.config)
+}
+
+export function transferDelay({ cluster: { config, conditions } }: Round, { storeId, transfers }: StoreSums): string | undefined {
+  return transfers < config.leaderScheduleLimit ? conditions.doubtOf(storeId)
+    : `store ${storeId} has ${transfers} transfers under way (leader-schedule-limit)`
+}
+
+// —— replicas
+
+/** Its disk with the moves since its last report and those under way, and with so many bytes more. */
+export function spaceAfter({ cluster }: Round, { storeId, view: { space }, weight }: StoreSums, bytes: number): StoreSpace {
+  const { capacityBytes, availableBytes, reserveBytes, isDiskFull } = space
+  const coming = weight - cluster.reportedWeight(storeId) + bytes
+  return { capacityBytes, availableBytes: availableBytes - coming, reserveBytes, isDiskFull }
+}
+
+export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0): string | undefined {
+  const { storeId, view } = store
+  const { conditions, config } = round.cluster
+  const space = spaceAfter(round, store, bytes)
+  const isShort = isLowSpace(space, view.regions, config) || !hasRoomFor(space, 0)
+  return absenceRefusal(store) ?? conditions.ailment(storeId)
+    ?? (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : undefined)
+}
+
+export function moveDelay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined {
+  const { cluster: { config }, moving } = round
+  return moving < config.regionScheduleLimit ? storeDelay(round, store, way) : `${moving} replicas are being moved (region-schedule-limit)`
+}
+
+export function storeDelay({ cluster, nowMs }: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined {
+  const { config, limits, liveness, priority, conditions, joiningOn } = cluster
+  const { storeId } = store
+  if (way === 'add' && store.view.isBusy) return `store ${storeId} is busy`
+  const moves = way === 'add' ? store.incoming + joiningOn(storeId) : store.outgoing
+  if (moves >= config.maxPendingPeers) return `store ${storeId} has ${moves} moves under way (max-pending-peer-count)`
+  const stats = liveness.statsOf(storeId)
+  const snapshots = Math.max(stats?.snapshotsReceiving ?? 0, stats?.snapshotsSending ?? 0)
+  if (snapshots >= config.maxSnapshots) return `store ${storeId} has ${snapshots} raft snapshots under way (max-snapshot-count)`
+  return conditions.doubtOf(storeId) ?? priority.refusal(0, nowMs) ?? limits.refusal(storeId, way, nowMs)
+}

@@ -1,0 +1,72 @@
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import { busiestMax } from '../../../wire/schedule-messages.js'
+import type { Flow, RegionFlow, StoreLoad } from '../../../wire/schedule-messages.js'
+import type { RegionRecord } from '../region-record.js'
+import type { RegionTree } from '../region-tree.js'
+
+/** A new leader needs so long until clients have found it and its average is that of the region. */
+const settleMs = 6_000
+/** What no store has confirmed for so long is forgotten: twice the longest interval of their heartbeats. */
+const staleMs = 120_000
+
+export const requestsOf = ({ reads, writes }: Flow): number => reads + writes
+
+interface Heat {
+  readonly flow: RegionFlow
+  readonly heardAtMs: number
+  readonly movedAtMs: number
+}
+
+/**
+ * The busiest regions, from the heartbeats of stores, whether a scheduler looks at them or not. Heat belongs to the region, so it
+ * moves with the leader at once and is counted once, however old the reports of the two stores are.
+ */
+export class HotRegions {
+  readonly #tree: RegionTree
+  /** By the store that leads them. */
+  readonly #heat = new Map<StoreId, Map<RegionId, Heat>>()
+  /** Requests a second for all regions that a store did not name. */
+  readonly #rest = new Map<StoreId, number>()
+
+  constructor(tree: RegionTree) { this.#tree = tree }
+
+  heard(store: StoreId, load: StoreLoad, nowMs: number): void {
+    const named = load.busiest.slice(0, busiestMax)
+    const heat = new Map([...this.#heat.get(store) ?? []].filter(([, { movedAtMs }]) => nowMs - movedAtMs < settleMs))
+    let rest = named.reduce((sum, flow) => sum - requestsOf(flow), requestsOf(load))
+    for (const [id, { flow }] of heat) if (!named.some(one => one.regionId === id)) rest -= requestsOf(flow)
+    for (const flow of named) {
+      if (heat.has(flow.regionId) || this.#tree.byId(flow.regionId)?.leaderStore !== store) continue
+      heat.set(flow.regionId, { flow, heardAtMs: nowMs, movedAtMs: -Infinity })
+    }
+    this.#heat.set(store, heat)
+    this.#rest.set(store, Math.max(0, rest))
+  }
+
+  leaderMoved(region: RegionId, from: StoreId, to: StoreId, nowMs: number): void {
+    const heat = this.#heat.get(from)?.get(region)
+    if (heat === undefined) return
+    this.#heat.get(from)?.delete(region)
+    this.#heat.get(to)?.set(region, { ...heat, movedAtMs: nowMs })
+  }
+
+  forget(store: StoreId): void {
+    this.#heat.delete(store)
+    this.#rest.delete(store)
+  }
+
+  restOn(store: StoreId): number { return this.#rest.get(store) ?? 0 }
+
+  flowOf({ regionId, leaderStore }: RegionRecord): Flow | undefined {
+    return leaderStore === undefined ? undefined : this.#heat.get(leaderStore)?.get(regionId)?.flow
+  }
+
+  each(nowMs: number, visit: (region: RegionRecord, flow: RegionFlow, leader: StoreId) => void): void {
+    for (const [store, heat] of this.#heat) {
+      for (const { flow, heardAtMs } of heat.values()) {
+        const region = this.#tree.byId(flow.regionId)
+        if (region?.leaderStore === store && nowMs - heardAtMs < staleMs) visit(region, flow, store)
+      }
+    }
+  }
+}

@@ -1,0 +1,182 @@
+import type { StoreId } from '../../../common/ids.js'
+import type { RegionRecord } from '../region-record.js'
+import type { Decisions } from './decisions.js'
+import type { Move } from './moves.js'
+import type { Round, Scheduler } from './round.js'
+import { meanOf } from './store-sums.js'
+import type { StoreSums } from './store-sums.js'
+
+/** Something that stores should have equally much of, in one round. */
+export interface Measure {
+  /** For people, in the plural. */
+  readonly name: string
+  /** Those that take part. */
+  readonly stores: readonly StoreSums[]
+  /** @param added  with so much more of `weight`; may be negative */
+  score(store: StoreSums, added: number): number
+  weight(region: RegionRecord): number
+  /** Is the difference worth a move? While levelling is under way a smaller one is, so that it does not end at the edge of beginning. */
+  isUneven(from: StoreSums, to: StoreSums, isLevelling: boolean): boolean
+  /** Some regions to look at, the best first. */
+  candidates(from: StoreSums, lowest: StoreSums): readonly RegionRecord[]
+  regionRefusal(region: RegionRecord, from: StoreSums): string | undefined
+  refusal?(region: RegionRecord, to: StoreSums, from: StoreSums): string | undefined
+  /** For sums that are not the round's. */
+  moved?(from: StoreSums, to: StoreSums): void
+  text(store: StoreSums): string
+}
+
+/** What one run costs at most: sources that are tried, and pairs of region and target that are judged. */
+const sourcesMax = 32
+const pairsMax = 1_024
+/** Levelling is over when for so long nothing was moved and nothing waited. */
+const levellingMs = 10_000
+/** A target must stay below where the source was even if the region is so much heavier than is known: nothing is worth moving back. */
+const weightMargin = 1.25
+const explainedMax = 8
+
+interface Run {
+  readonly round: Round
+  readonly measure: Measure
+  readonly decisions: Decisions
+  readonly mean: number
+  pairs: number
+  delay: string | undefined
+}
+
+/** Moves from the stores that have most of a measure to those that have least. All balancing is this, with different measures. */
+export class Leveller implements Scheduler {
+  readonly #move: Move
+  readonly #measure: (round: Round) => Measure
+  /** Sources of which nothing could be moved: the others have their turn before these are tried again. */
+  readonly #tried = new Set<StoreId>()
+  #busyAtMs = -Infinity
+
+  constructor(move: Move, measure: (round: Round) => Measure) {
+    this.#move = move
+    this.#measure = measure
+  }
+
+  run(round: Round, decisions: Decisions): string {
+    const measure = this.#measure(round)
+    const stores = ascending([...measure.stores], measure)
+    const [lowest, highest] = [stores[0], stores.at(-1)]
+    if (lowest === undefined || highest === undefined) return `no store can take ${measure.name}`
+    const span = spanText(measure, highest, lowest)
+    if (!this.#isUneven(round, measure, highest, lowest)) return `${measure.name} are within the tolerance: ${span}`
+    const run: Run = { round, measure, decisions, mean: meanOf(stores, store => measure.score(store, 0)), pairs: 0, delay: undefined }
+    const moves = this.#level(run, stores)
+    if (moves > 0) return `${measure.name} are being moved: ${span}`
+    if (run.delay === undefined) return `${measure.name} are uneven, and none of those looked at can move: ${span}`
+    if (round.nowMs - this.#busyAtMs < levellingMs) this.#busyAtMs = round.nowMs
+    return `${measure.name} are uneven: ${span}; it waits: ${run.delay}`
+  }
+
+  #isUneven({ nowMs }: Round, measure: Measure, from: StoreSums, to: StoreSums): boolean {
+    return measure.isUneven(from, to, nowMs - this.#busyAtMs < levellingMs)
+  }
+
+  #level(run: Run, stores: StoreSums[]): number {
+    const { round, measure, decisions } = run
+    const able = stores.filter(store => decisions.accepts(0, store.storeId, this.#move.targetRefusal(round, store)))
+    let moves = 0
+    for (let left = sourcesMax; left > 0 && run.pairs < pairsMax; left--) {
+      const highest = ascending(stores, measure).at(-1)!
+      const targets = this.#ready(run, ascending(able, measure).filter(to => this.#isUneven(round, measure, highest, to)), 'add')
+      const [lowest] = targets
+      if (lowest === undefined) break
+      const sources = stores.filter(from => !this.#tried.has(from.storeId) && this.#isUneven(round, measure, from, lowest)).reverse()
+      const [source] = this.#ready(run, sources, 'remove', 1)
+      if (source === undefined) {
+        this.#tried.clear()
+        break
+      }
+      if (measure.candidates(source, lowest).some(region => this.#tryRegion(run, region, source, targets))) moves++
+      else this.#tried.add(source.storeId)
+    }
+    return moves
+  }
+
+  /**
+   * Those that need not wait. Nobody on the wrong side of the mean stands in for one that does: that move would have to be made again.
+   * @param stores  the best first
+   */
+  #ready(run: Run, stores: readonly StoreSums[], way: 'add' | 'remove', countMax = Infinity): readonly StoreSums[] {
+    const ready: StoreSums[] = []
+    let isAnyDelayed = false
+    for (const store of stores) {
+      const excess = run.measure.score(store, 0) - run.mean
+      if (ready.length === countMax || (isAnyDelayed && (way === 'add' ? excess >= 0 : excess <= 0))) break
+      const delay = this.#move.delay(run.round, store, way)
+      if (run.decisions.accepts(0, store.storeId, delay)) ready.push(store)
+      else isAnyDelayed = true
+      run.delay ??= delay
+    }
+    return ready
+  }
+
+  #tryRegion(run: Run, region: RegionRecord, source: StoreSums, targets: readonly StoreSums[]): boolean {
+    const { round, measure, decisions } = run
+    const move = this.#move
+    // A candidate for a transfer may have been found at the target, and be led by any store.
+    const from = move.of === 'leader' ? round.leaderOf(region) : source
+    if (from === undefined || run.pairs++ >= pairsMax) return false
+    if (from !== source && (measure.score(from, 0) <= run.mean || move.delay(round, from, 'remove') !== undefined)) return false
+    if (!decisions.accepts(region.regionId, 0, this.#regionRefusal(round, measure, region, from))) return false
+    const to = this.#possible(region, targets).find(target => {
+      run.pairs++
+      return decisions.accepts(region.regionId, target.storeId, this.#refusal(round, measure, region, from, target))
+    })
+    const plan = to && move.plan(round, region, from, to)
+    if (to === undefined || plan === undefined) return false
+    round.start(decisions, region, plan, spanText(measure, from, to))
+    measure.moved?.(from, to)
+    this.#busyAtMs = round.nowMs
+    return true
+  }
+
+  /** A leadership goes to a store that has a replica, a replica to one that has none. */
+  #possible(region: RegionRecord, stores: readonly StoreSums[]): readonly StoreSums[] {
+    const [there, leader] = [region.peers().map(peer => peer.storeId), region.leaderStore]
+    return stores.filter(({ storeId }) => storeId !== leader && there.includes(storeId) === (this.#move.of === 'leader'))
+  }
+
+  #regionRefusal(round: Round, measure: Measure, region: RegionRecord, from: StoreSums): string | undefined {
+    const { cluster: { cooldowns }, nowMs } = round
+    return this.#move.regionRefusal(round, region) ?? measure.regionRefusal(region, from)
+      ?? cooldowns.refusal(region.regionId, 'failure', nowMs)
+      ?? (this.#move.of === 'replica' ? cooldowns.refusal(region.regionId, 'replica', nowMs) : undefined)
+      ?? (region.leaderStore === from.storeId ? cooldowns.refusal(region.regionId, 'leader', nowMs) : undefined)
+  }
+
+  #refusal(round: Round, measure: Measure, region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined {
+    if (!this.#isUneven(round, measure, from, to)) return `no move is called for: ${spanText(measure, from, to)}`
+    if (measure.score(to, weightMargin * measure.weight(region)) >= measure.score(from, 0)) {
+      return `with it store ${to.storeId} would be no better off than store ${from.storeId} is`
+    }
+    return measure.refusal?.(region, to, from) ?? this.#move.refusal(round, region, from, to)
+  }
+
+  explain(round: Round, region: RegionRecord): readonly string[] {
+    const measure = this.#measure(round)
+    const move = this.#move
+    const stores = ascending([...round.stores.values()].filter(({ view }) => view.meta.state !== 'tombstone'), measure)
+    const from = move.of === 'leader' ? round.leaderOf(region) : stores.filter(one => region.peerOn(one.storeId) !== undefined).at(-1)
+    if (from === undefined) return ['no leader of it has reported']
+    const refusal = this.#regionRefusal(round, measure, region, from)
+    const targets = this.#possible(region, stores).slice(0, explainedMax)
+    if (refusal !== undefined || targets.length === 0) return [refusal ?? 'there is no other store for it']
+    return targets.map(to => {
+      const reason = move.targetRefusal(round, to) ?? this.#refusal(round, measure, region, from, to)
+        ?? move.delay(round, from, 'remove') ?? move.delay(round, to, 'add')
+      return `${move.of} from store ${from.storeId} to store ${to.storeId}: ${reason ?? 'it may be chosen'}`
+    })
+  }
+}
+
+/** Sorts in place. */
+const ascending = (stores: StoreSums[], measure: Measure): StoreSums[] =>
+  stores.sort((left, right) => measure.score(left, 0) - measure.score(right, 0))
+
+const spanText = (measure: Measure, high: StoreSums, low: StoreSums): string =>
+  `store ${high.storeId} has ${measure.text(high)}, store ${low.storeId} has ${measure.text(low)}`

@@ -1,0 +1,92 @@
+import { peerId } from '../../../common/ids.js'
+import type { PeerRef } from '../../../common/region.js'
+import type { Operator } from '../../../wire/messages.js'
+import { planOf, replacePlan } from '../operator-steps.js'
+import type { OperatorPlan } from '../operator-steps.js'
+import { moveRefusal } from '../placement.js'
+import type { RegionRecord } from '../region-record.js'
+import {
+  busyRefusal, grantRefusal, illRefusal, leaderTargetRefusal, moveDelay, replicaTargetRefusal, transferDelay, transferRefusal,
+} from './filters.js'
+import type { Round } from './round.js'
+import type { StoreSums } from './store-sums.js'
+
+/** One way to take something of a region from one store to another, with all that may speak against it. */
+export interface Move {
+  readonly of: 'leader' | 'replica'
+  targetRefusal(round: Round, to: StoreSums): string | undefined
+  delay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined
+  regionRefusal(round: Round, region: RegionRecord): string | undefined
+  refusal(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined
+  /** Nothing was refused. @returns undefined: no id is at hand */
+  plan(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): OperatorPlan | undefined
+}
+
+export const placeOf = ({ regionId, confVer, version }: RegionRecord): Pick<Operator, 'regionId' | 'epoch'> =>
+  ({ regionId, epoch: { confVer, version } })
+
+export const transferStep = (region: RegionRecord, to: StoreSums): Operator =>
+  ({ kind: 'transferLeader', ...placeOf(region), peer: region.peerOn(to.storeId)! })
+
+export const transferLeader: Move = {
+  of: 'leader',
+  targetRefusal: leaderTargetRefusal,
+  delay: transferDelay,
+  regionRefusal: busyRefusal,
+  refusal: (round, region, _from, to) => transferRefusal(round, region, to),
+  plan: (_round, region, _from, to) => planOf(transferStep(region, to)),
+}
+
+const placeRefusal: Move['refusal'] = (round, region, from, to) => replicaTargetRefusal(round, to, region.approximateBytes)
+  ?? moveRefusal(region, region.peerOn(from.storeId)!, to.view, round.views, round.cluster.config)
+
+function newPeer({ cluster }: Round, { storeId }: StoreSums): PeerRef | undefined {
+  const id = cluster.takeId()
+  return id === undefined ? undefined : { peerId: peerId(id), storeId, role: 'learner' }
+}
+
+/** The leader's replica moves, and leads there. For a moment there is a voter more: in a joint change a third one would take over. */
+export const moveLeader: Move = {
+  of: 'replica',
+  targetRefusal: (round, to) => replicaTargetRefusal(round, to) ?? leaderTargetRefusal(round, to),
+  delay: moveDelay,
+  regionRefusal: (round, region) => busyRefusal(round, region) ?? illRefusal(round, region),
+  refusal: (round, region, from, to) =>
+    grantRefusal(round, region) ?? leaderTargetRefusal(round, to) ?? placeRefusal(round, region, from, to),
+  plan(round, region, from, to) {
+    const [place, peer] = [placeOf(region), newPeer(round, to)]
+    return peer && {
+      name: 'moveLeader',
+      steps: [
+        { kind: 'addLearner', ...place, peer }, { kind: 'promoteLearner', ...place, peer },
+        { kind: 'transferLeader', ...place, peer: { ...peer, role: 'voter' } },
+        { kind: 'removePeer', ...place, peer: region.peerOn(from.storeId)! },
+      ],
+    }
+  },
+}
+
+const heirOf = (round: Round, region: RegionRecord): StoreSums | undefined =>
+  round.followersOf(region).find(store => transferRefusal(round, region, store) === undefined)
+
+const keepsLead = (round: Round, region: RegionRecord, from: StoreSums): boolean =>
+  region.leaderStore === from.storeId && heirOf(round, region) === undefined
+
+/** A learner catches up and takes the place of a replica. If that leads, it hands over before; where nobody else may lead, afterwards. */
+export const moveReplica: Move = {
+  ...moveLeader,
+  targetRefusal: replicaTargetRefusal,
+  refusal: (round, region, from, to) =>
+    keepsLead(round, region, from) ? moveLeader.refusal(round, region, from, to) : placeRefusal(round, region, from, to),
+  plan(round, region, from, to) {
+    if (keepsLead(round, region, from)) return moveLeader.plan(round, region, from, to)
+    const [name, place, old, peer] = ['moveReplica', placeOf(region), region.peerOn(from.storeId)!, newPeer(round, to)]
+    if (peer === undefined) return undefined
+    if (old.role === 'learner') {
+      return { name, steps: [{ kind: 'addLearner', ...place, peer }, { kind: 'removePeer', ...place, peer: old }] }
+    }
+    const peers: readonly PeerRef[] = [{ ...peer, role: 'voter' }, { ...old, role: 'learner' }]
+    const { steps } = replacePlan({ kind: 'changePeers', ...place, peers }, [peer])
+    return { name, steps: old.peerId === region.leaderId ? [transferStep(region, heirOf(round, region)!), ...steps] : steps }
+  },
+}

@@ -1,0 +1,123 @@
+import type { Random } from '../../../common/env.js'
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import type { OperatorPlan } from '../operator-steps.js'
+import type { Operators } from '../operators.js'
+import type { RegionRecord } from '../region-record.js'
+import type { RegionTree } from '../region-tree.js'
+import type { RepairPriority } from '../repair-priority.js'
+import type { ReplicaConfig } from '../replica-checker.js'
+import type { StoreLiveness } from '../store-liveness.js'
+import type { Part } from '../store-regions.js'
+import type { StoreView } from '../store-view.js'
+import type { ScheduleConfig } from './config.js'
+import type { Cooldowns } from './cooldowns.js'
+import type { Decisions } from './decisions.js'
+import type { HotRegions } from './hot-regions.js'
+import type { SchedulerEntry, SchedulingState } from './scheduling-state.js'
+import type { StoreConditions } from './store-conditions.js'
+import type { StoreLimits } from './store-limits.js'
+import { addInfluence, influenceOf, sumsOf } from './store-sums.js'
+import type { StoreSums } from './store-sums.js'
+
+/** What schedulers know and use, for as long as a leadership lasts. */
+export interface Cluster {
+  readonly config: ScheduleConfig & ReplicaConfig
+  readonly random: Random
+  readonly tree: RegionTree
+  readonly liveness: StoreLiveness
+  readonly operators: Operators
+  readonly heat: HotRegions
+  readonly conditions: StoreConditions
+  readonly cooldowns: Cooldowns
+  readonly limits: StoreLimits
+  readonly priority: RepairPriority
+  readonly settings: () => SchedulingState
+  /** Learners that are catching up on a store. */
+  readonly joiningOn: (store: StoreId) => number
+  /** What a store's replicas weighed when it last told of its disk. */
+  readonly reportedWeight: (store: StoreId) => number
+  readonly isPreparing: (store: StoreId) => boolean
+  /** By a store that confirms it. */
+  readonly isLed: (region: RegionRecord) => boolean
+  /** undefined: none at hand, soon there will be. */
+  readonly takeId: () => number | undefined
+  /** @returns or why the two are not merged */
+  readonly mergePlan: (source: RegionRecord, target: RegionRecord) => OperatorPlan | string
+  readonly start: (plan: OperatorPlan, reason: string) => void
+}
+
+export interface Scheduler {
+  /** Starts operators. @returns what it concludes, for people */
+  run(round: Round, decisions: Decisions): string
+  /** Why it moves a region now or does not, a sentence for each candidate. */
+  explain?(round: Round, region: RegionRecord): readonly string[]
+}
+
+/**
+ * One run of all schedulers. The sums are made anew each time from the region tree and the operators that live, and each operator that
+ * is started is added to them: no decision rests on figures that are older than PD's own acts.
+ */
+export class Round {
+  readonly stores: ReadonlyMap<StoreId, StoreSums>
+  /** Those that are up and answer. */
+  readonly serving: readonly StoreSums[]
+  /** Those of them among which leaders are balanced. */
+  readonly leading: readonly StoreSums[]
+  /** The ranges that have a scheduler of their own. */
+  readonly ranges: readonly SchedulerEntry[]
+  /** Regions that a neighbour is about to become part of. */
+  readonly mergeTargets = new Set<RegionId>()
+  #moving = 0
+
+  constructor(readonly cluster: Cluster, readonly views: ReadonlyMap<StoreId, StoreView>, readonly nowMs: number) {
+    const { tree, heat, operators, settings, conditions } = cluster
+    this.stores = sumsOf(views, tree, heat, nowMs)
+    this.serving = [...this.stores.values()].filter(({ view }) => view.meta.state === 'up' && view.liveness === 'up')
+    this.leading = this.serving.filter(({ storeId }) => conditions.leaderBar(storeId) === undefined && !conditions.isGranted(storeId))
+    this.ranges = settings().schedulers.filter(one => one.kind === 'scatter-range' && !one.isPaused)
+    for (const { steps, at, operator, source } of operators.all()) {
+      for (const step of steps) if (step.kind === 'mergeRegion') this.mergeTargets.add(step.target)
+      const region = tree.byId(operator.regionId)
+      if (region === undefined) continue
+      const influence = influenceOf(steps.slice(at), region)
+      addInfluence(this.stores, region, influence, heat)
+      if (source === 'scheduler') this.#moving += influence.removed.length
+    }
+  }
+
+  /** Replicas that schedulers are moving. */
+  get moving(): number { return this.#moving }
+
+  /** Others each time. */
+  sample({ storeId }: StoreSums, part: Part, count: number): readonly RegionRecord[] {
+    const { tree } = this.cluster
+    return tree.byStore.next(storeId, part, count).flatMap(id => tree.byId(id) ?? [])
+  }
+
+  leaderOf({ leaderStore }: RegionRecord): StoreSums | undefined {
+    return leaderStore === undefined ? undefined : this.stores.get(leaderStore)
+  }
+
+  /** The stores of all replicas but the leader's; that with the fewest leaders first. */
+  followersOf(region: RegionRecord): readonly StoreSums[] {
+    return region.peers().flatMap(peer => peer.peerId === region.leaderId ? [] : this.stores.get(peer.storeId) ?? [])
+      .sort((left, right) => left.leaders - right.leaders)
+  }
+
+  start(decisions: Decisions, region: RegionRecord, plan: OperatorPlan, reason: string): void {
+    const { limits, heat, start } = this.cluster
+    const influence = influenceOf(plan.steps, region)
+    const { added, removed, leader } = influence
+    start({ ...plan, by: decisions.scheduler }, reason)
+    addInfluence(this.stores, region, influence, heat)
+    this.#moving += removed.length
+    for (const store of added) limits.take(store, 'add', region.approximateBytes, this.nowMs)
+    for (const store of removed) limits.take(store, 'remove', region.approximateBytes, this.nowMs)
+    const leaders = leader === region.leaderStore ? [] : [region.leaderStore, leader].filter(store => store !== undefined)
+    const what = [
+      ...added.length === 0 ? [] : [`replica from store ${removed.join(', ')} to store ${added.join(', ')}`],
+      ...leaders.length === 0 ? [] : [`leader from store ${leaders.join(' to store ')}`],
+    ].join(', ') || plan.name
+    decisions.moved(region.regionId, [...added, ...removed, ...leaders], `region ${region.regionId}, ${what}: ${reason}`, this.nowMs)
+  }
+}

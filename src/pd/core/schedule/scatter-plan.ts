@@ -1,0 +1,61 @@
+import { peerId } from '../../../common/ids.js'
+import type { StoreId } from '../../../common/ids.js'
+import type { PeerRef } from '../../../common/region.js'
+import type { Operator } from '../../../wire/messages.js'
+import { replacePlan } from '../operator-steps.js'
+import { leaderRefusal, moveRefusal } from '../placement.js'
+import type { RegionRecord } from '../region-record.js'
+import { grantRefusal, leaderTargetRefusal, replicaTargetRefusal } from './filters.js'
+import { placeOf } from './moves.js'
+import type { Round } from './round.js'
+import type { StoreSums } from './store-sums.js'
+
+/** How many voters and leaders of a group of regions each store was given. */
+export type Tally = Record<'voters' | 'leaders', Map<StoreId, number>>
+
+export interface ScatterLayout {
+  readonly voters: readonly StoreId[]
+  readonly leader: StoreId
+}
+
+/** Each voter goes to the store that has fewest of the group, as far as the rules allow; among equals it stays. So does the leader. */
+export function scatterLayout(round: Round, region: RegionRecord, tally: Tally): ScatterLayout {
+  const { views, cluster: { config } } = round
+  const votersOn = ({ storeId }: PeerRef | StoreSums): number => tally.voters.get(storeId) ?? 0
+  const leadersOn = ({ storeId }: PeerRef): number => (tally.leaders.get(storeId) ?? 0) - (storeId === region.leaderStore ? 0.5 : 0)
+  const isGranted = grantRefusal(round, region) !== undefined
+  const free = round.serving
+    .filter(store => region.peerOn(store.storeId) === undefined)
+    .sort((left, right) => votersOn(left) - votersOn(right) || left.weight - right.weight)
+  let moved = region
+  for (const peer of votersOf(region).sort((left, right) => votersOn(right) - votersOn(left))) {
+    const leads = peer.peerId === region.leaderId
+    if (leads && isGranted) continue
+    const refusalOf = (store: StoreSums): string | undefined => replicaTargetRefusal(round, store, region.approximateBytes)
+      ?? (leads ? leaderTargetRefusal(round, store) : undefined) ?? moveRefusal(moved, peer, store.view, views, config)
+    const to = free.find(store => votersOn(store) < votersOn(peer) && refusalOf(store) === undefined)
+    if (to === undefined) continue
+    moved = moved.withPeers(moved.peers().map(one => one.peerId === peer.peerId ? { ...one, storeId: to.storeId } : one))
+  }
+  const mayLead = (peer: PeerRef): boolean =>
+    !isGranted && (leaderRefusal(moved, peer, views, config) ?? leaderTargetRefusal(round, round.stores.get(peer.storeId)!)) === undefined
+  const [leader = moved.leader!] = votersOf(moved).filter(mayLead).sort((left, right) => leadersOn(left) - leadersOn(right))
+  return { voters: votersOf(moved).map(peer => peer.storeId), leader: leader.storeId }
+}
+
+const votersOf = (region: RegionRecord): PeerRef[] => region.peers().filter(peer => peer.role === 'voter')
+
+/** @returns none: it is so already; undefined: no ids are at hand */
+export function scatterSteps(round: Round, region: RegionRecord, { voters, leader }: ScatterLayout): readonly Operator[] | undefined {
+  const coming: PeerRef[] = []
+  for (const storeId of voters.filter(store => region.peerOn(store) === undefined)) {
+    const id = round.cluster.takeId()
+    if (id === undefined) return undefined
+    coming.push({ peerId: peerId(id), storeId, role: 'voter' })
+  }
+  const place = placeOf(region)
+  const going = votersOf(region).filter(peer => !voters.includes(peer.storeId)).map((peer): PeerRef => ({ ...peer, role: 'learner' }))
+  const moves = coming.length === 0 ? [] : replacePlan({ kind: 'changePeers', ...place, peers: [...coming, ...going] }, coming).steps
+  const peer = [...region.peers(), ...coming].find(one => one.storeId === leader)!
+  return leader === region.leaderStore ? moves : [...moves, { kind: 'transferLeader', ...place, peer }]
+}

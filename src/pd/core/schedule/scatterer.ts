@@ -1,0 +1,117 @@
+import type { RegionId } from '../../../common/ids.js'
+import { scatterName } from '../../../wire/schedule-messages.js'
+import { historyMax } from '../operator-history.js'
+import type { OperatorHistory, OperatorNote } from '../operator-history.js'
+import type { RegionRecord } from '../region-record.js'
+import { Decisions } from './decisions.js'
+import { busyRefusal, illRefusal, storeDelay } from './filters.js'
+import type { Round } from './round.js'
+import { scatterLayout, scatterSteps } from './scatter-plan.js'
+import type { ScatterLayout, Tally } from './scatter-plan.js'
+
+/** No more than the history can tell the end of. */
+export const scatterQueueMax = historyMax
+const groupsMax = 64
+/** A group that nothing was added to for so long begins anew. */
+const groupMs = 3 * 60_000
+const regionsPerRound = 32
+/** A region that has no leader, is not whole or has another operator for so long is given up. */
+const unreadyMsMax = 60_000
+const attemptsMax = 3
+const reason = 'asked for'
+
+interface Job {
+  readonly tally: Tally
+  readonly askedAtMs: number
+  readyAtMs: number
+  attempts: number
+  /** Why it waits. */
+  detail: string
+  /** While its operator runs. */
+  layout: ScatterLayout | undefined
+}
+
+/** Spreads regions over the stores once, because somebody asks: before a load, after a split into many. They queue for the limits. */
+export class Scatterer {
+  readonly decisions = new Decisions(scatterName)
+  readonly #history: OperatorHistory
+  readonly #jobs = new Map<RegionId, Job>()
+  /** The one that was used last is the last. */
+  readonly #groups = new Map<string, { readonly tally: Tally; readonly atMs: number }>()
+
+  constructor(history: OperatorHistory) { this.#history = history }
+
+  get size(): number { return this.#jobs.size }
+  get waiting(): readonly OperatorNote[] {
+    return [...this.#jobs].filter(([, job]) => job.layout === undefined).map(([id, job]) => noteOf(id, job, 'waiting'))
+  }
+
+  /** @returns why not */
+  add(regionId: RegionId, group: string, nowMs: number): string | undefined {
+    if (this.#jobs.has(regionId)) return undefined
+    if (this.#jobs.size >= scatterQueueMax) return `${scatterQueueMax} regions wait to be scattered already`
+    const known = this.#groups.get(group)
+    const tally: Tally = known !== undefined && nowMs - known.atMs < groupMs ? known.tally : { voters: new Map(), leaders: new Map() }
+    this.#groups.delete(group)
+    this.#groups.set(group, { tally, atMs: nowMs })
+    if (this.#groups.size > groupsMax) this.#groups.delete(this.#groups.keys().next().value!)
+    this.#jobs.set(regionId, { tally, askedAtMs: nowMs, readyAtMs: nowMs, attempts: 0, detail: '', layout: undefined })
+    return undefined
+  }
+
+  run(round: Round): void {
+    const { nowMs, cluster: { tree } } = round
+    for (const [id, job] of [...this.#jobs].filter(([, one]) => one.layout === undefined).slice(0, regionsPerRound)) {
+      this.#jobs.delete(id)
+      const region = tree.byId(id)
+      const obstacle = region === undefined ? 'it is no more' : obstacleOf(round, region)
+      job.detail = obstacle ?? ''
+      const end = region !== undefined && obstacle === undefined ? this.#start(round, region, job)
+        : region === undefined || nowMs - job.readyAtMs >= unreadyMsMax ? 'refused' : undefined
+      if (end === undefined) this.#jobs.set(id, job)
+      else this.#history.add(noteOf(id, job, end), nowMs)
+    }
+  }
+
+  /** @returns done: it is where it should be */
+  #start(round: Round, region: RegionRecord, job: Job): 'done' | undefined {
+    job.readyAtMs = round.nowMs
+    const layout = scatterLayout(round, region, job.tally)
+    const coming = layout.voters.filter(id => region.peerOn(id) === undefined)
+    const [delay] = coming.flatMap(id => storeDelay(round, round.stores.get(id)!, 'add') ?? [])
+    const steps = delay === undefined ? scatterSteps(round, region, layout) : undefined
+    job.detail = delay ?? ''
+    if (steps === undefined) return undefined
+    count(job.tally, layout, 1)
+    const [first, ...rest] = steps
+    if (first === undefined) return 'done'
+    job.layout = layout
+    job.attempts++
+    round.start(this.decisions, region, { name: scatterName, steps: [first, ...rest] }, reason)
+    return undefined
+  }
+
+  /** Its operator has ended. */
+  onEnd(regionId: RegionId, outcome: string, nowMs: number): void {
+    const job = this.#jobs.get(regionId)
+    if (job?.layout === undefined) return
+    if (outcome !== 'done') count(job.tally, job.layout, -1)
+    if (outcome === 'done' || outcome === 'replaced' || job.attempts >= attemptsMax) this.#jobs.delete(regionId)
+    job.layout = undefined
+    job.readyAtMs = nowMs
+  }
+}
+
+/** Where each store has a replica only the leader can move, and the region need not be whole for that. */
+function obstacleOf(round: Round, region: RegionRecord): string | undefined {
+  const hasOtherStores = round.serving.some(store => region.peerOn(store.storeId) === undefined)
+  return busyRefusal(round, region) ?? (hasOtherStores ? illRefusal(round, region) : undefined)
+}
+
+function count({ voters, leaders }: Tally, layout: ScatterLayout, by: 1 | -1): void {
+  for (const store of layout.voters) voters.set(store, (voters.get(store) ?? 0) + by)
+  leaders.set(layout.leader, (leaders.get(layout.leader) ?? 0) + by)
+}
+
+const noteOf = (regionId: RegionId, { detail, askedAtMs }: Job, status: string): OperatorNote =>
+  ({ regionId, name: scatterName, by: scatterName, reason, steps: [], stepsDone: 0, status, detail, startedAtMs: askedAtMs })

@@ -1,0 +1,33 @@
+import { storeId } from '../../../common/ids.js'
+import type { StoreId } from '../../../common/ids.js'
+
+/** In the order in which they run: who comes first has the first choice of regions and places. */
+export const schedulerKinds = [
+  'evict-stopping-store', 'evict-slow-store', 'evict-leader', 'grant-leader', 'balance-hot-region', 'scatter-range', 'balance-leader',
+  'balance-region', 'shuffle-leader', 'shuffle-region', 'random-merge',
+] as const
+export type SchedulerKind = (typeof schedulerKinds)[number]
+
+export const defaultSchedulers: readonly SchedulerKind[] =
+  ['evict-stopping-store', 'evict-slow-store', 'balance-hot-region', 'balance-leader', 'balance-region']
+
+/** Of these kinds there may be several; what tells them apart ends their names. */
+const suffixes: Partial<Record<SchedulerKind, 'STORE' | 'NAME'>> =
+  { 'evict-leader': 'STORE', 'grant-leader': 'STORE', 'scatter-range': 'NAME' }
+const suffixPatterns = { STORE: /^-[1-9]\d{0,14}$/, NAME: /^-[\w.-]{1,64}$/, none: /^$/ }
+
+export const schedulerNamesText = schedulerKinds.map(kind => kind in suffixes ? `${kind}-${suffixes[kind]}` : kind).join(', ')
+
+export interface SchedulerName {
+  readonly name: string
+  readonly kind: SchedulerKind
+  /** Of evict-leader and grant-leader. */
+  readonly storeId: StoreId | undefined
+}
+
+/** @returns undefined: no scheduler can have this name */
+export function parseSchedulerName(name: string): SchedulerName | undefined {
+  const kind = schedulerKinds.find(one => name.startsWith(one))
+  if (kind === undefined || !suffixPatterns[suffixes[kind] ?? 'none'].test(name.substring(kind.length))) return undefined
+  return { name, kind, storeId: suffixes[kind] === 'STORE' ? storeId(Number(name.substring(kind.length + 1))) : undefined }
+}

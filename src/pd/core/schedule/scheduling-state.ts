@@ -1,0 +1,154 @@
+import { assert } from '../../../common/assert.js'
+import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import type { RequestError } from '../../../common/errors.js'
+import { storeId } from '../../../common/ids.js'
+import type { StoreId } from '../../../common/ids.js'
+import { err, ok } from '../../../common/result.js'
+import type { Result } from '../../../common/result.js'
+import type { StoreMeta } from '../../../wire/messages.js'
+import { defaultSchedulers, parseSchedulerName, schedulerKinds } from './scheduler-names.js'
+import type { SchedulerName } from './scheduler-names.js'
+
+/** Each may be repeated. */
+export type SchedulingChange =
+  /** start, end: key texts, of a scatter-range. */
+  | { readonly kind: 'add'; readonly name: string; readonly start: string; readonly end: string }
+  | { readonly kind: 'remove' | 'pause' | 'resume'; readonly name: string }
+  /** 0: as configured. */
+  | { readonly kind: 'limit'; readonly storeId: StoreId; readonly limit: number }
+  | { readonly kind: 'slow' | 'recovered'; readonly storeId: StoreId }
+
+export interface SchedulerEntry extends SchedulerName {
+  readonly start: string
+  readonly end: string
+  readonly isPaused: boolean
+}
+
+/** In pause and resume: all schedulers, and the checkers. */
+export const everything = 'all'
+const changeKinds = ['add', 'remove', 'pause', 'resume', 'limit', 'slow', 'recovered'] as const
+const rangesMax = 8
+
+type Stores = ReadonlyMap<StoreId, StoreMeta>
+
+/** Which schedulers run, and what they must not forget when another member leads: a part of PD's replicated state. */
+export class SchedulingState {
+  readonly #schedulers = new Map<string, SchedulerEntry>(defaultSchedulers.map(name => [name, entryOf(name, '', '')]))
+  readonly #limits = new Map<StoreId, number>()
+  #isPaused = false
+  #slowStore: StoreId | undefined
+  #isUntouched = true
+
+  get isUntouched(): boolean { return this.#isUntouched }
+  get isPaused(): boolean { return this.#isPaused }
+  /** Whose leaders evict-slow-store keeps away; one at a time. */
+  get slowStore(): StoreId | undefined { return this.#slowStore }
+
+  /** In the order in which they run. */
+  get schedulers(): readonly SchedulerEntry[] {
+    return [...this.#schedulers.values()].sort((left, right) =>
+      schedulerKinds.indexOf(left.kind) - schedulerKinds.indexOf(right.kind) || (left.name < right.name ? -1 : 1))
+  }
+
+  has(name: string): boolean { return this.#schedulers.has(name) }
+  /** It is there, and was not paused by name. */
+  isOn(name: string): boolean { return this.#schedulers.get(name)?.isPaused === false }
+  limitOf(store: StoreId): number | undefined { return this.#limits.get(store) }
+
+  apply(change: SchedulingChange, stores: Stores): Result<number, RequestError> {
+    const reason = change.kind === 'add' ? this.#conflict(entryOf(change.name, change.start, change.end), stores)
+      : 'storeId' in change ? storeMistake(change.storeId, stores) : undefined
+    if (reason !== undefined) return err({ kind: 'InvalidArgument', reason })
+    this.#isUntouched = false
+    switch (change.kind) {
+      case 'add': this.#schedulers.set(change.name, entryOf(change.name, change.start, change.end)); break
+      case 'remove': this.#schedulers.delete(change.name); break
+      case 'pause': case 'resume': this.#pause(change.name, change.kind === 'pause'); break
+      case 'slow': this.#slowStore ??= change.storeId; break
+      case 'recovered': if (this.#slowStore === change.storeId) this.#slowStore = undefined; break
+      case 'limit':
+        if (change.limit === 0) this.#limits.delete(change.storeId)
+        else this.#limits.set(change.storeId, change.limit)
+    }
+    if (!this.isOn('evict-slow-store')) this.#slowStore = undefined
+    return ok(0)
+  }
+
+  #pause(name: string, isPaused: boolean): void {
+    const known = this.#schedulers.get(name)
+    if (name === everything) this.#isPaused = isPaused
+    else if (known !== undefined) this.#schedulers.set(name, { ...known, isPaused })
+  }
+
+  /** Two schedulers must not pull in two ways. */
+  #conflict({ name, kind, storeId: store, start, end }: SchedulerEntry, stores: Stores): string | undefined {
+    const others = this.schedulers.filter(one => one.name !== name)
+    if (store !== undefined) {
+      const rival = others.find(one => one.storeId === store)
+      return rival === undefined ? storeMistake(store, stores) : `${name} contradicts ${rival.name}; remove that first`
+    }
+    const ranges = others.filter(one => one.kind === kind)
+    const rival = ranges.find(one => (end === '' || one.start < end) && (one.end === '' || start < one.end))
+    if (rival !== undefined) return `the keys of ${name} overlap those of ${rival.name}`
+    return ranges.length < rangesMax ? undefined : `at most ${rangesMax} ranges are scattered; remove one first`
+  }
+
+  /** The store is buried. */
+  forget(store: StoreId): void {
+    for (const one of this.#schedulers.values()) if (one.storeId === store) this.#schedulers.delete(one.name)
+    this.#limits.delete(store)
+    if (this.#slowStore === store) this.#slowStore = undefined
+  }
+
+  write(writer: ByteWriter): void {
+    writer.u8(Number(this.#isPaused)).uint(this.#slowStore ?? 0).uint(this.#schedulers.size)
+    for (const { name, start, end, isPaused } of this.schedulers) writer.text(name).text(start).text(end).u8(Number(isPaused))
+    writer.uint(this.#limits.size)
+    for (const [store, limit] of [...this.#limits].sort(([left], [right]) => left - right)) writer.uint(store).uint(limit)
+  }
+
+  /** @throws StorageError('corruption') */
+  read(reader: ByteReader): void {
+    this.#isUntouched = false
+    this.#isPaused = reader.u8() === 1
+    const slow = reader.uint()
+    this.#slowStore = slow === 0 ? undefined : storeId(slow)
+    this.#schedulers.clear()
+    for (let left = reader.uint(); left > 0; left--) {
+      const entry = entryOf(reader.text(), reader.text(), reader.text())
+      this.#schedulers.set(entry.name, { ...entry, isPaused: reader.u8() === 1 })
+    }
+    for (let left = reader.uint(); left > 0; left--) this.#limits.set(storeId(reader.uint()), reader.uint())
+  }
+}
+
+function entryOf(name: string, start: string, end: string): SchedulerEntry {
+  const parsed = parseSchedulerName(name)
+  assert(parsed !== undefined, 'the name of a scheduler was checked before it was proposed')
+  return { ...parsed, start, end, isPaused: false }
+}
+
+export function storeMistake(id: StoreId, stores: Stores): string | undefined {
+  const state = stores.get(id)?.state
+  if (state !== undefined) return state === 'tombstone' ? `store ${id} is a tombstone` : undefined
+  const ids = [...stores.values()].filter(one => one.state !== 'tombstone').map(one => one.storeId)
+  return `there is no store ${id}; there are ${ids.slice(0, 20).join(', ')}${ids.length > 20 ? ', …' : ''}`
+}
+
+export function writeSchedulingChange(writer: ByteWriter, change: SchedulingChange): void {
+  writer.u8(changeKinds.indexOf(change.kind))
+  if ('name' in change) writer.text(change.name)
+  else writer.uint(change.storeId)
+  if (change.kind === 'add') writer.text(change.start).text(change.end)
+  if (change.kind === 'limit') writer.uint(change.limit)
+}
+
+export function readSchedulingChange(reader: ByteReader): SchedulingChange {
+  const kind = reader.choice(changeKinds)
+  switch (kind) {
+    case 'add': return { kind, name: reader.text(), start: reader.text(), end: reader.text() }
+    case 'remove': case 'pause': case 'resume': return { kind, name: reader.text() }
+    case 'limit': return { kind, storeId: storeId(reader.uint()), limit: reader.uint() }
+    case 'slow': case 'recovered': return { kind, storeId: storeId(reader.uint()) }
+  }
+}

@@ -1,0 +1,83 @@
+import type { StoreId } from '../../../common/ids.js'
+import { slowMsMin } from '../../../wire/schedule-messages.js'
+import type { StoreLoad } from '../../../wire/schedule-messages.js'
+import type { SchedulingChange } from './scheduling-state.js'
+
+const slowScore = 100
+/** Between this and `slowScore` nothing changes, either way. */
+const wellScore = 50
+/** A store is slow when it takes so many times as long as the median of the others … */
+const slowFactor = 4
+/** … in all its reports over so long. */
+const confirmMs = 2_500
+
+type SlowVerdict = Extract<SchedulingChange, { kind: 'slow' | 'recovered' }>
+
+interface Pace extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
+  readonly score: number
+  readonly atMs: number
+  /** Since when all its reports say so; Infinity: the last one does not. */
+  readonly slowSinceMs: number
+  readonly wellSinceMs: number
+}
+
+/** Which store is much slower than the others, and when it is well again. Where all are slow, none is. */
+export class SlowStores {
+  readonly #paces = new Map<StoreId, Pace>()
+  readonly #recoveredAtMs = new Map<StoreId, number>()
+
+  constructor(readonly recoveryMs: number) {}
+
+  heard(store: StoreId, load: StoreLoad, atMs: number): void {
+    const [syncMs, applyMs] = [measured(load.syncMs), measured(load.applyMs)]
+    const ratio = Math.max(this.#ratio(store, 'syncMs', syncMs), this.#ratio(store, 'applyMs', applyMs))
+    const score = ratio === 0 ? 0 : Math.max(1, Math.min(slowScore, Math.floor(slowScore * ratio)))
+    const before = this.#paces.get(store)
+    this.#paces.set(store, {
+      syncMs, applyMs, score, atMs, slowSinceMs: score === slowScore ? Math.min(atMs, before?.slowSinceMs ?? atMs) : Infinity,
+      wellSinceMs: score < wellScore ? Math.min(atMs, before?.wellSinceMs ?? atMs) : Infinity,
+    })
+  }
+
+  /** To the latency from which on it is slow. 0: there is nobody at work to compare it with. */
+  #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number): number {
+    if (slowScore * ms < wellScore * slowMsMin[of]) return ms / slowMsMin[of]
+    const others = [...this.#paces].filter(([id, pace]) => id !== store && pace.syncMs > 0).map(([, pace]) => pace[of])
+    const median = others.sort((left, right) => left - right)[others.length >> 1]
+    return median === undefined ? 0 : ms / Math.max(slowMsMin[of], slowFactor * median)
+  }
+
+  /** 1 to 100; 0: not known. */
+  scoreOf(store: StoreId): number { return this.#paces.get(store)?.score ?? 0 }
+  isSlow(store: StoreId): boolean { return this.scoreOf(store) === slowScore }
+
+  /**
+   * @param evicted  as the replicated state has it
+   * @param isGone  such a store leads nothing anyway, and must not keep another from being evicted
+   */
+  next(evicted: StoreId | undefined, isGone: (store: StoreId) => boolean): SlowVerdict | undefined {
+    if (evicted !== undefined) {
+      const pace = this.#paces.get(evicted)
+      const isOver = isGone(evicted) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= this.recoveryMs)
+      return isOver ? { kind: 'recovered', storeId: evicted } : undefined
+    }
+    for (const [storeId, { atMs, slowSinceMs }] of this.#paces) {
+      if (atMs - slowSinceMs >= confirmMs && !isGone(storeId)) return { kind: 'slow', storeId }
+    }
+    return undefined
+  }
+
+  recovered(store: StoreId, nowMs: number): void { this.#recoveredAtMs.set(store, nowMs) }
+
+  /** How much of its share of leaders a store may have: from 0 when it has recovered, up to 1. */
+  shareOf(store: StoreId, nowMs: number): number {
+    return Math.min(1, (nowMs - (this.#recoveredAtMs.get(store) ?? -Infinity)) / this.recoveryMs)
+  }
+
+  forget(store: StoreId): void {
+    this.#paces.delete(store)
+    this.#recoveredAtMs.delete(store)
+  }
+}
+
+const measured = (ms: number): number => Number.isFinite(ms) && ms > 0 ? ms : 0

@@ -1,0 +1,95 @@
+import type { StoreId } from '../../../common/ids.js'
+import type { Operator } from '../../../wire/messages.js'
+import type { RegionRecord } from '../region-record.js'
+import type { RegionTree } from '../region-tree.js'
+import { weightOf } from '../store-regions.js'
+import type { StoreView } from '../store-view.js'
+import { requestsOf } from './hot-regions.js'
+import type { HotRegions } from './hot-regions.js'
+
+/** A store as it will be when all operators under way are done. */
+export interface StoreSums {
+  readonly storeId: StoreId
+  readonly view: StoreView
+  leaders: number
+  /** Of its replicas, in bytes (weightOf). */
+  weight: number
+  /** Per second: what its leaders are asked, and what is written to its replicas of hot regions. */
+  requests: number
+  writtenBytes: number
+  /** Under way: leaderships to or from it, replicas to it and away from it. */
+  transfers: number
+  incoming: number
+  outgoing: number
+  /** Hot regions that have a replica here now. */
+  readonly hot: RegionRecord[]
+}
+
+/** What steps will still change in a region. */
+export interface Influence {
+  readonly added: readonly StoreId[]
+  readonly removed: readonly StoreId[]
+  /** Who leads in the end. */
+  readonly leader: StoreId | undefined
+}
+
+export function influenceOf(steps: readonly Operator[], region: RegionRecord): Influence {
+  const storesOf = (kind: Operator['kind']): readonly StoreId[] =>
+    steps.flatMap(step => step.kind === kind && 'peer' in step ? step.peer.storeId : [])
+  return {
+    added: storesOf('addLearner').filter(store => region.peerOn(store) === undefined),
+    removed: storesOf('removePeer').filter(store => region.peerOn(store) !== undefined),
+    leader: storesOf('transferLeader').at(-1) ?? region.leaderStore,
+  }
+}
+
+/** As the stores are now. */
+export function sumsOf(
+  views: ReadonlyMap<StoreId, StoreView>, tree: RegionTree, heat: HotRegions, nowMs: number,
+): ReadonlyMap<StoreId, StoreSums> {
+  const sums = new Map<StoreId, StoreSums>()
+  for (const [storeId, view] of views) {
+    sums.set(storeId, {
+      storeId, view, leaders: tree.countsOf(storeId).leaders, weight: tree.byStore.weightOn(storeId),
+      requests: view.liveness === 'up' ? heat.restOn(storeId) : 0, writtenBytes: 0, transfers: 0, incoming: 0, outgoing: 0, hot: [],
+    })
+  }
+  heat.each(nowMs, (region, flow, leader) => {
+    for (let at = 0; at < region.peerCount; at++) {
+      const store = sums.get(region.storeAt(at))
+      if (store === undefined) continue
+      store.hot.push(region)
+      store.writtenBytes += flow.writtenBytes
+      if (store.storeId === leader) store.requests += requestsOf(flow)
+    }
+  })
+  return sums
+}
+
+export function addInfluence(sums: ReadonlyMap<StoreId, StoreSums>, region: RegionRecord, influence: Influence, heat: HotRegions): void {
+  const { added, removed, leader } = influence
+  const flow = heat.flowOf(region)
+  const shiftReplica = (id: StoreId, by: 1 | -1): void => {
+    const store = sums.get(id)
+    if (store === undefined) return
+    store.weight += by * weightOf(region)
+    store.writtenBytes += by * (flow?.writtenBytes ?? 0)
+    store[by > 0 ? 'incoming' : 'outgoing']++
+  }
+  const shiftLeader = (id: StoreId | undefined, by: 1 | -1): void => {
+    const store = id === undefined ? undefined : sums.get(id)
+    if (store === undefined) return
+    store.leaders += by
+    store.requests += flow === undefined ? 0 : by * requestsOf(flow)
+    // One that waits for a raft snapshot holds no place among the transfers.
+    if (added.length + removed.length === 0) store.transfers++
+  }
+  for (const id of added) shiftReplica(id, 1)
+  for (const id of removed) shiftReplica(id, -1)
+  if (leader === region.leaderStore) return
+  shiftLeader(region.leaderStore, -1)
+  shiftLeader(leader, 1)
+}
+
+export const meanOf = (stores: readonly StoreSums[], of: (store: StoreSums) => number): number =>
+  stores.reduce((sum, store) => sum + of(store), 0) / Math.max(1, stores.length)

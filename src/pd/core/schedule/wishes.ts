@@ -1,0 +1,43 @@
+import { storeId } from '../../../common/ids.js'
+import { limits } from '../../../common/limits.js'
+import { err, ok } from '../../../common/result.js'
+import type { Result } from '../../../common/result.js'
+import type { SchedulingWish } from '../../../wire/schedule-messages.js'
+import { keyText } from '../key-text.js'
+import { storeLimitMax } from './config.js'
+import { parseSchedulerName, schedulerNamesText } from './scheduler-names.js'
+import { everything } from './scheduling-state.js'
+import type { SchedulingChange, SchedulingState } from './scheduling-state.js'
+
+/** An engine key is longer than the key that it stands for. */
+const boundBytesMax = 2 * limits.keyBytesMax
+
+/** What a stranger sent, for an error message. */
+export const quoted = (text: string): string => JSON.stringify(text.substring(0, 100))
+
+export const absentText = (name: string, state: SchedulingState): string =>
+  `there is no scheduler ${quoted(name)}; there are ${state.schedulers.map(one => one.name).join(', ') || 'none'}`
+
+/** What people ask for, as a change that may be proposed; or what is wrong with it, and what is allowed. */
+export function changeOf(wish: SchedulingWish, state: SchedulingState): Result<SchedulingChange, string> {
+  const { action: kind, scheduler: name, limit } = wish
+  switch (kind) {
+    case 'add': return additionOf(wish)
+    case 'remove': case 'pause': case 'resume':
+      return state.has(name) || (name === everything && kind !== 'remove') ? ok({ kind, name }) : err(absentText(name, state))
+    case 'limit':
+      return limit <= storeLimitMax ? ok({ kind, storeId: storeId(wish.storeId), limit })
+        : err(`a store's limit is 1 to ${storeLimitMax} regions a minute, or 0 for the configured one`)
+    default: return err(`${quoted(kind)} is no action; there are add, remove, pause, resume, limit`)
+  }
+}
+
+function additionOf(wish: SchedulingWish): Result<SchedulingChange, string> {
+  const parsed = parseSchedulerName(wish.scheduler)
+  if (parsed === undefined) return err(`${quoted(wish.scheduler)} is no scheduler; there can be ${schedulerNamesText}`)
+  const longest = Math.max(wish.start.length, wish.end.length)
+  if (parsed.kind !== 'scatter-range' && longest > 0) return err('only scatter-range takes keys')
+  if (longest > boundBytesMax) return err(`a bound of a range has at most ${boundBytesMax} bytes`)
+  const [start, end] = [keyText(wish.start), keyText(wish.end)]
+  return end !== '' && end <= start ? err('a range must end behind its start') : ok({ kind: 'add', name: parsed.name, start, end })
+}

@@ -1,0 +1,28 @@
+import { scatterName } from '../../../wire/schedule-messages.js'
+import type { PendingOperator } from '../operators.js'
+import { peerViewOf } from '../peer-view.js'
+import { absenceRefusal } from './filters.js'
+import type { Round } from './round.js'
+
+/** Why an operator of a scheduler should not go on. Judged in each round: it holds its region's only slot, which a repair may need. */
+export function withdrawalReason(round: Round, { operator, steps, at, by = '' }: PendingOperator): string | undefined {
+  const { tree, config, conditions, settings, isLed } = round.cluster
+  // The region may be frozen or gone by now; who merges sees to it.
+  if (operator.kind === 'mergeRegion') return undefined
+  const region = tree.byId(operator.regionId)
+  if (region === undefined || !isLed(region)) return 'the region has no leader, or is no more'
+  const isOff = by !== scatterName && (settings().isPaused || !settings().isOn(by))
+  const isUntouched = at === 0 && region.confVer === operator.epoch.confVer
+  if (isOff && isUntouched) return `${by} was paused or removed`
+  for (const step of steps.slice(at)) {
+    if (step.kind !== 'addLearner' && step.kind !== 'transferLeader') continue
+    const { storeId } = step.peer
+    const store = round.stores.get(storeId)
+    const refusal = store === undefined ? `there is no store ${storeId}`
+      : absenceRefusal(store) ?? (step.kind === 'transferLeader' ? conditions.leaderBar(storeId) : undefined)
+    if (refusal !== undefined) return refusal
+  }
+  if (operator.kind !== 'addLearner') return undefined
+  const lost = region.peers().find(peer => peerViewOf(peer, region, round.views, config, true).isLost)
+  return lost && `the replica on store ${lost.storeId} has to be replaced first`
+}

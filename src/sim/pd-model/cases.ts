@@ -1,0 +1,138 @@
+/** The canned cases of `karst sim pd`. Each disturbs a balanced cluster, and PD has to reach a goal and then come to rest. */
+import type { PdConfig } from '../../pd/config.js'
+import { OracleFailure } from '../failure.js'
+import { regionBytes } from './model-store.js'
+import type { ModelStore } from './model-store.js'
+import { evenly, PdModel, spreadOf } from './model.js'
+
+export interface ModelSize {
+  readonly seed: number
+  readonly stores: number
+  readonly regions: number
+  /** `schedule.store-limit`. */
+  readonly storeLimit: number
+}
+
+export interface CaseFigures {
+  /** Simulated, from the disturbance to the goal. */
+  readonly seconds: number
+  readonly leaderMoves: number
+  readonly replicaMoves: number
+  readonly regions: number
+  /** In the end: the greatest distance of a store from the mean, as a share of it. */
+  readonly leaderSpread: number
+  readonly dataSpread: number
+}
+
+interface Case {
+  readonly config?: Partial<PdConfig>
+  readonly labelsOf?: (at: number, stores: number) => Record<string, string>
+  /** @returns is the goal reached? */
+  readonly disturb: (model: PdModel) => () => boolean
+}
+
+export const caseMsMax = 24 * 3_600_000
+
+/** Within 10 % of the mean, or within the tolerance, which is more in a small cluster. */
+export function isBalanced({ stores, pd }: PdModel): boolean {
+  const isEven = (values: readonly number[], unit: number): boolean =>
+    spreadOf(values) <= 0.1 || Math.max(...values) - Math.min(...values) <= pd.config.tolerantRegions * unit
+  return isEven(stores.map(store => store.led.size), 1) && isEven(stores.map(store => store.bytes), regionBytes)
+}
+
+const someOf = ({ stores }: PdModel): number => Math.ceil(stores.length / 10)
+const addStores = (model: PdModel): readonly ModelStore[] => Array.from({ length: someOf(model) }, () => model.addStore())
+
+/** All load is on regions that one store leads. */
+const hotSpot = (load: 'reads' | 'writes'): Case['disturb'] => model => {
+  const perRegion = 1_000
+  const hot = [...model.stores[0]!.led].slice(0, 4 * model.stores.length)
+  for (const region of hot) region[load] = perRegion
+  const mean = hot.length * perRegion / model.stores.length
+  return () => model.stores.every(store => store.requests <= Math.max(1.2 * mean, mean + perRegion))
+}
+
+export const cases = {
+  'add-nodes': {
+    disturb: model => {
+      addStores(model)
+      return () => isBalanced(model)
+    },
+  },
+  'add-nodes-dynamic': {
+    disturb: model => {
+      for (let wave = 0; wave < 3; wave++) {
+        addStores(model)
+        model.run(60_000)
+      }
+      return () => isBalanced(model)
+    },
+  },
+  'scale-in-out': {
+    disturb: model => {
+      const added = addStores(model)
+      model.until('new stores are filled', () => isBalanced(model), caseMsMax)
+      for (const store of added) model.remove(store)
+      return () => added.every(store => model.isRemoved(store)) && isBalanced(model)
+    },
+  },
+  'delete-nodes': {
+    config: { maxStoreDownMs: 60_000 },
+    disturb: model => {
+      const dead = model.stores[0]!
+      model.kill(dead)
+      return () => dead.regions === 0 && isBalanced(model)
+    },
+  },
+  'hot-read': { disturb: hotSpot('reads') },
+  'hot-write': { disturb: hotSpot('writes') },
+  'region-split': {
+    disturb: model => {
+      // An import: the last region grows and is split, again and again.
+      const last = model.regions.at(-1)!
+      for (let left = Math.min(1_000, model.regions.length / 2); left > 0; left--) {
+        model.groups.change(last, { bytes: 2 * regionBytes })
+        model.groups.split(last, last.start + 1)
+        model.run(500)
+      }
+      return () => isBalanced(model)
+    },
+  },
+  'region-merge': {
+    config: { enableRegionMerge: true, mergeScheduleLimit: 8, splitMergeIntervalMs: 10_000 },
+    disturb: model => {
+      const before = model.groups.regions.size
+      for (const region of model.regions) model.groups.change(region, { bytes: Math.round(regionBytes / 10) })
+      return () => model.groups.regions.size <= Math.ceil(before / 3) && isBalanced(model)
+    },
+  },
+  'label-isolation': {
+    labelsOf: (at, stores) => ({ zone: `z${Math.floor(3 * at / stores)}`, host: `h${at}` }),
+    disturb: model => () => model.regions.every(({ peers }) =>
+      peers.length === 3 && new Set(peers.map(peer => model.groups.storeOf(peer).labels['zone'])).size === 3),
+  },
+} as const satisfies Record<string, Case>
+export type CaseName = keyof typeof cases
+
+export function figuresOf({ groups: { moves, regions }, stores }: PdModel, tookMs: number): CaseFigures {
+  const leaderMoves = moves.filter(move => move.of === 'leader').length
+  return {
+    seconds: Math.round(tookMs / 1_000), leaderMoves, replicaMoves: moves.length - leaderMoves, regions: regions.size,
+    leaderSpread: spreadOf(stores.map(store => store.led.size)), dataSpread: spreadOf(stores.map(store => store.bytes)),
+  }
+}
+
+/** @throws OracleFailure */
+export function runCase(name: CaseName, { seed, stores, regions, storeLimit }: ModelSize): CaseFigures {
+  const { config, labelsOf, disturb }: Case = cases[name]
+  const model = new PdModel(seed, { storeLimit, ...config })
+  model.fill(regions, evenly(Array.from({ length: stores }, (_, at) => model.addStore(labelsOf?.(at, stores)))))
+  model.run(1_000)
+  const fromMs = model.time.now
+  const isReached = disturb(model)
+  model.until('PD reaches the goal', isReached, caseMsMax)
+  const tookMs = model.time.now - fromMs
+  model.settle(caseMsMax)
+  if (!isReached()) throw new OracleFailure('PD stays at the goal', 'sim/pd-model/cases.ts', JSON.stringify(figuresOf(model, tookMs)))
+  return figuresOf(model, tookMs)
+}

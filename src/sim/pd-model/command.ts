@@ -1,0 +1,70 @@
+import { InvalidArgumentError, Option } from 'commander'
+import type { Command } from 'commander'
+import { storeLimitMax } from '../../pd/core/schedule/config.js'
+import { OracleFailure } from '../failure.js'
+import { cases, runCase } from './cases.js'
+import type { CaseFigures, CaseName, ModelSize } from './cases.js'
+import { measureScale } from './scale.js'
+import type { ScaleFigures } from './scale.js'
+
+interface Flags extends Omit<ModelSize, 'seed'> {
+  readonly seed?: number
+  readonly case?: CaseName | 'all'
+  readonly json?: true
+}
+
+const between = (min: number, max: number) => (text: string): number => {
+  const value = Number(text)
+  if (!Number.isInteger(value) || value < min || value > max) throw new InvalidArgumentError(`a whole number from ${min} to ${max}`)
+  return value
+}
+
+/** `karst sim pd`; --seed and --json are those of `karst sim`. */
+export function addPdModel(sim: Command): void {
+  const names = Object.keys(cases) as CaseName[]
+  sim.command('pd').description('the real PD with modelled stores: what a large cluster costs it, or canned cases; takes --seed and --json')
+    .option('--stores <n>', 'at the start', between(4, 10_000), 9).option('--regions <n>', 'of 96 MiB each', between(10, 4_000_000), 900)
+    .option('--store-limit <n>', 'schedule.store-limit: regions a minute; a cluster has 15', between(1, storeLimitMax), 200)
+    .addOption(new Option('--case <name>', 'a canned case instead of the costs').choices([...names, 'all']))
+    .action((_flags: unknown, command: Command) => {
+      const flags = command.optsWithGlobals<Flags>()
+      for (const name of flags.case === 'all' ? names : [flags.case]) runOne(name, flags)
+    })
+}
+
+function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLimit, json }: Flags): void {
+  const size = { seed, stores, regions, storeLimit }
+  const say = (facts: object, text: string): void => {
+    process.stdout.write(`${json ? JSON.stringify({ case: name ?? 'scale', size, ...facts }) : text}\n`)
+  }
+  try {
+    if (name === undefined) {
+      const figures = measureScale(size)
+      say({ ok: true, ...figures }, scaleText(size, figures))
+    } else {
+      const figures = runCase(name, size)
+      say({ ok: true, ...figures }, `✓ ${name.padEnd(18)} ${caseText(figures)}`)
+    }
+  } catch (error) {
+    if (!(error instanceof OracleFailure)) throw error
+    process.exitCode = 1
+    const { rule, facts } = error
+    const replay = `karst sim pd --seed ${seed} --stores ${stores} --regions ${regions} --store-limit ${storeLimit}`
+    say({ ok: false, rule, facts }, `✗ ${rule}: ${facts}\n  replay   ${replay}${name === undefined ? '' : ` --case ${name}`}`)
+  }
+}
+
+const percent = (share: number): string => `${(100 * share).toFixed(1)} %`
+
+const caseText = ({ seconds, leaderMoves, replicaMoves, regions, leaderSpread, dataSpread }: CaseFigures): string =>
+  `${seconds} s simulated, ${replicaMoves} replicas and ${leaderMoves} leaders moved; ${regions} regions, `
+  + `leaders ±${percent(leaderSpread)}, data ±${percent(dataSpread)}`
+
+const scaleText = ({ stores, regions }: ModelSize, figures: ScaleFigures): string => [
+  `✓ sim pd  ${stores} stores, ${regions} regions`,
+  `  heartbeats  ${figures.beatsPerSecond} regions/s, ${figures.firstBeatsPerSecond} the first time (without sockets and decoding)`,
+  `  memory      ${Math.round(figures.heapBytesPerRegion * 1e6 / 2 ** 20)} MiB of PD's heap per million regions; `
+    + `peak RSS ${Math.round(figures.rssBytes / 2 ** 20)} MiB, with the model's own copy of them`,
+  `  one core    ${percent(figures.idleLoad)} idle, ${percent(figures.balancingLoad)} while balancing`,
+  `  balance     ${figures.storesAdded} stores added: ${caseText(figures)}`,
+].join('\n')

@@ -1,0 +1,160 @@
+import { peerId, regionId } from '../../common/ids.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { sameEpoch } from '../../common/region.js'
+import type { PeerRef } from '../../common/region.js'
+import type { Operator, RegionBeat } from '../../wire/messages.js'
+import { OracleFailure } from '../failure.js'
+import type { Scheduler } from '../scheduler.js'
+import { numberOf, shapeOf } from './model-region.js'
+import type { ModelRegion } from './model-region.js'
+import type { ModelStore } from './model-store.js'
+
+const file = 'sim/pd-model/model-groups.ts'
+const nobody: readonly PeerRef[] = []
+/** A leader tells PD of a replica that has been silent for so long. */
+const peerDownMs = 10_000
+
+export interface ModelMove {
+  readonly atMs: number
+  readonly regionId: RegionId
+  readonly of: 'leader' | 'replica'
+  readonly to: StoreId
+}
+
+/** The raft groups of the model. Unlike a real leader they carry out whatever PD asks, so that its mistakes show. */
+export class ModelGroups {
+  readonly stores = new Map<StoreId, ModelStore>()
+  readonly regions = new Map<RegionId, ModelRegion>()
+  /** All that PD has caused. */
+  readonly moves: ModelMove[] = []
+  /** The fewest living voters that a change of voters has left. */
+  leastVoters = Infinity
+  snapshotBytesPerSecond = 100 << 20
+  readonly #time: Scheduler
+  readonly #takeId: () => number
+  readonly #onSplit: (regions: readonly ModelRegion[]) => void
+
+  constructor(time: Scheduler, takeId: () => number, onSplit: (regions: readonly ModelRegion[]) => void) {
+    this.#time = time
+    this.#takeId = takeId
+    this.#onSplit = onSplit
+  }
+
+  storeOf({ storeId }: PeerRef): ModelStore { return this.stores.get(storeId)! }
+
+  /** @param stores  the first one leads */
+  create(start: number, end: number, stores: readonly StoreId[], bytes: number): ModelRegion {
+    const peers = stores.map((storeId): PeerRef => ({ peerId: peerId(this.#takeId()), storeId, role: 'voter' }))
+    const region: ModelRegion = {
+      regionId: regionId(this.#takeId()), start, end, confVer: 1, version: 1, term: 1, peers, leader: peers[0], pending: nobody, bytes,
+      reads: 0, writes: 0,
+    }
+    this.regions.set(region.regionId, region)
+    this.#count(region, 1)
+    return region
+  }
+
+  /** The one way in which a region changes: its stores keep count, and PD will hear of it. */
+  change(region: ModelRegion, changes: Partial<ModelRegion>): void {
+    this.#count(region, -1)
+    Object.assign(region, changes)
+    this.#count(region, 1)
+  }
+
+  #count(region: ModelRegion, by: 1 | -1): void {
+    for (const peer of region.peers) {
+      this.storeOf(peer).regions += by
+      this.storeOf(peer).bytes += by * region.bytes
+    }
+    if (region.leader === undefined) return
+    const { led, changed } = this.storeOf(region.leader)
+    for (const set of [led, changed]) set[by > 0 ? 'add' : 'delete'](region)
+  }
+
+  lead(region: ModelRegion, leader: PeerRef | undefined): void { this.change(region, { leader, term: region.term + 1 }) }
+
+  /** After a death, a return or a change of members. */
+  elect(region: ModelRegion): void {
+    const living = this.#livingVoters(region)
+    const hasMajority = 2 * living.length > region.peers.filter(peer => peer.role === 'voter').length
+    if (!hasMajority) this.lead(region, undefined)
+    else if (!living.some(peer => peer.peerId === region.leader?.peerId)) this.lead(region, living[region.regionId % living.length])
+  }
+
+  #livingVoters({ peers, pending }: ModelRegion): readonly PeerRef[] {
+    return peers.filter(peer => peer.role === 'voter' && this.storeOf(peer).isAlive && !pending.some(one => one.peerId === peer.peerId))
+  }
+
+  /** Size and load are halved; the old id stays on the right. @returns the left half */
+  split(region: ModelRegion, at = Math.floor((region.start + region.end) / 2)): ModelRegion {
+    const left = this.create(region.start, at, region.peers.map(peer => peer.storeId), 0)
+    const half = { bytes: Math.round(region.bytes / 2), reads: region.reads / 2, writes: region.writes / 2, version: region.version + 1 }
+    const peers = left.peers.map((peer, index) => ({ ...peer, role: region.peers[index]!.role }))
+    this.change(left, { ...half, peers, leader: peers.find(peer => peer.storeId === region.leader?.storeId) })
+    this.change(region, { ...half, start: at })
+    this.#onSplit([left, region])
+    return left
+  }
+
+  beatOf(region: ModelRegion): RegionBeat {
+    const silentMs = (peer: PeerRef): number => this.#time.now - (this.storeOf(peer).diedAtMs ?? Infinity)
+    const down = region.peers.filter(peer => silentMs(peer) > peerDownMs)
+    return {
+      region: shapeOf(region), leader: region.leader!, term: region.term, pendingPeers: region.pending,
+      downPeers: down.map(peer => ({ peer, downSeconds: Math.floor(silentMs(peer) / 1_000) })), approximateBytes: region.bytes,
+      approximateKeys: Math.floor(region.bytes / 1_024), unknownOperator: false, requestsPerSecond: region.reads + region.writes,
+      pendingProgress: region.pending.some(peer => this.storeOf(peer).isAlive) ? this.#time.now : 0,
+    }
+  }
+
+  carryOut(store: ModelStore, step: Operator): void {
+    const region = this.regions.get(step.regionId)
+    if (region === undefined || !store.led.has(region) || !sameEpoch(region, step.epoch)) return
+    const withRoles = (wanted: readonly PeerRef[]): readonly PeerRef[] =>
+      region.peers.map(peer => wanted.find(one => one.peerId === peer.peerId) ?? peer)
+    switch (step.kind) {
+      case 'transferLeader': return this.#transfer(region, step.peer)
+      case 'addLearner': return this.#addLearner(region, step.peer)
+      case 'promoteLearner': return this.#setMembers(region, withRoles([{ ...step.peer, role: 'voter' }]))
+      case 'changePeers': return this.#setMembers(region, withRoles(step.peers))
+      case 'removePeer': return this.#setMembers(region, region.peers.filter(peer => peer.peerId !== step.peer.peerId))
+      case 'mergeRegion': return this.#merge(region, this.regions.get(step.target))
+      case 'splitRegion': for (const key of step.keys) this.split(region, numberOf(key))
+    }
+  }
+
+  #transfer(region: ModelRegion, to: PeerRef): void {
+    this.moves.push({ atMs: this.#time.now, regionId: region.regionId, of: 'leader', to: to.storeId })
+    if (this.#livingVoters(region).some(peer => peer.peerId === to.peerId)) this.lead(region, to)
+  }
+
+  #addLearner(region: ModelRegion, peer: PeerRef): void {
+    const { regionId: id, peers, pending, confVer, bytes } = region
+    if (peers.some(one => one.storeId === peer.storeId)) throw new OracleFailure('one replica a store', file, `region ${id}`)
+    this.moves.push({ atMs: this.#time.now, regionId: id, of: 'replica', to: peer.storeId })
+    this.change(region, { peers: [...peers, peer], pending: [...pending, peer], confVer: confVer + 1 })
+    this.#time.after(1_000 * bytes / this.snapshotBytesPerSecond, () => {
+      if (this.regions.has(id) && this.storeOf(peer).isAlive) this.change(region, { pending: region.pending.filter(one => one !== peer) })
+    })
+  }
+
+  #setMembers(region: ModelRegion, peers: readonly PeerRef[]): void {
+    const pending = region.pending.filter(one => peers.some(peer => peer.peerId === one.peerId))
+    this.change(region, { peers, pending, confVer: region.confVer + 1 })
+    this.elect(region)
+    this.leastVoters = Math.min(this.leastVoters, this.#livingVoters(region).length)
+    if (region.leader === undefined) throw new OracleFailure('no operator costs a live majority', file, `region ${region.regionId}`)
+  }
+
+  #merge(source: ModelRegion, target: ModelRegion | undefined): void {
+    const homes = ({ peers }: ModelRegion): string => peers.map(peer => `${peer.storeId} ${peer.role}`).sort().join()
+    if (target?.leader === undefined || homes(source) !== homes(target)) return
+    if ((source.end !== target.start && source.start !== target.end) || source.peers.some(peer => !this.storeOf(peer).isAlive)) return
+    this.#count(source, -1)
+    this.regions.delete(source.regionId)
+    this.change(target, {
+      start: Math.min(source.start, target.start), end: Math.max(source.end, target.end), bytes: source.bytes + target.bytes,
+      version: Math.max(source.version, target.version) + 1, reads: source.reads + target.reads, writes: source.writes + target.writes,
+    })
+  }
+}

@@ -1,0 +1,60 @@
+import type { StoreId } from '../../common/ids.js'
+import { markOf } from '../../common/led-regions.js'
+import { tsZero } from '../../common/ts-codec.js'
+import type { LedRegions, StoreStats } from '../../wire/messages.js'
+import { busiestMax } from '../../wire/schedule-messages.js'
+import type { RegionFlow } from '../../wire/schedule-messages.js'
+import { bytesPerWrite } from './model-region.js'
+import type { ModelRegion } from './model-region.js'
+
+export const reportMs = 10_000
+export const regionBytes = 96 << 20
+
+/** What a store holds, and what it tells PD of itself. */
+export class ModelStore {
+  readonly led = new Set<ModelRegion>()
+  /** PD has not heard of these as they are. */
+  readonly changed = new Set<ModelRegion>()
+  regions = 0
+  bytes = 0
+  syncMs = 1
+  isStopping = false
+  /** It works, and PD hears nothing of it. */
+  isMute = false
+  diedAtMs: number | undefined
+  /** When it next does each. */
+  heartbeatAtMs = 0
+  reportAtMs = 0
+  pollAtMs = Infinity
+
+  constructor(readonly storeId: StoreId, readonly labels: Readonly<Record<string, string>>, readonly capacityBytes: number) {}
+
+  get isAlive(): boolean { return this.diedAtMs === undefined }
+  get requests(): number { return [...this.led].reduce((sum, region) => sum + region.reads + region.writes, 0) }
+
+  digest(): LedRegions {
+    let digest = 0
+    for (const region of this.led) digest ^= markOf(region.regionId, region, region.leader!.peerId, region.term)
+    return { storeId: this.storeId, count: this.led.size, digest: digest >>> 0 }
+  }
+
+  /** @param noise  a factor for each figure of load */
+  stats(noise: () => number): StoreStats {
+    const { storeId, capacityBytes, bytes, syncMs, isStopping } = this
+    const flows: RegionFlow[] = []
+    for (const region of this.led) {
+      if (region.reads + region.writes === 0) continue
+      const [reads, writes] = [Math.round(region.reads * noise()), Math.round(region.writes * noise())]
+      flows.push({ regionId: region.regionId, reads, writes, writtenBytes: writes * bytesPerWrite })
+    }
+    const sum = (of: keyof RegionFlow): number => flows.reduce((total, flow) => total + flow[of], 0)
+    const busiest = flows.sort((left, right) => right.reads + right.writes - left.reads - left.writes).slice(0, busiestMax)
+    return {
+      storeId, capacityBytes, availableBytes: Math.max(0, capacityBytes - bytes), usedBytes: bytes, regionCount: this.regions,
+      leaderCount: this.led.size, isBusy: false, snapshotsReceiving: 0, snapshotsSending: 0, isDiskFull: bytes >= capacityBytes,
+      reserveBytes: 0, wallMs: 0, regionHeartbeatMs: reportMs, regionSplitBytes: regionBytes, regionSplitKeys: 0, resolvedTs: tsZero,
+      heldBy: undefined,
+      load: { reads: sum('reads'), writes: sum('writes'), writtenBytes: sum('writtenBytes'), busiest, syncMs, applyMs: 0, isStopping },
+    }
+  }
+}

@@ -1,0 +1,64 @@
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { caseMsMax, figuresOf, isBalanced } from './cases.js'
+import type { CaseFigures, ModelSize } from './cases.js'
+import { evenly, PdModel } from './model.js'
+
+/** Times are those of PD's own code on this machine, without sockets and without decoding. */
+export interface ScaleFigures extends CaseFigures {
+  /** Of regions that PD did not know, and of those that it did. */
+  readonly firstBeatsPerSecond: number
+  readonly beatsPerSecond: number
+  readonly heapBytesPerRegion: number
+  /** The most that the process had, with the model's own copy of every region. */
+  readonly rssBytes: number
+  /** Shares of one core. */
+  readonly idleLoad: number
+  readonly balancingLoad: number
+  readonly storesAdded: number
+}
+
+const idleMs = 20_000
+
+function heapBytes(): number {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  collect()
+  return process.memoryUsage().heapUsed
+}
+
+/** What a cluster of this size costs PD: hearing of it, keeping it, and filling a hundredth more stores. @throws OracleFailure */
+export function measureScale({ seed, stores, regions, storeLimit }: ModelSize): ScaleFigures {
+  const model = new PdModel(seed, { storeLimit })
+  let spentMs = { beats: 0, tick: 0, other: 0 }
+  model.meter = (work, run) => {
+    const fromMs = performance.now()
+    const result = run()
+    spentMs[work] += performance.now() - fromMs
+    return result
+  }
+  const during = (run: () => void): { readonly beatsMs: number; readonly load: number } => {
+    const fromMs = model.time.now
+    spentMs = { beats: 0, tick: 0, other: 0 }
+    run()
+    return { beatsMs: spentMs.beats, load: (spentMs.beats + spentMs.tick + spentMs.other) / Math.max(1, model.time.now - fromMs) }
+  }
+  const hearAll = (): number => {
+    for (const store of model.stores) for (const region of store.led) store.changed.add(region)
+    return Math.round(1_000 * regions / during(() => { model.run(model.pd.config.tickMs) }).beatsMs)
+  }
+  model.fill(regions, evenly(Array.from({ length: stores }, () => model.addStore())))
+  for (const store of model.stores) store.changed.clear()
+  const heapBefore = heapBytes()
+  const firstBeatsPerSecond = hearAll()
+  const heapBytesPerRegion = Math.round((heapBytes() - heapBefore) / regions)
+  const beatsPerSecond = hearAll()
+  const idleLoad = during(() => { model.run(idleMs) }).load
+  const storesAdded = Array.from({ length: Math.ceil(stores / 100) }, () => model.addStore()).length
+  const fromMs = model.time.now
+  const balancingLoad = during(() => { model.until('new stores are filled', () => isBalanced(model), caseMsMax) }).load
+  return {
+    ...figuresOf(model, model.time.now - fromMs), firstBeatsPerSecond, beatsPerSecond, heapBytesPerRegion, idleLoad, balancingLoad,
+    rssBytes: 1_024 * process.resourceUsage().maxRSS, storesAdded,
+  }
+}

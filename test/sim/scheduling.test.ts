@@ -1,0 +1,86 @@
+/** Schedulers with real stores and their default intervals, in simulated time and under the simulator's oracles. */
+import t from 'tap'
+import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
+import { form } from '../../src/sim/cluster/run.js'
+import { ClusterWorld } from '../../src/sim/cluster/world.js'
+import { drive } from '../../src/sim/drive.js'
+import type { Settings } from '../../src/sim/program/options.js'
+import { drawProgramPlan } from '../../src/sim/program/plan.js'
+import { SimRandom } from '../../src/sim/random.js'
+import { Trace } from '../../src/sim/trace.js'
+import { defaultStoreConfig } from '../../src/store/config.js'
+
+const keys = Array.from({ length: 12 }, (_, at) => `k${String(at).padStart(2, '0')}`)
+
+/** Twelve regions on three of the stores, all led by one. */
+async function cluster(stores: number) {
+  const random = new SimRandom(1, 'scheduling')
+  const calm = drawProgramPlan(random, { stores, pd: 1, faults: new Set(), faultsMs: 0 } as unknown as Settings)
+  const plan = { ...calm, store: defaultStoreConfig, pd: { locationLabels: [], cooldownMs: 20_000, slowRecoveryMs: 10_000 } }
+  const world = new ClusterWorld(plan, random, new Trace(undefined))
+  const { scheduler } = world
+  const runUntil = (until: number) => drive({ scheduler, until, hasPromises: true, afterEvent: () => { world.afterEvent() }, isOver: () => false })
+  const run = (ms: number) => runUntil(scheduler.now + ms)
+  const within = async (ms: number, isSo: () => boolean): Promise<boolean> => {
+    for (let left = ms; left > 0 && !isSo(); left -= 250) await run(250)
+    return isSo()
+  }
+  const figure = (name: string): number[] => world.storeHosts.map(host => host.store!.metrics()[name]!)
+  world.boot()
+  await form(world, runUntil, () => false)
+  await run(500)
+  const { regionId, epoch } = world.leaders()[0]!.region
+  world.askPd({ kind: 'splitRegion', regionId, epoch, keys: keys.slice(1).map(key => engineKeyOf(wireKeyOfText(0, key))) })
+  await within(10_000, () => world.leaders().length === keys.length)
+  const env = world.addGuest('guest').boot()
+  return { world, env, run, within, figure, client: connectFrom(env, world.pdAddresses, { pdTimeoutMs: 2_000 }) }
+}
+
+t.test('a fourth store is filled while all regions sleep; then they sleep again, and nobody polls', async t => {
+  const { world, within, figure } = await cluster(4)
+  const isAsleep = (): boolean => figure('store_regions_asleep').join() === figure('store_regions').join()
+  t.ok(await within(9_000, isAsleep))
+  t.same(figure('store_regions').sort(), [0, 12, 12, 12])
+  t.ok(await within(20_000, () => figure('store_regions').every(count => count === 9)), figure('store_regions').join())
+  t.ok(await within(20_000, isAsleep))
+  t.ok(Math.max(...figure('store_leaders')) <= 5, figure('store_leaders').join())
+  t.equal(world.pdHosts[0]!.pd!.leadership!.dispatch.pollMs, 0)
+  t.same(world.complaints, [])
+})
+
+t.test('50 ms more for each sync: the leaders are gone within 15 s, stay away, and return when the disk is well', async t => {
+  const { world, env, client, run, within, figure } = await cluster(3)
+  const errors: unknown[] = []
+  const write = (count: number): void => {
+    client.raw.put(keys[count % keys.length]!, 'v').catch((error: unknown) => errors.push(error))
+    env.setTimer(1_000 / 24, () => { write(count + 1) })
+  }
+  t.ok(await within(30_000, () => figure('store_leaders').every(count => count === 4)))
+  env.defer(() => { write(0) })
+  await run(12_000)
+  const hot = client.pd.getHotRegions()
+  await run(100)
+  t.same((await hot).map(({ reads, writes }) => [reads, writes]), Array(12).fill([0, 2]), 'PD knows what the client does')
+  const { disk } = world.storeHosts[0]!
+  disk.syncDelayMs = 50
+  t.ok(await within(15_000, () => figure('store_leaders').join() === '0,6,6'))
+  const elections = figure('raft_elections_total')
+  await run(30_000)
+  t.same(figure('raft_elections_total'), elections)
+  disk.syncDelayMs = 0
+  t.ok(await within(40_000, () => figure('store_leaders')[0] === 4))
+  t.same(errors, [])
+})
+
+t.test('a store that stops tells PD, and is sent no leaders', async t => {
+  const { world, run, within, figure } = await cluster(3)
+  t.ok(await within(30_000, () => figure('store_leaders').every(count => count === 4)))
+  const { store, identity } = world.storeHosts[0]!
+  store!.stop(5_000, () => {})
+  await run(2_000)
+  const { coordinator, operators } = world.pdHosts[0]!.pd!.leadership!
+  t.match(coordinator.leaderBar(identity!.storeId), /is stopping/)
+  t.equal(figure('store_leaders')[0], 0)
+  t.notOk(operators.all().some(({ operator }) => 'peer' in operator && operator.peer.storeId === identity!.storeId))
+})
