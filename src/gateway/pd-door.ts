@@ -8,7 +8,7 @@ import type * as etcdserverpb from './generated/etcdserverpb.js'
 import type { KVService } from './generated/etcdserverpb.js'
 import { KeyspaceState } from './generated/keyspacepb.js'
 import type { KeyspaceService } from './generated/keyspacepb.js'
-import { OperatorStatus, ServiceMode } from './generated/pdpb.js'
+import { ServiceMode } from './generated/pdpb.js'
 import type * as pdpb from './generated/pdpb.js'
 import type { PDService } from './generated/pdpb.js'
 import { barePdCalls } from './bare-calls.js'
@@ -22,6 +22,7 @@ import { Kept } from './kept.js'
 import { callErrorOf, pdCall, refusedHeader } from './pd-calls.js'
 import { externalTsCalls } from './pd-external-ts.js'
 import { safePointCalls } from './pd-safe-points.js'
+import { scatterCalls, scatterRegions } from './pd-scatter.js'
 import { splitRegions } from './pd-split.js'
 import { regionQueries } from './pd-regions.js'
 import type { Sent } from './proto-codec.js'
@@ -64,7 +65,7 @@ export function pdDoor(options: PdDoorOptions): PdDoor {
   const members = new DoorMembers(options, kept)
   const server = new GrpcServer(env)
   server.add<PDService>('pdpb.PD', {
-    ...memberCalls(options, members), ...safePointCalls(pd), ...externalTsCalls(pd, kept),
+    ...memberCalls(options, members), ...safePointCalls(pd), ...externalTsCalls(pd, kept), ...scatterCalls(env, pd),
     ...barePdCalls(regionCalls(options), () => api.keys()),
   }, {
     Tso: stream => { void serveTso(env, pd, stream) },
@@ -98,9 +99,10 @@ type Splits = Pick<UnaryCalls<PDService>, 'SplitRegions' | 'SplitAndScatterRegio
 const regionCalls = (options: PdDoorOptions): ReturnType<typeof regionQueries> & Splits => ({
   ...regionQueries(options.client.pd),
   SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => ({ header, ...await splitRegions(options, splitKeys) })),
-  SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => {
-    const { finishedPercentage, regionsId } = await splitRegions(options, splitKeys)
-    return { header, splitFinishedPercentage: finishedPercentage, scatterFinishedPercentage: 100n, regionsId }
+  SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys, group }, header) => {
+    const { finishedPercentage, regionsId = [] } = await splitRegions(options, splitKeys)
+    const scattered = await scatterRegions(options.env, options.client.pd, regionsId, group)
+    return { header, splitFinishedPercentage: finishedPercentage, scatterFinishedPercentage: scattered.finishedPercentage, regionsId }
   }),
 })
 
@@ -124,7 +126,7 @@ class ClusterApi {
   }
 }
 
-type Members = 'GetMembers' | 'GetClusterInfo' | 'IsBootstrapped' | 'GetClusterConfig' | 'ScatterRegion' | 'GetOperator'
+type Members = 'GetMembers' | 'GetClusterInfo' | 'IsBootstrapped' | 'GetClusterConfig'
 
 const memberCalls = ({ client: { pd } }: PdDoorOptions, members: DoorMembers): Pick<UnaryCalls<PDService>, Members> => ({
   GetMembers: pdCall(pd, async (_request, header) => {
@@ -134,9 +136,6 @@ const memberCalls = ({ client: { pd } }: PdDoorOptions, members: DoorMembers): P
   GetClusterInfo: pdCall(pd, (_request, header) => Promise.resolve({ header, serviceModes: [ServiceMode.PD_SVC_MODE] })),
   IsBootstrapped: pdCall(pd, async (_request, header) => ({ header, bootstrapped: await pd.isBootstrapped() })),
   GetClusterConfig: pdCall(pd, (_request, header) => Promise.resolve({ header, cluster: { id: pd.clusterId } })),
-  /** PD places leaders and replicas by itself: nothing is to be waited for. */
-  ScatterRegion: pdCall(pd, (_request, header) => Promise.resolve({ header, finishedPercentage: 100n })),
-  GetOperator: pdCall(pd, ({ regionId }, header) => Promise.resolve({ header, regionId, status: OperatorStatus.SUCCESS })),
 })
 
 interface MembersNow {

@@ -6,6 +6,7 @@ import { key, OpenDoor } from './open-door.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { ClusterService, KVService } from '../../src/gateway/generated/etcdserverpb.js'
 import type { KeyspaceService } from '../../src/gateway/generated/keyspacepb.js'
+import { OperatorStatus } from '../../src/gateway/generated/pdpb.js'
 import type { PDService, TsoRequest, TsoResponse } from '../../src/gateway/generated/pdpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf } from '../../src/gateway/proto-codec.js'
@@ -128,6 +129,17 @@ t.test('PD splits regions at keys of several of them', async t => {
   t.equal((await pd.call('SplitRegions', { header, splitKeys })).finishedPercentage, 100n, 'again, there is nothing left to do')
   const scattered = await pd.call('SplitAndScatterRegions', { header, splitKeys })
   t.match(scattered, { splitFinishedPercentage: 100n, scatterFinishedPercentage: 100n, regionsId: { length: 3 } })
+  for (const regionId of regionsId) {
+    let operator = await pd.call('GetOperator', { header, regionId })
+    for (let tries = 0; operator.status === OperatorStatus.RUNNING && tries < 1_200; tries++) {
+      await new Promise(resolve => setTimeout(resolve, 100))
+      operator = await pd.call('GetOperator', { header, regionId })
+    }
+    t.same([String(Buffer.from(operator.desc)), operator.status], ['scatter-region', OperatorStatus.SUCCESS])
+  }
+  const unknown = [99_999n, 2n ** 63n]
+  t.match(await pd.call('ScatterRegion', { header, regionsId: unknown }), { finishedPercentage: 0n, failedRegionsId: unknown })
+  t.match(await pd.call('GetOperator', { header, regionId: 99_999n }), { header: { error: { message: /no operator/ } } })
 })
 
 t.test('a range goes in all regions, whatever stands there, and whichever store is asked', async t => {

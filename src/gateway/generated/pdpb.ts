@@ -196,6 +196,7 @@ export interface SplitRegionsResponse {
 export interface SplitAndScatterRegionsRequest {
   readonly header: RequestHeader | undefined
   readonly splitKeys: readonly Uint8Array[]
+  readonly group: string
 }
 
 export interface SplitAndScatterRegionsResponse {
@@ -225,11 +226,15 @@ export interface SetExternalTimestampResponse {
 
 export interface ScatterRegionRequest {
   readonly header: RequestHeader | undefined
+  readonly regionId: bigint
+  readonly group: string
+  readonly regionsId: readonly bigint[]
 }
 
 export interface ScatterRegionResponse {
   readonly header: ResponseHeader | undefined
   readonly finishedPercentage: bigint
+  readonly failedRegionsId: readonly bigint[]
 }
 
 export interface GetOperatorRequest {
