@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
+import { engineKeyOf, wireKey } from '../rawkv/codec.js'
 import type { Connection } from '../server/connection.js'
-import { integerOption } from './arguments.js'
+import { bytesArgument, integerOption } from './arguments.js'
 import { withConnection } from './connection.js'
 
 export interface CtlOptions {
@@ -10,6 +11,17 @@ export interface CtlOptions {
 }
 
 export const idOption = integerOption(1, Number.MAX_SAFE_INTEGER)
+
+export interface KeyOptions {
+  readonly hex?: true
+  readonly keyspace: number
+}
+
+export const withKeyOptions = (command: Command): Command =>
+  command.option('--hex', 'keys are hex').option('--keyspace <id>', 'of the keys', integerOption(0, 0xff_ffff), 0)
+
+export const engineKey = (text: string, { keyspace, hex }: KeyOptions): Uint8Array =>
+  engineKeyOf(wireKey(keyspace, bytesArgument(text, hex === true)))
 
 /** Options may stand before or behind the inner command's name. */
 export async function onCluster<T>(command: Command, run: (connection: Connection, options: CtlOptions) => Promise<T>): Promise<T> {

@@ -12,7 +12,9 @@ import { addLock } from './ctl-lock.js'
 import { addMvcc } from './ctl-mvcc.js'
 import { addRegions } from './ctl-region.js'
 import { addResolved } from './ctl-resolved.js'
+import { addScheduling } from './ctl-scheduler.js'
 import { addStatus, silentStores, stateText } from './ctl-status.js'
+import { addStoreLife, obstaclesOf } from './ctl-store-life.js'
 import { addUnsafeRecover } from './ctl-unsafe-recover.js'
 import { CommandError, printJson, printLine, printTable } from './output.js'
 
@@ -32,6 +34,16 @@ Examples:
   karst ctl region move-peer --region 4 --store 2 --to 5
   karst ctl region merge 4 7                        region 4 becomes part of region 7, its neighbour
   karst ctl operator add promote-learner --region 4 --store 5
+  karst ctl operator show                           what is being moved; 'history': what was
+  karst ctl region scatter --split-at g m t         cut there, and spread the parts over the stores
+  karst ctl scheduler                               what balances the cluster, and what each concluded
+  karst ctl scheduler add evict-leader 3            no leaders on store 3; 'remove', 'pause', 'resume' alike
+  karst ctl scheduler pause all                     nothing moves by itself, not even for a repair
+  karst ctl explain region 42                       why it moves or stays; also: store 3, scheduler balance-region
+  karst ctl hot write                               the busiest regions
+  karst ctl store progress                          stores that are being filled or emptied, and the time left
+  karst ctl store limit 3 60                        regions a minute that store 3 gets or gives away
+  karst ctl store remove 3 --wait                   empty it, if that can be done; ends when it is safe to stop
   karst ctl store offline 3                         move its replicas away; 'up' takes it back
   karst ctl store tombstone 3                       bury it; says what would be lost, --force does it all the same
   karst ctl store label 3 zone=dc1                  where it stands; zone= takes that away
@@ -61,6 +73,7 @@ export function register(program: Command): void {
   addLock(ctl)
   addGc(ctl)
   addPlacement(ctl)
+  addScheduling(ctl)
   addResolved(ctl)
   addTso(ctl)
   addOperators(ctl)
@@ -110,6 +123,7 @@ function addStores(ctl: Command): void {
       })
     })
   addStoreLabels(store)
+  addStoreLife(store)
   const states = [['offline', 'move its replicas away and take it out'], ['up', 'take an offline store back'],
     ['tombstone', 'bury an offline store for good']] as const
   for (const [state, about] of states) {
@@ -121,8 +135,9 @@ function addStores(ctl: Command): void {
         const known = (await pd.getStores()).find(one => one.storeId === id)
         if (known === undefined) throw new CommandError('NotFound', `there is no store ${id}`)
         await pd.putStore({ ...known, storeId: storeId(id), state }, state === 'up' || given.force === true)
-        if (options.json) printJson({ ok: true, id, state })
-        else printLine(`store ${id} is ${state}`)
+        const obstacles = state === 'offline' ? await obstaclesOf(pd, id) : []
+        if (options.json) printJson({ ok: true, id, state, ...(obstacles.length > 0 && { obstacles }) })
+        else printLine([`store ${id} is ${state}`, ...obstacles.map(text => `! it cannot be emptied yet: ${text}`)].join('\n'))
       })
     })
   }

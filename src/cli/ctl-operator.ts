@@ -5,6 +5,7 @@ import type { PeerRef, Region } from '../common/region.js'
 import type { PdClient } from '../pd/api.js'
 import type { Operator } from '../wire/messages.js'
 import { idOption, onCluster } from './ctl-cluster.js'
+import { addOperatorLists } from './ctl-scheduler.js'
 import { CommandError, printJson, printLine, usageError } from './output.js'
 
 const kinds: Readonly<Record<string, Kind>> = {
@@ -26,6 +27,7 @@ const withPlace = (command: Command): Command => command
 
 export function addOperators(ctl: Command): void {
   const operator = ctl.command('operator').description('wishes PD passes to the leader of a region')
+  addOperatorLists(operator)
   withPlace(operator.command('add <kind>').description(`one of ${Object.keys(kinds).join(', ')}`))
     .action(async (word: string, _given: unknown, command: Command) => {
       const kind = kinds[word]

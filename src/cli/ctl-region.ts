@@ -1,17 +1,17 @@
 import type { Command } from 'commander'
-import { fromUtf8, toHex, utf8 } from '../common/bytes.js'
+import { fromUtf8, toHex } from '../common/bytes.js'
 import { regionId, storeId } from '../common/ids.js'
 import { decodeBytes } from '../common/memcomparable.js'
 import { peerOnStore } from '../common/region.js'
 import type { PeerRef, Region } from '../common/region.js'
-import { engineKeyOf, wireKey } from '../rawkv/codec.js'
 import type { Connection } from '../server/connection.js'
 import type { PeerInfo, RegionRoute } from '../wire/messages.js'
-import { bytesArgument, integerOption } from './arguments.js'
+import { integerOption } from './arguments.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
 import { addCheck } from './ctl-check.js'
-import { allRegions, idOption, onCluster } from './ctl-cluster.js'
+import { allRegions, engineKey, idOption, onCluster } from './ctl-cluster.js'
 import { addMergeCommand, addReplicaCommands } from './ctl-operator.js'
+import { addScatter } from './ctl-scatter.js'
 import { CommandError, printJson, printLine, printTable, showBytes, usageError } from './output.js'
 
 interface RegionOptions {
@@ -48,6 +48,7 @@ export function addRegions(ctl: Command): void {
   addShow(region)
   addCheck(region)
   addSplit(region)
+  addScatter(region)
   addTransfer(region)
   addReplicaCommands(region)
   addMergeCommand(region)
@@ -88,9 +89,6 @@ async function chosen(pd: Connection['pd'], given: RegionOptions): Promise<reado
   if (route === undefined) throw new CommandError('NotFound', 'PD knows no region for this key yet')
   return [route]
 }
-
-const engineKey = (text: string, options: RegionOptions): Uint8Array =>
-  engineKeyOf(wireKey(options.keyspace, options.hex ? bytesArgument(text, true) : utf8(text)))
 
 async function mustRegion(pd: Connection['pd'], id: number): Promise<RegionRoute> {
   const route = await pd.getRegionById(regionId(id))
