@@ -23,12 +23,14 @@ export const turnUnits = 2_000
 const quantumUnits = 500
 /** Large reads begin at least in every so many turns, whatever else there is to do. */
 const largeTurnsMax = 4
+/** Most reads that may be large are not: they go on for half a turn, each counted as so much at least. */
+const largeUnitsMin = 50
 
 /**
  * Who is served when. Requests that arrive at a server with nothing else to do are served at once, in the turn that brought
  * them. Beyond a turn's budget they wait in their connection's inbox, and connections take turns by deficit round robin
  * (Shreedhar and Varghese 1995); one that had nothing waiting comes first (as in fq_codel), so that a ping or a put never
- * stands behind a stranger's flood. Large reads wait apart until their answers have room, and begin one at a time.
+ * stands behind a stranger's flood. Large reads wait apart until their answers have room, and begin one after the other.
  */
 // hot path: bench/micro/transport.ts
 export class Turns {
@@ -139,15 +141,18 @@ export class Turns {
     if (this.#freshLarge.size === 0 && (this.#large.size === 0 || this.#isLargeBlocked)) return
     const isOverdue = ++this.#turnsWithoutLarge >= largeTurnsMax
     if (!isOverdue && (this.#spent >= turnUnits || this.#debt > 0)) return
-    const startMs = this.#env.clock.monotonicMs()
-    if (this.#beginOneOf(this.#freshLarge) || (!this.#isLargeBlocked && this.#beginOneOf(this.#large))) {
+    for (let startMs = this.#env.clock.monotonicMs(); this.#beginNextLarge();) {
+      const endMs = this.#env.clock.monotonicMs()
       this.#turnsWithoutLarge = 0
-      this.#debt += (this.#env.clock.monotonicMs() - startMs) * 1_000
-      return
+      this.#debt += Math.max(largeUnitsMin, (endMs - startMs) * 1_000)
+      startMs = endMs
+      if (this.#debt >= turnUnits / 2 || this.#isLargeBlocked) return
     }
     this.#isLargeBlocked = this.#large.size > 0
     if (this.#isLargeBlocked) this.#onBlocked()
   }
+
+  #beginNextLarge(): boolean { return this.#beginOneOf(this.#freshLarge) || (!this.#isLargeBlocked && this.#beginOneOf(this.#large)) }
 
   #beginOneOf(takers: Set<TurnTaker>): boolean {
     for (let left = takers.size; left > 0; left--) {
