@@ -50,7 +50,7 @@ interface Figures {
 const crowd = 64
 const defaultRate = 100
 const settleMs = 500
-const lastMsMax = 10_000
+const lastMsMax = 60_000
 const keys = 1_000
 const prefix = 'watched/'
 
@@ -64,6 +64,7 @@ export async function runWatch(options: BenchOptions, context: RunContext): Prom
   const plans: readonly Plan[] = [
     { watchers: 1, connections: 1, rate }, { watchers: 100, connections: 1, rate }, { watchers: 1_000, connections: 1, rate },
     { watchers: 100, connections: 100, rate }, { watchers: 1, connections: 1, rate: 0 }, { watchers: 100, connections: 1, rate: 0 },
+    { watchers: 1_000, connections: 1, rate: 0 },
   ]
   const systems: WatchedSystem[] = []
   const results = new Map<string, Figures[]>()
@@ -100,6 +101,13 @@ export async function runWatch(options: BenchOptions, context: RunContext): Prom
 const rowName = ({ watchers, connections, rate }: Plan, { name }: WatchedSystem): string =>
   `${String(watchers).padStart(5)} on ${connections} connection${connections === 1 ? '' : 's'}, ${rate === 0 ? 'flat out' : `${rate} writes/s`}  ${name}`
 
+/** The ten digits that a value begins with. Through a Buffer and a string that cost more than either system spends on an event. */
+function numberIn(value: Uint8Array): number {
+  let number = 0
+  for (let at = 0; at < 10; at++) number = number * 10 + value[at]! - 0x30
+  return number
+}
+
 /** From the answer of a write to each watcher's hand; an event that comes before the answer took no time. */
 async function measure(system: WatchedSystem, plan: Plan, seconds: number): Promise<Figures> {
   const answeredMs: number[] = []
@@ -107,7 +115,7 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
   const early = new Map<number, number>()
   const seen = { events: 0, isCounting: true }
   const watching = await system.watch(plan.watchers, plan.connections, value => {
-    const at = Number(Buffer.from(value.buffer, value.byteOffset, 10).toString())
+    const at = numberIn(value)
     seen.events++
     const answered = answeredMs[at]
     if (answered === undefined) early.set(at, (early.get(at) ?? 0) + 1)
@@ -139,10 +147,10 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
   const [serverSeconds, client] = [cpu() - serverBefore, process.cpuUsage(clientBefore)]
   await watching.stop()
   if (seen.events !== next * plan.watchers) throw new BenchError(`${system.name}: ${seen.events} events of ${next * plan.watchers}`)
-  delays.sort((left, right) => left - right)
+  const sorted = Float64Array.from(delays).sort()
   return {
-    writes: next / tookSeconds, events: seen.events / allSeconds, p50Ms: delays[Math.floor(delays.length / 2)]!,
-    p99Ms: delays[Math.floor(delays.length * 0.99)]!, serverCores: serverSeconds / allSeconds,
+    writes: next / tookSeconds, events: seen.events / allSeconds, p50Ms: sorted[Math.floor(delays.length / 2)]!,
+    p99Ms: sorted[Math.floor(delays.length * 0.99)]!, serverCores: serverSeconds / allSeconds,
     clientCores: (client.user + client.system) / 1e6 / allSeconds,
   }
 }

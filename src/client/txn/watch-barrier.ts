@@ -11,8 +11,9 @@ const silentMsMax = 3_600_000
 const ownerBytes = 8
 
 interface Place {
-  readonly ts: Ts
-  readonly atMs: number
+  ts: Ts
+  /** Of the first renewal after it was heard of; undefined: that is to come. Events come too often to read the clock for each. */
+  atMs: number | undefined
 }
 
 /** One barrier at PD for all watches of a client: old versions stay until the slowest has been told of them. */
@@ -33,7 +34,12 @@ export class WatchBarrier {
 
   /** @param ts  all below has been told */
   hold(watch: object, ts: Ts): void {
-    this.#places.set(watch, { ts, atMs: this.#env.clock.monotonicMs() })
+    const place = this.#places.get(watch)
+    if (place === undefined) this.#places.set(watch, { ts, atMs: undefined })
+    else {
+      place.ts = ts
+      place.atMs = undefined
+    }
     if (this.#held === undefined || ts < this.#held) this.#renew()
   }
 
@@ -49,8 +55,10 @@ export class WatchBarrier {
   readonly #renew = (): void => {
     const nowMs = this.#env.clock.monotonicMs()
     let oldest: Ts | undefined
-    for (const [watch, { ts, atMs }] of this.#places) {
-      if (nowMs - atMs > silentMsMax) this.#places.delete(watch)
+    for (const [watch, place] of this.#places) {
+      const { ts } = place
+      place.atMs ??= nowMs
+      if (nowMs - place.atMs > silentMsMax) this.#places.delete(watch)
       else if (oldest === undefined || ts < oldest) oldest = ts
     }
     this.#held = oldest

@@ -1,7 +1,7 @@
 import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
 import { ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { laterTs, tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
+import { tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal } from '../arguments.js'
 import type { TxnKeyInput } from '../arguments.js'
@@ -13,6 +13,9 @@ import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { WatchBarrier } from './watch-barrier.js'
 import { WatchFeed } from './watch-feed.js'
 import type { Batch, Change, Cursor } from './watch-feed.js'
+import { ChangeIterator } from './watch-iterator.js'
+import type { Batches } from './watch-iterator.js'
+import { Listener, SharedFeed } from './watch-shared.js'
 
 export interface WatchOptions {
   /** All keys that begin with it; or from `start` to before `end`; or `key` alone. None of them: all keys. */
@@ -31,103 +34,6 @@ export interface WatchOptions {
    */
   readonly withState?: boolean
   readonly signal?: AbortSignal
-}
-
-/** So much waits for a consumer; who is slower goes on from where he was, by himself. */
-const waitingBytesMax = 8 << 20
-const overheadBytes = 64
-
-const bytesOf = ({ changes }: Batch): number =>
-  changes.reduce((sum, { key, value }) => sum + overheadBytes + key.length + (value?.length ?? 0), overheadBytes)
-
-/** One feed for all in this process who watch the same from now on. */
-class SharedFeed {
-  readonly #listeners = new Set<Listener>()
-  /** Of what was told, the latest. */
-  #toldTs: Ts
-  isOver = false
-
-  constructor(readonly feed: WatchFeed, from: Ts, readonly onOver: () => void) {
-    this.#toldTs = from
-    void this.#run()
-  }
-
-  #end(): void {
-    this.isOver = true
-    this.feed.close()
-    this.onOver()
-  }
-
-  join(): Listener {
-    const listener = new Listener(this.#toldTs, () => {
-      this.#listeners.delete(listener)
-      if (this.#listeners.size === 0) this.#end()
-    })
-    this.#listeners.add(listener)
-    return listener
-  }
-
-  async #run(): Promise<void> {
-    try {
-      for (;;) {
-        const batch = await this.feed.next()
-        this.#toldTs = laterTs(batch.resolvedTs, (batch.changes.at(-1)?.commitTs ?? tsZero) as Ts)
-        const bytes = bytesOf(batch)
-        for (const listener of this.#listeners) listener.hear(batch, bytes)
-      }
-    } catch (error) {
-      this.#end()
-      for (const listener of this.#listeners) listener.end(error as Error)
-    }
-  }
-}
-
-/** What a consumer has not taken yet. */
-class Listener {
-  #waiting: Batch[] = []
-  #bytes = 0
-  #error: Error | undefined
-  #wake: (() => void) | undefined
-  /** It has missed something: all that it has heard is told, the rest is to be asked for. */
-  isBehind = false
-
-  constructor(readonly from: Ts, readonly leave: () => void) {}
-
-  hear(batch: Batch, bytes: number): void {
-    if (this.isBehind) return
-    if (this.#bytes + bytes > waitingBytesMax && this.#waiting.length > 0) {
-      this.isBehind = true
-      this.leave()
-    } else {
-      this.#waiting.push(batch)
-      this.#bytes += bytes
-    }
-    this.#awake()
-  }
-
-  end(error: Error): void {
-    this.#error = error
-    this.#awake()
-  }
-
-  #awake(): void {
-    this.#wake?.()
-    this.#wake = undefined
-  }
-
-  /** undefined: it is behind, and has told all that it has heard. */
-  async next(): Promise<Batch | undefined> {
-    for (;;) {
-      const batch = this.#waiting.shift()
-      if (batch !== undefined) {
-        this.#bytes -= bytesOf(batch)
-        return batch
-      }
-      if (this.isBehind) return undefined
-      if (this.#error !== undefined) throw this.#error
-      await new Promise<void>(resolve => { this.#wake = resolve })
-    }
-  }
 }
 
 /** Feeds of one client. */
@@ -159,7 +65,7 @@ export class WatchFeeds {
   }
 
   async join(range: Range): Promise<Listener> {
-    const name = `${textKey(range.start)}/${textKey(range.end)}`
+    const name = `${range.start.length} ${textKey(range.start)}${textKey(range.end)}`
     let shared = this.#shared.get(name)
     if (shared === undefined) {
       const { calls, timeoutMs } = this.#context
@@ -237,7 +143,7 @@ export class Watch implements AsyncIterable<Change> {
     })
   }
 
-  async* #batches(): AsyncGenerator<Batch, void, undefined> {
+  async* #batches(): Batches {
     try {
       yield* this.#told()
     } finally {
@@ -245,24 +151,11 @@ export class Watch implements AsyncIterable<Change> {
     }
   }
 
-  async* #told(): AsyncGenerator<Batch, void, undefined> {
+  async* #told(): Batches {
     const begin = await this.#begin
     let cursor: Cursor
     if (begin instanceof Listener) {
-      cursor = { ts: begin.from, key: emptyBytes }
-      this.#feeds.barrier.hold(this, begin.from)
-      try {
-        for (;;) {
-          const batch = await this.#abortable(begin.next())
-          if (batch === undefined) break
-          // Who joins others may hear the end of a transaction that was committed before.
-          const changes = batch.changes.filter(({ commitTs }) => commitTs > begin.from)
-          yield { ...batch, changes }
-          cursor = this.#behind(batch, cursor)
-        }
-      } finally {
-        begin.leave()
-      }
+      cursor = yield* this.#withOthers(begin)
       // It was slower than others who watch the same: from here on it has a feed of its own.
     } else if (typeof begin === 'bigint') {
       this.#feeds.barrier.hold(this, begin)
@@ -280,7 +173,26 @@ export class Watch implements AsyncIterable<Change> {
     }
   }
 
-  #behind({ changes, resolvedTs }: Batch, before: Cursor): Cursor {
+  /** @returns where to go on alone */
+  async* #withOthers(listener: Listener): AsyncGenerator<Listener, Cursor, undefined> {
+    const { signal } = this.#options
+    const { aborts } = this.#feeds.context.calls
+    const onAbort = (): void => { listener.abort(new AbortedError({ cause: signal?.reason })) }
+    this.#feeds.barrier.hold(this, listener.from)
+    if (signal?.aborted === true) onAbort()
+    else if (signal !== undefined) aborts.add(signal, onAbort)
+    try {
+      yield listener
+    } finally {
+      if (signal !== undefined) aborts.remove(signal, onAbort)
+      listener.leave()
+    }
+    return this.#behind(listener.last, this.#behind(listener.lastChanged, { ts: listener.from, key: emptyBytes }))
+  }
+
+  #behind(batch: Batch | undefined, before: Cursor): Cursor {
+    if (batch === undefined) return before
+    const { changes, resolvedTs } = batch
     const last = changes.at(-1)
     if (last !== undefined && last.commitTs > resolvedTs) return cursorOf(last, this.#feeds.context.keyspace)
     return resolvedTs > before.ts ? { ts: resolvedTs, key: emptyBytes } : before
@@ -302,61 +214,10 @@ export class Watch implements AsyncIterable<Change> {
     const { aborts } = this.#feeds.context.calls
     return new Promise((resolve, reject) => {
       const onAbort = (): void => { reject(new AbortedError({ cause: signal.reason })) }
-      if (signal.aborted) return onAbort()
-      aborts.add(signal, onAbort)
+      if (signal.aborted) onAbort()
+      else aborts.add(signal, onAbort)
       promise.then(resolve, reject).finally(() => { aborts.remove(signal, onAbort) })
     })
-  }
-}
-
-/** Changes one by one; those that are here already cost no turn of the loop. */
-// hot path: bench watch
-class ChangeIterator implements AsyncIterableIterator<Change> {
-  readonly #batches: AsyncGenerator<Batch, void, undefined>
-  readonly #taken: (resolvedTs: Ts) => void
-  #batch: Batch = { changes: [], resolvedTs: tsZero }
-  #at = 0
-  /** The last call of `next` that had to wait, while it does: later ones come behind it. */
-  #waiting: Promise<unknown> | undefined
-
-  /** @param taken  all that was committed up to there has been handed out */
-  constructor(batches: AsyncGenerator<Batch, void, undefined>, taken: (resolvedTs: Ts) => void) {
-    this.#batches = batches
-    this.#taken = taken
-  }
-
-  [Symbol.asyncIterator](): this { return this }
-
-  next(): Promise<IteratorResult<Change, undefined>> {
-    if (this.#waiting === undefined && this.#at < this.#batch.changes.length) return this.#take()
-    const asked = this.#waiting === undefined ? this.#more() : this.#waiting.then(() => this.#take())
-    const settled = (): void => { if (this.#waiting === waiting) this.#waiting = undefined }
-    const waiting = this.#waiting = asked.then(settled, settled)
-    return asked
-  }
-
-  #take(): Promise<IteratorResult<Change, undefined>> {
-    const change = this.#batch.changes[this.#at]
-    if (change === undefined) return this.#more()
-    this.#at++
-    return Promise.resolve({ value: change, done: false })
-  }
-
-  async #more(): Promise<IteratorResult<Change, undefined>> {
-    for (;;) {
-      this.#taken(this.#batch.resolvedTs)
-      const next = await this.#batches.next()
-      if (next.done === true) return { value: undefined, done: true }
-      this.#batch = next.value
-      this.#at = 1
-      const [first] = next.value.changes
-      if (first !== undefined) return { value: first, done: false }
-    }
-  }
-
-  async return(): Promise<IteratorResult<Change, undefined>> {
-    await this.#batches.return()
-    return { value: undefined, done: true }
   }
 }
 

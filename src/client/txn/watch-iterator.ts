@@ -1,0 +1,94 @@
+import type { Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/ts-codec.js'
+import type { Batch, Change } from './watch-feed.js'
+import { Listener } from './watch-shared.js'
+
+/** A listener stands for all its batches, until it is behind. */
+export type Batches = AsyncGenerator<Batch | Listener, void, undefined>
+
+type Next = IteratorResult<Change, undefined>
+interface Asked { readonly resolve: (next: Next) => void; readonly reject: (error: unknown) => void }
+
+const over: Next = { value: undefined, done: true }
+
+/** Changes one by one, for one promise each; those that are here already cost no turn of the loop. */
+// hot path: bench watch
+export class ChangeIterator implements AsyncIterableIterator<Change> {
+  readonly #batches: Batches
+  readonly #taken: (resolvedTs: Ts) => void
+  /** Calls of `next` that wait, in their order. */
+  readonly #asked: Asked[] = []
+  #batch: Batch = { changes: [], resolvedTs: tsZero }
+  #at = 0
+  #listener: Listener | undefined
+  #isFetching = false
+
+  /** @param taken  all that was committed up to there has been handed out */
+  constructor(batches: Batches, taken: (resolvedTs: Ts) => void) {
+    this.#batches = batches
+    this.#taken = taken
+  }
+
+  [Symbol.asyncIterator](): this { return this }
+
+  next(): Promise<Next> {
+    if (this.#at < this.#batch.changes.length) return Promise.resolve(this.#take())
+    return new Promise((resolve, reject) => {
+      this.#asked.push({ resolve, reject })
+      this.#serve()
+    })
+  }
+
+  async return(): Promise<Next> {
+    this.#listener = undefined
+    await this.#batches.return()
+    this.#finish()
+    return over
+  }
+
+  #take(): Next { return { value: this.#batch.changes[this.#at++]!, done: false } }
+
+  readonly #serve = (): void => {
+    while (this.#asked.length > 0 && !this.#isFetching) {
+      if (this.#at < this.#batch.changes.length) {
+        this.#asked.shift()!.resolve(this.#take())
+        continue
+      }
+      this.#taken(this.#batch.resolvedTs)
+      const news = this.#listener === undefined ? 'behind' : this.#listener.poll()
+      if (news === undefined) return
+      if (news === 'behind') void this.#fetch(this.#batches.next())
+      else if ('changes' in news) this.#begin(news)
+      else void this.#fetch(this.#batches.throw(news))
+    }
+  }
+
+  #begin(batch: Batch): void {
+    this.#batch = batch
+    this.#at = 0
+  }
+
+  async #fetch(asked: ReturnType<Batches['next']>): Promise<void> {
+    this.#listener = undefined
+    this.#isFetching = true
+    try {
+      const { value } = await asked
+      if (value === undefined) this.#finish()
+      else if (value instanceof Listener) {
+        this.#listener = value
+        value.onNews = this.#serve
+      } else this.#begin(value)
+    } catch (error) {
+      this.#asked.shift()?.reject(error)
+      this.#finish()
+    }
+    this.#isFetching = false
+    this.#serve()
+  }
+
+  #finish(): void {
+    this.#listener = undefined
+    this.#begin({ changes: [], resolvedTs: tsZero })
+    for (const { resolve } of this.#asked.splice(0)) resolve(over)
+  }
+}

@@ -1,0 +1,108 @@
+import type { Ts } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/ts-codec.js'
+import type { Batch, WatchFeed } from './watch-feed.js'
+
+interface Heard { readonly batch: Batch; readonly bytes: number }
+
+/** So much waits for a consumer; who is slower goes on from where he was, by himself. */
+const waitingBytesMax = 8 << 20
+const overheadBytes = 64
+
+const bytesOf = ({ changes }: Batch): number =>
+  changes.reduce((sum, { key, value }) => sum + overheadBytes + key.length + (value?.length ?? 0), overheadBytes)
+
+/** One feed for all in this process who watch the same from now on. */
+export class SharedFeed {
+  readonly #listeners = new Set<Listener>()
+  /** Of what was told, the latest. */
+  #toldTs: Ts
+  isOver = false
+
+  constructor(readonly feed: WatchFeed, from: Ts, readonly onOver: () => void) {
+    this.#toldTs = from
+    void this.#run()
+  }
+
+  #end(): void {
+    this.isOver = true
+    this.feed.close()
+    this.onOver()
+  }
+
+  join(): Listener {
+    const listener = new Listener(this.#toldTs, () => {
+      this.#listeners.delete(listener)
+      if (this.#listeners.size === 0) this.#end()
+    })
+    this.#listeners.add(listener)
+    return listener
+  }
+
+  async #run(): Promise<void> {
+    try {
+      for (;;) {
+        const batch = await this.feed.next()
+        this.#toldTs = laterTs(batch.resolvedTs, (batch.changes.at(-1)?.commitTs ?? tsZero) as Ts)
+        const heard = { batch, bytes: bytesOf(batch) }
+        for (const listener of this.#listeners) listener.hear(heard)
+      }
+    } catch (error) {
+      this.#end()
+      for (const listener of this.#listeners) listener.end(error as Error)
+    }
+  }
+}
+
+/** What a consumer has not taken yet. It is polled, not awaited: a thousand of them hear each batch. */
+// hot path: bench watch
+export class Listener {
+  #waiting: Heard[] = []
+  #bytes = 0
+  #error: Error | undefined
+  /** It has missed something: all that it has heard is told, the rest is to be asked for. */
+  #isBehind = false
+  /** Of what was taken: the last batch, and the last one with changes. */
+  last: Batch | undefined
+  lastChanged: Batch | undefined
+  /** `poll` has something new to say. */
+  onNews: (() => void) | undefined
+
+  constructor(readonly from: Ts, readonly leave: () => void) {}
+
+  hear(heard: Heard): void {
+    if (this.#bytes + heard.bytes > waitingBytesMax && this.#waiting.length > 0) {
+      this.#isBehind = true
+      this.leave()
+    } else {
+      this.#waiting.push(heard)
+      this.#bytes += heard.bytes
+    }
+    this.onNews?.()
+  }
+
+  /** After what it has heard. */
+  end(error: Error): void {
+    this.#error = error
+    this.onNews?.()
+  }
+
+  /** At once. */
+  abort(error: Error): void {
+    this.#waiting = []
+    this.leave()
+    this.end(error)
+  }
+
+  /** @returns undefined: nothing yet */
+  poll(): Batch | Error | 'behind' | undefined {
+    const heard = this.#waiting.shift()
+    if (heard === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)
+    this.#bytes -= heard.bytes
+    const { changes, resolvedTs } = heard.batch
+    // Who joins others may hear the end of a transaction that was committed before.
+    const hasOlder = changes.length > 0 && changes[0]!.commitTs <= this.from
+    this.last = hasOlder ? { changes: changes.filter(({ commitTs }) => commitTs > this.from), resolvedTs } : heard.batch
+    if (this.last.changes.length > 0) this.lastChanged = this.last
+    return this.last
+  }
+}
