@@ -25,6 +25,8 @@ const storeBytesMax = 64 << 20
 /** A commit waits so long for others to be told with it, and longer the more are to be told: they cost time that others want, too. */
 const gapMsMin = 4
 const gapMsMax = 80
+/** When it comes this soon after the last were told, more will: it waits as long, and a stream of commits costs half the rounds. */
+const streamGapMs = 15
 const gapMsPerAnswer = 0.06
 const againMs = 50
 /** Who was not told anything hears how far all is known; whose region nobody watches any more forgets its changes. */
@@ -82,6 +84,7 @@ export class WatchHub implements RegionObserver {
   #open = 0
   #isSweeping = false
   #answered = 0
+  #answeredAtMs = Number.NEGATIVE_INFINITY
   #told = 0
 
   constructor(ports: WatchPorts) {
@@ -182,7 +185,8 @@ export class WatchHub implements RegionObserver {
     this.#isStirred = true
     if (this.#isDue) return
     this.#isDue = true
-    const gapMs = Math.min(gapMsMax, gapMsMin + this.#answered * gapMsPerAnswer)
+    const leastMs = this.#nowMs - this.#answeredAtMs < streamGapMs ? streamGapMs : 0
+    const gapMs = Math.min(gapMsMax, Math.max(leastMs, gapMsMin + this.#answered * gapMsPerAnswer))
     this.#answered = 0
     this.#ports.env.setTimer(gapMs, this.#advance)
   }
@@ -233,6 +237,7 @@ export class WatchHub implements RegionObserver {
       forget(region, poll)
       this.#answered++
     }
+    if (this.#answered > 0) this.#answeredAtMs = this.#nowMs
   }
 
   #sweepSoon(): void {
