@@ -25,7 +25,7 @@ export interface PdClientOptions extends PdLeaderOptions {
 const defaultDeadlineMs = 15_000
 const defaultAttemptMs = 3_000
 const backoffMsMin = 20
-const backoffMsMax = 250
+const backoffMsMax = 120
 /** As TiKV's clients: more per request gains nothing. */
 const tsoBatchMax = 10_000
 

@@ -27,6 +27,8 @@ export interface PdLeaderOptions {
 }
 
 const searchMsMax = 1_000
+/** After the first answer of a search, for the others: a dead member must not hold up the next search. Later answers still count. */
+const searchGraceMs = 20
 /** When requests wait and the leader has answered none for so long, the other members are asked whether it still leads. */
 const silentMsMax = 500
 /** What goes on happening is said again after so long. */
@@ -42,7 +44,7 @@ export class PdLeader {
   readonly #channels = new Map<string, RpcChannel>()
   #addresses: readonly string[]
   #leader: string | undefined
-  /** Believed last when several are named: a member that is cut off from the others still thinks that it leads. */
+  /** Believed on its own word only: the others go on naming a dead leader until they elect. */
   #failedLeader: string | undefined
   #clusterId = 0n
   #generation: number
@@ -152,17 +154,16 @@ export class PdLeader {
     const answering = this.#answering = new Set()
     return await new Promise<boolean>(resolve => {
       let left = asked.length
-      let second: string | undefined
+      let grace: Timer | undefined
       for (const address of asked) {
         this.#ask(address, (named, answer) => {
-          left--
           if (answer.answered) answering.add(address)
-          if (left === 0) this.#hasSearched = true
-          if (named !== undefined && named !== this.#failedLeader) this.#follow(named)
-          else second ??= named
-          if (left === 0 && second !== undefined) this.#follow(second)
-          if (this.#leader !== undefined) resolve(true)
-          else if (left === 0) resolve(false)
+          if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
+          if (--left === 0) this.#hasSearched = true
+          if (this.#leader !== undefined || left === 0) {
+            grace?.cancel()
+            resolve(this.#leader !== undefined)
+          } else if (answer.answered) grace ??= this.#env.setTimer(searchGraceMs, () => { resolve(false) })
         })
       }
     })

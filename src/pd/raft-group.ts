@@ -97,6 +97,8 @@ export class RaftGroup {
   readonly #answeredAtMs = new Map<number, number>()
   /** The last entry of the log when the latest change of members was applied. */
   #changedAtIndex = 0
+  /** The last term in which a leader was known. */
+  #ledTerm = 0
   #syncsPending = 0
   /** Ticks for which a sync has been under way and none has ended. Ticks, not time: a paused process has no stalled disk. */
   #stalledTicks = 0
@@ -212,7 +214,7 @@ export class RaftGroup {
       // The next tick is a full interval away, however late this one is: ticks are never nearer than that.
       this.#armTick()
       this.#guarded(() => {
-        this.#retryPreVote(this.#driver.tick())
+        this.#retryCampaign(this.#driver.tick())
         this.#forgetLostSnapshots()
         this.#watchDisk()
         if (this.isLeader) this.#confirmLease()
@@ -227,8 +229,14 @@ export class RaftGroup {
   }
 
   /** A pre-vote may come a tick too early for the others' guards. It costs nothing to ask again soon. */
-  #retryPreVote(isNew: boolean): void {
+  #retryCampaign(isNew: boolean): void {
     const { role, electionElapsed } = this.#node
+    // A split vote is tried again soon, one voter after the other, and later each time: on slow disks votes need the whole time-out.
+    if (this.#node.lead !== 0) this.#ledTerm = this.#node.term
+    const ticks = 4 * (this.#node.term - this.#ledTerm)
+    if (role === 'candidate' && electionElapsed === 1 && ticks < this.#deps.config.electionTicks) {
+      this.#node.setRandomizedElectionTicks(ticks + 2 * this.#node.confState.voters.indexOf(this.#node.id))
+    }
     if (role !== 'preCandidate' || (electionElapsed > 0 && !isNew)) return
     this.#node.setRandomizedElectionTicks(electionElapsed + 3 + this.#env.random.below(4))
   }

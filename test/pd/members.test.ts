@@ -138,6 +138,32 @@ t.test('leadership goes away and back 500 times, and timestamps only rise', t =>
   t.ok(aheadMs < 15_000, `they are ${aheadMs} ms ahead of the clock`)
 }))
 
+t.test('leaders are killed, paused and cut off while clocks jump: timestamps only rise, and are back soon', t => play(t, { members: 3, stores: 0 }, async c => {
+  const end = timestamps(c, 200)
+  const backMs = { kill: [] as number[], pause: [] as number[], cut: [] as number[] }
+  for (let round = 0; round < (process.argv.includes('--long') ? 200 : 20); round++) {
+    for (const [fault, times] of Object.entries(backMs)) {
+      await c.sleep(2_000 + c.random.below(1_000))
+      const { leader, now } = c
+      const { node } = c.machine(leader)
+      c.machine(c.random.pick([...c.members.keys()])!).node.clock.jumpWall(c.random.between(-3_600_000, 3_600_000))
+      if (fault === 'kill') c.kill(leader)
+      else if (fault === 'pause') node.pause()
+      else c.cut(leader, [...c.followers, 'tool'])
+      await c.pd.tso(1)
+      times.push(Math.round(c.now - now))
+      node.resume()
+      c.links.heal()
+      if (fault === 'kill') await c.startMember(leader)
+    }
+  }
+  t.same((await end()).errors, [])
+  for (const [fault, times] of Object.entries(backMs)) {
+    const [median, worst] = [times.sort((left, right) => left - right)[times.length >> 1]!, times.at(-1)!]
+    t.ok(fault === 'kill' ? median <= 1_000 && worst <= 3_000 : median <= 3_000, `${fault}: median ${median} ms, worst ${worst} ms`)
+  }
+}))
+
 t.test('a leader that is cut from one follower, or from one store, stays', t => play(t, { members: 3, stores: 3 }, async c => {
   const { leader } = c
   const { term } = leaderOf(c).describe()
