@@ -131,7 +131,9 @@ export class RaftGroup {
   /** Leader, and everything that was ever acknowledged is applied here. */
   get isReadyLeader(): boolean { return this.isLeader && this.#appliedTerm === this.#node.term }
   /** Nobody else can lead before the lease ends. */
-  get hasLease(): boolean { return this.isReadyLeader && this.stalledMs < stall.leaseMs && this.#driver.leadsAlone(this.#isSole) }
+  get hasLease(): boolean {
+    return this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
+  }
   /** For how long the log has had something to sync and has synced nothing. */
   get stalledMs(): number { return this.#stalledTicks * this.#deps.config.tickMs }
   /**

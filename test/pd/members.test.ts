@@ -210,6 +210,12 @@ t.test('when all disks hang the lease ends, and the same leader goes on afterwar
   t.equal(leaderOf(c).describe().term, term)
 }))
 
+t.test('a sole member goes on routing while its disk hangs', t => play(t, { members: 1, stores: 1 }, async c => {
+  c.machine('pd-1').disk.stuckUntil = c.now + 60_000
+  await c.sleep(10_000)
+  t.equal((await c.routes()).length, 1)
+}))
+
 t.test('each figure of the cluster is told by one member, and none of a buried store', t => play(t, { members: 3, stores: 4 }, async c => {
   const own = /^pd_(is_leader|has_lease|raft_|disk_|region_sync_)/
   const scrape = (): [string, number][] => [...c.members.values()].flatMap(node => Object.entries(pdFigures(node))).filter(([name]) => !own.test(name))
