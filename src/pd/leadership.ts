@@ -362,7 +362,8 @@ export class Leadership {
   addOperator(asked: Operator, done: (result: Result<undefined, ServerError>) => void): void {
     const record = this.tree.byId(asked.regionId)
     if (record === undefined) {
-      done(err({ kind: 'RegionNotFound', regionId: asked.regionId }))
+      done(err(this.routes.tree.byId(asked.regionId) === undefined ? { kind: 'RegionNotFound', regionId: asked.regionId }
+        : { kind: 'ServerIsBusy', reason: `no store has confirmed region ${asked.regionId} to this leader of PD yet`, backoffMs: 100 }))
       return
     }
     const epoch = { confVer: record.confVer, version: record.version }

@@ -8,7 +8,7 @@ import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { Routes } from '../../src/pd/routes.js'
 import { pdFigures } from '../../src/server/pd-pages.js'
 import type { SyncPosition } from '../../src/wire/member-messages.js'
-import { play } from './cluster-kit.js'
+import { play, refusalOf } from './cluster-kit.js'
 import { TestEnv, World } from './kit.js'
 
 const key = (at: number): Uint8Array => Uint8Array.of(at >> 16, at >> 8, at)
@@ -94,6 +94,8 @@ t.test('a new leader routes before any store has reached it, and decides nothing
   await c.sleep(5_000)
   t.equal(await routes(), before, 'and so does the next one')
   t.match(figures(), { pd_regions_unconfirmed: 4, pd_regions: 0, pd_operators: 0 })
+  const { region } = (await c.routes())[0]!
+  t.match(await refusalOf(c.pd.addOperator({ ...region, kind: 'transferLeader', peer: region.peers[1]! })), /no store has confirmed region/)
   await c.sleep(20_000)
   t.ok((await c.routes()).every(route => route.leader === undefined), 'leaders that nobody confirms are not named for ever')
   c.links.heal()
@@ -102,3 +104,12 @@ t.test('a new leader routes before any store has reached it, and decides nothing
   const { routes: kept, tree } = c.members.get(c.leader)!.leadership!
   t.ok(kept.tree === tree, 'the inherited tree is let go')
 }))
+
+t.test('schedulers go on within five seconds of a change of leader, long before the next report is due', t =>
+  play(t, { members: 3, stores: 3, store: { regionHeartbeatMs: 30_000 } }, async c => {
+    await c.split('b', 'c', 'd')
+    await c.sleep(65_000 - c.now)
+    await c.pd.transferPdLeader(c.memberId(c.followers[0]!))
+    const ms = await c.until('all is confirmed', () => pdFigures(c.members.get(c.leader)!)['pd_scheduling_knows_regions'] === 1)
+    t.ok(ms <= 5_000, `${ms} ms`)
+  }))
