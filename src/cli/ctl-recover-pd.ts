@@ -25,7 +25,7 @@ For when the data of PD is gone: of its only member, or of all. Where one has it
 Ids and timestamps go on above all that was ever given away. What comes back of the old PD is obeyed by no store.
 Placement rules are lost: until they are set again, replicas move to where max-replicas alone wants them.`
 
-const lost = ['placement rules', 'barriers against garbage collection']
+const lost = ['placement rules', 'schedulers and store limits', 'barriers against garbage collection']
 
 interface RecoverOptions extends NodeOptions {
   readonly stores: readonly string[]
