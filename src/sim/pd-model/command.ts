@@ -10,6 +10,7 @@ import type { ScaleFigures } from './scale.js'
 interface Flags extends Omit<ModelSize, 'seed'> {
   readonly seed?: number
   readonly case?: CaseName | 'all'
+  readonly add?: number
   readonly json?: true
 }
 
@@ -25,6 +26,7 @@ export function addPdModel(sim: Command): void {
   sim.command('pd').description('the real PD with modelled stores: what a large cluster costs it, or canned cases; takes --seed and --json')
     .option('--stores <n>', 'at the start', between(4, 10_000), 9).option('--regions <n>', 'of 96 MiB each', between(10, 4_000_000), 900)
     .option('--store-limit <n>', 'schedule.store-limit: regions a minute; a cluster has 15', between(1, storeLimitMax), 200)
+    .option('--add <n>', 'stores that are added and filled, which takes longest; default: one in a hundred', between(0, 10_000))
     .addOption(new Option('--case <name>', 'a canned case instead of the costs').choices([...names, 'all']))
     .action((_flags: unknown, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
@@ -32,14 +34,14 @@ export function addPdModel(sim: Command): void {
     })
 }
 
-function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLimit, json }: Flags): void {
+function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLimit, add, json }: Flags): void {
   const size = { seed, stores, regions, storeLimit }
   const say = (facts: object, text: string): void => {
     process.stdout.write(`${json ? JSON.stringify({ case: name ?? 'scale', size, ...facts }) : text}\n`)
   }
   try {
     if (name === undefined) {
-      const figures = measureScale(size)
+      const figures = measureScale(size, add)
       say({ ok: true, ...figures }, scaleText(size, figures))
     } else {
       const figures = runCase(name, size)
@@ -50,7 +52,8 @@ function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLi
     process.exitCode = 1
     const { rule, facts } = error
     const replay = `karst sim pd --seed ${seed} --stores ${stores} --regions ${regions} --store-limit ${storeLimit}`
-    say({ ok: false, rule, facts }, `✗ ${rule}: ${facts}\n  replay   ${replay}${name === undefined ? '' : ` --case ${name}`}`)
+    const which = name !== undefined ? ` --case ${name}` : add !== undefined ? ` --add ${add}` : ''
+    say({ ok: false, rule, facts }, `✗ ${rule}: ${facts}\n  replay   ${replay}${which}`)
   }
 }
 
@@ -65,6 +68,7 @@ const scaleText = ({ stores, regions }: ModelSize, figures: ScaleFigures): strin
   `  heartbeats  ${figures.beatsPerSecond} regions/s, ${figures.firstBeatsPerSecond} the first time (without sockets and decoding)`,
   `  memory      ${Math.round(figures.heapBytesPerRegion * 1e6 / 2 ** 20)} MiB of PD's heap per million regions; `
     + `peak RSS ${Math.round(figures.rssBytes / 2 ** 20)} MiB, with the model's own copy of them`,
-  `  one core    ${percent(figures.idleLoad)} idle, ${percent(figures.balancingLoad)} while balancing`,
-  `  balance     ${figures.storesAdded} stores added: ${caseText(figures)}`,
+  `  one core    ${percent(figures.idleLoad)} idle`,
+  ...figures.storesAdded === 0 ? []
+    : [`  balance     ${figures.storesAdded} stores added: ${caseText(figures)}; ${percent(figures.balancingLoad)} of a core`],
 ].join('\n')

@@ -4,7 +4,7 @@ import { caseMsMax, figuresOf, isBalanced } from './cases.js'
 import type { CaseFigures, ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
 
-/** Times are those of PD's own code on this machine, without sockets and without decoding. */
+/** Times are processor time of PD's own code on this machine, without sockets and without decoding. */
 export interface ScaleFigures extends CaseFigures {
   /** Of regions that PD did not know, and of those that it did. */
   readonly firstBeatsPerSecond: number
@@ -20,6 +20,12 @@ export interface ScaleFigures extends CaseFigures {
 
 const idleMs = 20_000
 
+/** Of all threads, so with the collector's; other processes on the machine do not count. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1_000
+}
+
 function heapBytes(): number {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
@@ -27,14 +33,14 @@ function heapBytes(): number {
   return process.memoryUsage().heapUsed
 }
 
-/** What a cluster of this size costs PD: hearing of it, keeping it, and filling a hundredth more stores. @throws OracleFailure */
-export function measureScale({ seed, stores, regions, storeLimit }: ModelSize): ScaleFigures {
+/** What a cluster of this size costs PD: hearing of it, keeping it, and filling new stores. @throws OracleFailure */
+export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, storesAdded = Math.ceil(stores / 100)): ScaleFigures {
   const model = new PdModel(seed, { storeLimit })
   let spentMs = { beats: 0, tick: 0, other: 0 }
   model.meter = (work, run) => {
-    const fromMs = performance.now()
+    const fromMs = cpuMs()
     const result = run()
-    spentMs[work] += performance.now() - fromMs
+    spentMs[work] += cpuMs() - fromMs
     return result
   }
   const during = (run: () => void): { readonly beatsMs: number; readonly load: number } => {
@@ -54,7 +60,7 @@ export function measureScale({ seed, stores, regions, storeLimit }: ModelSize): 
   const heapBytesPerRegion = Math.round((heapBytes() - heapBefore) / regions)
   const beatsPerSecond = hearAll()
   const idleLoad = during(() => { model.run(idleMs) }).load
-  const storesAdded = Array.from({ length: Math.ceil(stores / 100) }, () => model.addStore()).length
+  for (let count = 0; count < storesAdded; count++) model.addStore()
   const fromMs = model.time.now
   const balancingLoad = during(() => { model.until('new stores are filled', () => isBalanced(model), caseMsMax) }).load
   return {
