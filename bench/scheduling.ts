@@ -1,0 +1,97 @@
+/** What clients see while PD moves regions. The size of the data is --records times --value-bytes. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { defaultScheduleConfig } from '../src/pd/core/schedule/config.js'
+import { spreadOf } from '../src/sim/pd-model/model.js'
+import type { StoreStatus } from '../src/wire/schedule-messages.js'
+import { buildShim } from '../test/engine/shim.js'
+import type { RunContext } from './bench-command.js'
+import { BenchError } from './figures.js'
+import { MovingCluster, type MovingPlan } from './moving-cluster.js'
+import type { BenchOptions } from './options.js'
+import { pause } from './processes.js'
+import { Dice, ScrambledZipf } from './zipf.js'
+
+const regionBytesMax = 16 << 20
+const regionsMin = 64
+
+/** YCSB-B over regions of 16 MiB; smaller ones where there would be too few to balance. */
+function ycsbB({ records, valueBytes, theta, seed }: BenchOptions): MovingPlan {
+  const zipf = new ScrambledZipf(records, theta, new Dice(seed))
+  const kib = Math.max(64, Math.floor(Math.min(regionBytesMax, records * valueBytes / regionsMin) / 1_024))
+  return { flags: ['--set', `coprocessor.region-split-size=${kib}KiB`], nextRecord: () => zipf.next(), writeShare: 0.05 }
+}
+
+/** Within 10 %, or within PD's tolerance, which is more for few regions. The table shows what it came to. */
+function isBalanced(stores: readonly StoreStatus[]): boolean {
+  const isClose = (counts: readonly number[]): boolean => Math.max(...counts) - Math.min(...counts) <= defaultScheduleConfig.tolerantRegions
+  const leaders = stores.map(store => store.leaders)
+  return stores.every(store => store.state === 'serving' && store.leaders > 0) && (spreadOf(leaders) <= 0.1 || isClose(leaders))
+    && (spreadOf(stores.map(store => store.regionBytes)) <= 0.1 || isClose(stores.map(store => store.regions)))
+}
+
+/** Until so many stores are balanced. @returns the time left that PD told half way, beside what it took */
+async function untilBalanced(cluster: MovingCluster, count: number): Promise<string> {
+  const seen = { told: '', atMs: 0, lastMs: 0 }
+  await cluster.until('the stores are balanced', stores => {
+    const progress = stores.find(store => store.progress !== undefined)?.progress
+    if (progress !== undefined) seen.lastMs = performance.now()
+    if (progress !== undefined && progress.percent >= 50 && seen.told === '') {
+      seen.told = `at ${progress.percent} % PD told ${progress.secondsLeft} s left`
+      seen.atMs = seen.lastMs
+    }
+    return stores.length === count && isBalanced(stores)
+  })
+  return seen.told === '' ? 'no progress was seen' : `${seen.told}; it took ${((seen.lastMs - seen.atMs) / 1_000).toFixed(1)} s`
+}
+
+export async function runRebalance(options: BenchOptions, context: RunContext): Promise<void> {
+  await MovingCluster.run(options, context, ycsbB(options), async cluster => {
+    const { processes, connection: { pd } } = cluster
+    const before = await cluster.checksum()
+    await cluster.phase('leaders spread', () => untilBalanced(cluster, 3))
+    await cluster.steady('quiet')
+    processes.launch(processes.stores[3]!)
+    const added = await cluster.phase('a store is added', () => untilBalanced(cluster, 4))
+    await pd.putStore({ ...(await pd.getStores())[0]!, state: 'offline' })
+    const removed = await cluster.phase('a store is removed', () => untilBalanced(cluster, 3))
+    const after = await cluster.checksum()
+    if (after !== before) throw new BenchError(`the data has changed: checksum ${before}, then ${after}`)
+    return [`added: ${added}`, `removed: ${removed}`, `checksum ${before} before and after`]
+  })
+}
+
+export async function runHotSpot(options: BenchOptions, context: RunContext): Promise<void> {
+  const zipf = new ScrambledZipf(options.records, options.theta, new Dice(options.seed))
+  // Not scrambled: the hot records are neighbours, in one region.
+  await MovingCluster.run(options, context, { flags: [], nextRecord: () => zipf.nextRank(), writeShare: 0.05 }, async cluster => {
+    const { pd } = cluster.connection
+    const requests = async (): Promise<string> => (await pd.getScheduling()).stores.map(store => store.requests).join('/')
+    await cluster.phase('warm-up', () => pause(3_000))
+    await cluster.steady('hot spot')
+    const before = await requests()
+    await cluster.phase('up to two minutes', () => pause(Math.max(0, 117_000 - 1_000 * options.seconds)))
+    await cluster.steady('afterwards')
+    return [`requests a second by store: ${before}, then ${await requests()}`]
+  })
+}
+
+export async function runSlowStore(options: BenchOptions, context: RunContext): Promise<void> {
+  const control = (folder: string): string => join(folder, 'disk-control')
+  const firstStore: MovingPlan['firstStore'] = folder => ({ environment: { LD_PRELOAD: buildShim(folder), KARST_SHIM_CONTROL: control(folder) } })
+  await MovingCluster.run(options, context, { ...ycsbB(options), writeShare: 0.5, firstStore }, async cluster => {
+    await cluster.phase('leaders spread', () => untilBalanced(cluster, 3))
+    await cluster.steady('quiet')
+    const id = await cluster.storeIdAt(0)
+    const leadersOf = (stores: readonly StoreStatus[]): number => stores.find(store => store.storeId === id)!.leaders
+    writeFileSync(control(cluster.processes.folder), 'syncDelayMs 50\n')
+    await cluster.phase('+50 ms, until evicted', () => cluster.until('the slow store leads nothing', stores => leadersOf(stores) === 0))
+    const untilMs = performance.now() + 1_000 * options.seconds
+    let most = 0
+    await cluster.phase('+50 ms, afterwards', () => cluster.until('the time is over', stores => {
+      most = Math.max(most, leadersOf(stores))
+      return performance.now() >= untilMs
+    }))
+    return [`afterwards the slow store led ${most} regions at most`]
+  })
+}
