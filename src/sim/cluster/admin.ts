@@ -1,5 +1,6 @@
 import type { PeerId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/region.js'
+import type { MergeWish } from '../../pd/core/merge-checker.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
 import { engineKeyOf as engineKeyOfTxn } from '../../verify/transactions/txn-keys.js'
 import type { Operator } from '../../wire/messages.js'
@@ -10,7 +11,7 @@ import type { Scene } from './scene.js'
 export class ClusterAdmin {
   #isStopped = false
 
-  constructor(readonly world: Scene) {}
+  constructor(readonly world: Scene, readonly onMerge: (wish: MergeWish) => void) {}
 
   start(): void {
     const { admin } = this.world.plan
@@ -128,10 +129,12 @@ export class ClusterAdmin {
       .map(target => ({ source, target })))
     const equal = pairs.filter(({ source, target }) => homesOf(source) === homesOf(target))
     const pair = random.pick(equal.length > 0 && random.chance(0.9) ? equal : pairs)
-    if (pair === undefined) return
+    if (pair === undefined) return this.#split()
     const { source: { regionId, epoch }, target } = pair
     this.#note(`merge into region ${target.regionId}`, regionId)
-    this.#operator({ kind: 'mergeRegion', regionId, epoch, target: target.regionId })
+    const wish: MergeWish = { kind: 'mergeRegion', regionId, epoch, target: target.regionId }
+    this.#operator(wish)
+    this.onMerge(wish)
   }
 
   /** One replica does not answer; somebody wants another one away, or leadership there, or both at once. */

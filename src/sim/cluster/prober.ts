@@ -10,6 +10,7 @@ import type { StoreMachine } from './oracles.js'
 import type { Scene } from './scene.js'
 
 const timeoutMs = 1_500
+const burstRequests = 3
 
 /**
  * A client without a library: it knows by magic who claims to lead, reads from any of them, deposed ones too, and writes to
@@ -24,6 +25,14 @@ export class Prober {
 
   start(): void { if (this.meanMs > 0) this.#next() }
   stop(): void { this.#isStopped = true }
+
+  /** Some requests at once, with whatever epochs the stores have just now. */
+  burst(): void {
+    this.world.scheduler.after(0, () => {
+      if (this.#isStopped || this.meanMs === 0) return
+      this.#env.node.enter(this.#env, () => { for (let left = burstRequests; left > 0; left--) this.#act() })
+    })
+  }
 
   #next(): void {
     this.world.scheduler.after(this.world.random.exponential(this.meanMs), () => {

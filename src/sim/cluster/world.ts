@@ -31,6 +31,7 @@ import { ClientHost } from './client-host.js'
 import { DiskFaults } from './disk-faults.js'
 import { ClusterOracles } from './oracles.js'
 import { OldLetters } from './old-letters.js'
+import { MergeFaults } from './merge-faults.js'
 import { Mortals } from './mortals.js'
 import { PdHost, pdClientPort, pdMembers } from './pd-host.js'
 import { PdAudit } from './pd-audit.js'
@@ -76,6 +77,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly oracles: ClusterOracles
   readonly nemesis: Nemesis
   readonly admin: ClusterAdmin
+  readonly #mergeFaults: MergeFaults
   readonly diskFaults: DiskFaults
   readonly members: readonly PdMember[]
   readonly keys: readonly string[]
@@ -135,7 +137,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.nemesis = new Nemesis(plan.faults, this, this.scheduler, random.fork('nemesis'), (kind, detail) => {
       this.trace.event({ time: this.scheduler.now, node: 'nemesis', region: 0, kind, detail })
     })
-    this.admin = new ClusterAdmin(this)
+    this.#mergeFaults = new MergeFaults(this)
+    this.admin = new ClusterAdmin(this, wish => { this.#mergeFaults.onWished(wish) })
     this.diskFaults = new DiskFaults(this, random.fork('disk-faults'))
     const prober = this.#machine('prober').boot()
     this.prober = new Prober(this, prober, plan.probeMs)
@@ -321,6 +324,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   onLogged(node: SimNode, event: string, level: LogLevel): void {
     if (level !== 'info') this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node)) this.nemesis.onStep(node, event)
+    this.#mergeFaults.onLogged(node, event)
   }
 
   onFailpoint(_node: SimNode, _name: string): void {
