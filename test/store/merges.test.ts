@@ -92,7 +92,7 @@ t.test('writes to the source are acknowledged by another store: the target shows
   const merged = second.store!.peers(right.regionId)[0]!.region
   const read = cluster.get(second, 'a', merged)
   cluster.world.runFor(100)
-  t.not(read.done, 'it waits')
+  t.equal(read.done, undefined, 'it waits')
   cluster.release(second)
   t.ok(cluster.world.until(() => read.done === true, 5_000))
   t.equal(read.value, 'late')
@@ -150,6 +150,21 @@ t.test('a target that is cut meanwhile takes nobody: the source is rolled back o
   t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, left.regionId)), 20_000))
   cluster.operators.length = 0
   t.same(['a', 'b', 'x'].map(key => cluster.mustGet(key)), ['a1', 'b0', 'x0'])
+  t.same(cluster.fatal, [])
+  t.end()
+})
+
+t.test('a store that dies before it has flushed a split and the merge of its child replays both, and keeps the rows of before', t => {
+  const { cluster, left, right } = halves(3, 9)
+  const victim = cluster.machines.find(machine => machine !== cluster.leader(right.regionId))!
+  victim.engine!.flush = () => {}
+  mustMerge(cluster, left, right)
+  cluster.world.runFor(50)
+  cluster.kill(victim)
+  t.equal(cluster.row(victim, 'a'), undefined, 'the engine has kept nothing')
+  cluster.start(victim)
+  cluster.world.runFor(500)
+  t.same(['a', 'b', 'x'].map(key => cluster.row(victim, key)), ['a0', 'b0', 'x0'])
   t.same(cluster.fatal, [])
   t.end()
 })
