@@ -19,8 +19,11 @@ export class Latches {
   /** Slots that somebody holds. */
   get held(): number { return this.#queues.size }
 
-  /** @param run  when all keys are ours: now or later. To be followed by `release`, once. */
-  acquire(keys: readonly Uint8Array[], run: (latch: Latch) => void): void {
+  /**
+   * @param run  when all keys are ours: now or later. To be followed by `release`, once.
+   * @param isNext  it has waited elsewhere, and comes right behind the holder. With one key only: more could close a circle
+   */
+  acquire(keys: readonly Uint8Array[], run: (latch: Latch) => void, isNext = false): void {
     const latch: Latch = { slots: [], blockedBy: 0, run }
     for (const key of keys) {
       const slot = hashOf(key)
@@ -29,7 +32,8 @@ export class Latches {
       latch.slots.push(slot)
       if (queue === undefined) this.#queues.set(slot, [latch])
       else {
-        queue.push(latch)
+        if (isNext && keys.length === 1) queue.splice(1, 0, latch)
+        else queue.push(latch)
         latch.blockedBy++
       }
     }

@@ -43,7 +43,7 @@ export class LockRequests {
   }
 
   /** @param acquire  tries once */
-  run(request: Request, acquire: (done: Done) => void, done: Done): void {
+  run(request: Request, acquire: (done: Done, isWoken: boolean) => void, done: Done): void {
     const open: Open = { request, untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax), waiter: undefined }
     const txn = String(request.startTs)
     const ofTxn = this.#open.get(txn) ?? new Set()
@@ -62,7 +62,7 @@ export class LockRequests {
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
         if (wokenFor !== undefined && !isTaken && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
         if (!isWaiting) answer(result)
-      })
+      }, wokenFor !== undefined)
     }
     attempt(undefined)
   }

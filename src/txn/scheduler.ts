@@ -37,6 +37,8 @@ export interface Command<Request, Value> {
   readonly untilMs: number
   /** It ends something: a full disk does not stop it. */
   readonly isRelief: boolean
+  /** It was woken for a lock, and goes before those who have come for the key since. */
+  readonly isWoken: boolean
   /** What can be done of it in this leadership. */
   readonly adapt?: ((request: Request, view: RegionView) => Result<Request, ServerError>) | undefined
   /** Once. With an outcome that changed nothing it runs before anybody else has a go at the keys. */
@@ -48,7 +50,7 @@ export interface SchedulerPorts {
   readonly store: RegionStore
   readonly concurrency: ConcurrencyManager
   readonly locks: LeaderLocks
-  /** Nobody has the lock on these keys any more, and that is visible. */
+  /** The locks on these keys are gone, unless the write has failed. Their latches are still held: who is woken now is next. */
   readonly onReleased: (keys: readonly Uint8Array[]) => void
 }
 
@@ -96,7 +98,7 @@ export class Scheduler {
 
   #start<Request, Value>(command: Command<Request, Value>): void {
     const reads = command.action.reads(command.request)
-    this.#latches.acquire(reads.map(read => read.engineKey), latch => { this.#begin(command, reads, latch) })
+    this.#latches.acquire(reads.map(read => read.engineKey), latch => { this.#begin(command, reads, latch) }, command.isWoken)
   }
 
   #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], latch: Latch): void {
@@ -121,8 +123,8 @@ export class Scheduler {
         if (decision.kind === 'unread') this.#begin(command, decision.reads, latch)
         else if (decision.modifies.length === 0) this.#end(command, latch, ok(decision.outcome))
         else if (locks.carryOut(viewed.value, decision)) {
-          this.#end(command, latch, ok(decision.outcome))
           this.#tellReleased(decision)
+          this.#end(command, latch, ok(decision.outcome))
           this.#saveSoon()
         } else this.#carryOut(command, decision, latch, viewed.value, deletes)
       })
@@ -146,12 +148,10 @@ export class Scheduler {
       free: () => {
         this.#running--
         for (const lock of decision.memoryLocks) this.#ports.concurrency.unlock(lock)
+        this.#tellReleased(decision)
         this.#latches.release(latch)
       },
-      done: written => {
-        command.done(written.ok ? ok(decision.outcome) : written)
-        if (written.ok) this.#tellReleased(decision)
-      },
+      done: written => { command.done(written.ok ? ok(decision.outcome) : written) },
     })
   }
 

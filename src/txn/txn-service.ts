@@ -212,13 +212,13 @@ class TxnService {
 
   run<Request extends { readonly context: RequestContext }, Value>(
     action: Action<Request, Value>, request: Request, keys: readonly Uint8Array[], rpc: RpcHandlerContext, done: Done<Value>,
-    isRelief = false, adapt?: Adapt<Request>,
+    isRelief = false, adapt?: Adapt<Request>, isWoken = false,
   ): void {
     const refusal: RequestError | undefined = checkKeys(keys)
     if (refusal !== undefined) return done(err(refusal))
     const { context } = request
     this.inTime(latestTsOf(action, request), done, () => {
-      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), isRelief, done, adapt })
+      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), isRelief, isWoken, done, adapt })
     })
   }
 
@@ -253,7 +253,9 @@ class TxnService {
     const answer = told<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
       respond, { locked: [] }, locked => ({ locked: locked.map(lockedKey) }))
     const keys = request.keys.map(({ key }) => key)
-    this.#locks.run(request, done => { this.run(acquirePessimisticLock, request, keys, rpc, done) }, answer)
+    this.#locks.run(request, (done, isWoken) => {
+      this.run(acquirePessimisticLock, request, keys, rpc, done, false, undefined, isWoken)
+    }, answer)
   }
 
   pessimisticRollback(request: Requests['KvPessimisticRollback'], respond: Respond<'KvPessimisticRollback'>, rpc: RpcHandlerContext): void {

@@ -235,3 +235,16 @@ t.test('who has given up is not granted the lock, also when its turn comes while
   t.same(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'row')).errors, [])
   t.end()
 })
+
+t.test('the oldest waiter gets the lock, not who came while it was being committed', t => {
+  const stores = new TxnStores()
+  const [holder, waiter, newcomer] = [stores.now(), stores.now(), stores.now()]
+  const fair = { allowLockWithConflict: true }
+  stores.must('KvPrewrite', stores.prewriteOf(holder, [put('row', 'v')]))
+  const first = stores.ask('KvPessimisticLock', stores.lockOf(waiter, 'row', 500, fair))
+  stores.ask('KvCommit', { keys: [key('row')], startTs: holder, commitTs: stores.now() })
+  const second = stores.ask('KvPessimisticLock', stores.lockOf(newcomer, 'row', 500, fair))
+  t.same(stores.answerOf(first).errors, [])
+  t.match(stores.answerOf(second).errors, [{ kind: 'Locked', lock: { lockVersion: waiter } }])
+  t.end()
+})
