@@ -1,6 +1,5 @@
 import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/byte-slab.js'
-import { copyBytes } from '../common/bytes.js'
 import { StorageError } from '../common/errors.js'
 import { PackedKeys } from '../common/packed-keys.js'
 import { err, ok } from '../common/result.js'
