@@ -41,9 +41,13 @@ interface Stream {
 interface Told {
   readonly led: LedRegion
   change: SafeTsChange
+  /** Who is told of it. */
+  peers: readonly PeerRef[]
   /** Stores that have heard of a newer term, or have no replica. */
   doubts: Set<StoreId> | undefined
 }
+
+const isAmong = (peers: readonly PeerRef[], storeId: StoreId): boolean => peers.some(peer => peer.storeId === storeId)
 
 interface Measured {
   readonly led: LedRegion
@@ -92,7 +96,7 @@ export class SafeTsRounds implements RegionObserver {
   onLeading(region: Region): void {
     const led = this.#ports.resolved.get(region.regionId)!
     const claim = { regionId: region.regionId, term: led.term, version: 0, index: 0, ts: tsZero, isOpen: false }
-    this.#told.set(region.regionId, { led, change: claim, doubts: undefined })
+    this.#told.set(region.regionId, { led, change: claim, peers: region.peers, doubts: undefined })
     this.#tell(region.peers, claim)
   }
 
@@ -103,10 +107,18 @@ export class SafeTsRounds implements RegionObserver {
     this.#told.delete(regionId)
   }
 
-  /** Who is new knows nothing of the region. */
+  /** Who is new knows nothing of the region. Who has left may keep its replica for long, and hears of no more changes: it stays behind. */
   onMembers({ regionId, peers }: Region): void {
     const told = this.#told.get(regionId)
-    if (told !== undefined) this.#tell(peers, told.change)
+    if (told === undefined) return
+    this.#tell(told.peers.filter(({ storeId }) => !isAmong(peers, storeId)), this.#closed(told.change))
+    told.peers = peers
+    this.#tell(peers, told.change)
+  }
+
+  /** As far as it has come, and no further with the timestamp for all. */
+  #closed(change: SafeTsChange): SafeTsChange {
+    return change.isOpen ? { ...change, ts: this.#closedTs, isOpen: false } : change
   }
 
   #tell(peers: readonly PeerRef[], change: SafeTsChange): void {
@@ -120,7 +132,7 @@ export class SafeTsRounds implements RegionObserver {
   /** It stays where it was, whatever comes for all. */
   #hold(told: Told): void {
     if (!told.change.isOpen) return
-    told.change = { ...told.change, ts: this.#closedTs, isOpen: false }
+    told.change = this.#closed(told.change)
     this.#tell(told.led.region.peers, told.change)
   }
 
@@ -183,7 +195,7 @@ export class SafeTsRounds implements RegionObserver {
       stream.isNew = false
       stream.changes.clear()
       for (const { led, change } of this.#told.values()) {
-        if (led.region.peers.some(peer => peer.storeId === storeId)) stream.changes.set(change.regionId, change)
+        if (isAmong(led.region.peers, storeId)) stream.changes.set(change.regionId, change)
       }
     }
     const changes = stream.changes.size <= changesMax ? [...stream.changes.values()] : [...stream.changes.values()].slice(0, changesMax)
@@ -197,7 +209,7 @@ export class SafeTsRounds implements RegionObserver {
   /** It is asked again with each round: its replica may only be on its way. */
   #doubt(storeId: StoreId, regionId: RegionId): void {
     const told = this.#told.get(regionId)
-    if (told === undefined) return
+    if (told === undefined || !isAmong(told.peers, storeId)) return
     told.doubts ??= new Set()
     told.doubts.add(storeId)
     this.#streams.get(storeId)?.changes.set(regionId, told.change)
