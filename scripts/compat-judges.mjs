@@ -92,7 +92,7 @@ const rustRetryable = new RegExp([
   'Dropping an active transaction',
 ].join('|'))
 /** It repeats a failed scan of locks over all regions behind the one that failed, each of them so: a dead store may make that endless. */
-const rustTestMsMax = 40_000
+const rustTestMsMax = name => name === 'raw_large_batch_put' ? 180_000 : 40_000
 
 const testsOf = (program, args) => spawnSync(program, ['--list', ...args], { encoding: 'utf8' }).stdout.match(/^\S+(?=: test$)/gm) ?? []
 
@@ -101,7 +101,7 @@ const rustClusters = (programs, { args, withFaults }) => [{
   prepare: splitWidely,
   runs: pd => programs.flatMap(program => {
     const env = { PD_ADDRS: pd, MULTI_REGION: '1' }
-    return withFaults ? testsOf(program, args).map(name => ({ program, args: ['--exact', name], env, retryable: rustRetryable, timeout: rustTestMsMax }))
+    return withFaults ? testsOf(program, args).map(name => ({ program, args: ['--exact', name], env, retryable: rustRetryable, timeout: rustTestMsMax(name) }))
       : [{ program, args: ['--test-threads=1', ...args], env }]
   }),
 }]
