@@ -100,9 +100,12 @@ function writeOnce(path: string, text: string): void {
 }
 
 /** @throws StartupError('config') */
-export function readClusterSecret(path: string): ClusterSecret {
+export const readClusterSecret = (path: string): ClusterSecret => new Secret(readSecretFile(path, 'the cluster secret'))
+
+/** @returns the one random word in a file that only its owner can read @throws StartupError('config') */
+export function readSecretFile(path: string, name: 'the cluster secret' | 'the status token'): string {
   const refused = (why: string, cause?: unknown): StartupError =>
-    new StartupError('config', `the cluster secret ${path} ${why}`, cause === undefined ? {} : { cause })
+    new StartupError('config', `${name} ${path} ${why}`, cause === undefined ? {} : { cause })
   let text: string
   try {
     const found = statSync(path)
@@ -121,5 +124,5 @@ export function readClusterSecret(path: string): ClusterSecret {
   if (text.length < charactersMin) throw refused(`is too short: 32 random bytes as base64 or hex are expected; ${advice}`)
   if (!secretText.test(text)) throw refused(`is not one word of base64 or hex; ${advice}`)
   if (new Set(text).size < differentMin) throw refused(`is not random; ${advice}`)
-  return new Secret(text)
+  return text
 }

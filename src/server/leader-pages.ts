@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { StatusPages } from './status-http.js'
+import type { StatusPage, StatusPages } from './status-http.js'
 
-const notLeader = 503
+/** What a page answers, having changed nothing, when only PD's leader can answer and this member does not lead. */
+export const askLeader: StatusPage = { kind: 'json', code: 503, body: { error: 'this member does not lead PD' } }
 /** An election is waited for, which this member may win. */
 const electionMsMax = 3_000
 const askAgainMs = 200
@@ -14,13 +15,13 @@ const askAgainMs = 200
  */
 export const withLeaderPages = (pages: StatusPages, leaderDoor: () => Promise<string | undefined> | undefined): StatusPages => ({
   ...pages,
-  page: async (path, query) => {
+  page: async request => {
     for (const untilMs = performance.now() + electionMsMax; ; await sleep(askAgainMs)) {
-      const own = await pages.page?.(path, query)
-      const asked = own?.kind === 'json' && own.code === notLeader && performance.now() < untilMs ? leaderDoor() : undefined
+      const own = await pages.page?.(request)
+      const asked = own === askLeader && performance.now() < untilMs ? leaderDoor() : undefined
       if (asked === undefined) return own
       const door = await asked
-      if (door !== undefined) return { kind: 'elsewhere', url: `${door}${path}?${String(query)}` }
+      if (door !== undefined) return { kind: 'elsewhere', url: `${door}${request.path}?${String(request.query)}` }
     }
   },
 })

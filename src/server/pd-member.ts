@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
 import { createPdClient } from '../client/pd-client.js'
@@ -15,6 +16,7 @@ import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { hostOf, portOf } from './advertise.js'
 import { Closers } from './closers.js'
+import { readSecretFile } from './cluster-secret.js'
 import { withoutScheme } from './config/fields.js'
 import type { PdSettings } from './config/pd-schema.js'
 import { openPdDoor } from './doors.js'
@@ -242,8 +244,9 @@ export class PdProcess implements PdFace {
     const { settings: { grpcAddress }, log } = this.#options
     if (grpcAddress === '') return
     const { env, name, clientAddresses: pdAddresses } = this
+    const onHttp = this.#status && ((socket: Socket): void => { this.#status?.accept(socket, grpcAddress) })
     const door = this.#door = await openPdDoor(
-      { address: grpcAddress, nearAddress: pdAddresses[0] ?? '', onHttp: this.#status && (socket => { this.#status?.accept(socket) }) },
+      { address: grpcAddress, nearAddress: pdAddresses[0] ?? '', onHttp },
       { env, log, name, pdAddresses, memberId: () => this.memberId })
     this.#closers.add(() => { door.close() })
   }
@@ -257,7 +260,8 @@ export class PdProcess implements PdFace {
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketFigures)
     const pages = withLeaderPages(pdPages(this, metrics), () => this.#door?.leaderUrl?.())
-    const status = await StatusServer.listen(address, pages).catch((error: unknown) => {
+    const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
+    const status = await StatusServer.listen(address, pages, token).catch((error: unknown) => {
       throw new StartupError('addressInUse',
         `${(error as Error).message}. This is for HTTP: give it another --status-addr.`, { cause: error })
     })

@@ -10,6 +10,7 @@ import {
 } from '../pd/status-views.js'
 import type { Json } from '../pd/status-views.js'
 import { dashboardHtml } from './dashboard.js'
+import { askLeader } from './leader-pages.js'
 import type { NodeMetrics } from './metrics.js'
 import type { NodeState, ReadyCheck, StatusPage, StatusPages } from './status-http.js'
 import { karstVersion } from './version.js'
@@ -37,7 +38,7 @@ export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
     ready: () => pdReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
     config: face.config,
-    page: (path, query) => pdPage(face.node, path, query),
+    page: ({ method, path, query }) => method === 'GET' ? pdPage(face.node, path, query) : undefined,
   }
 }
 
@@ -134,12 +135,12 @@ export function pdPage(node: PdNode, path: string, query: URLSearchParams): Stat
     case 'status': return { kind: 'json', body: viewStatus(node) }
     case 'health': return { kind: 'json', body: viewHealth(node) }
     case 'cluster': return { kind: 'json', body: viewCluster(node) }
-    case 'stores': return ofLeader(node, viewStores(node))
-    case 'store': return byId(kind, id => ofLeader(node, viewStore(node, storeId(id))))
-    case 'operators': return ofLeader(node, viewOperators(node))
-    case 'regions': return ofLeader(node, regionsPage(node, query))
+    case 'stores': return ofLeader(viewStores(node))
+    case 'store': return byId(kind, id => ofLeader(viewStore(node, storeId(id))))
+    case 'operators': return ofLeader(viewOperators(node))
+    case 'regions': return ofLeader(regionsPage(node, query))
     case 'region': return regionPage(node, kind, rest)
-    case 'min-resolved-ts': return ofLeader(node, viewMinResolvedTs(node))
+    case 'min-resolved-ts': return ofLeader(viewMinResolvedTs(node))
     default: return undefined
   }
 }
@@ -151,11 +152,11 @@ function regionsPage(node: PdNode, query: URLSearchParams): Json | undefined {
 }
 
 function regionPage(node: PdNode, kind: string, rest: string): StatusPage | undefined {
-  if (kind === 'id') return byId(rest, id => ofLeader(node, viewRegion(node, { id: regionId(id) })))
-  if (kind === 'explain') return byId(rest, id => ofLeader(node, viewExplain(node, regionId(id))))
+  if (kind === 'id') return byId(rest, id => ofLeader(viewRegion(node, { id: regionId(id) })))
+  if (kind === 'explain') return byId(rest, id => ofLeader(viewExplain(node, regionId(id))))
   if (kind !== 'key') return undefined
   const key = fromHex(rest)
-  return key === undefined ? bad('the key must be hex') : ofLeader(node, viewRegion(node, { key }))
+  return key === undefined ? bad('the key must be hex') : ofLeader(viewRegion(node, { key }))
 }
 
 const bad = (reason: string): StatusPage => ({ kind: 'json', code: 400, body: { error: reason } })
@@ -165,9 +166,8 @@ function byId(text: string, page: (id: number) => StatusPage): StatusPage {
 }
 
 /** What only the leader knows: others say where it is. */
-function ofLeader(node: PdNode, body: Json | undefined): StatusPage {
+function ofLeader(body: Json | undefined): StatusPage {
   if (body === null) return { kind: 'json', code: 404, body: { error: 'not known to PD' } }
   if (body !== undefined) return { kind: 'json', body }
-  const leader = node.members().find(member => member.isLeader)
-  return { kind: 'json', code: 503, body: { error: 'this member does not lead PD', leader: leader?.clientUrls ?? null } }
+  return askLeader
 }

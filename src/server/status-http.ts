@@ -1,8 +1,10 @@
 import { createServer } from 'node:http'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { isLoopback } from './advertise.js'
 import { isCode } from './files.js'
+import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
+import type { Trust } from './http-trust.js'
 import { toJson } from './json.js'
 import { metricsContentType } from './metrics.js'
 import type { NodeMetrics } from './metrics.js'
@@ -25,14 +27,34 @@ export interface StatusPages {
   live?(): readonly ReadyCheck[]
   config(): unknown
   /** Pages of this kind of node. undefined: no such page. */
-  page?(path: string, query: URLSearchParams): StatusPage | undefined | Promise<StatusPage | undefined>
+  page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
+}
+
+export interface StatusRequest {
+  /** HEAD arrives as GET. Any other method arrives only with some trust, and never from a page of another site. */
+  readonly method: string
+  /** Still percent-encoded. */
+  readonly path: string
+  readonly query: URLSearchParams
+  /** Empty when another member has forwarded the request. */
+  readonly headers: IncomingHttpHeaders
+  /** At most `bodyBytesMax`; empty with GET. */
+  readonly body: string
+  readonly trust: Trust
 }
 
 export type StatusPage =
   | { readonly kind: 'json'; readonly body: unknown; readonly code?: number }
   | { readonly kind: 'html'; readonly body: string }
   | { readonly kind: 'elsewhere'; readonly url: string }
+  | {
+    readonly kind: 'bytes'; readonly body: Uint8Array; readonly contentType: string; readonly code?: number
+    /** They replace the default headers of the same names. */
+    readonly headers?: Readonly<Record<string, string>>
+  }
 
+export const bodyBytesMax = 1 << 20
+const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
 const requestMsMax = 10_000
 /** People, Prometheus, health checks; the port of clients has limits of its own. */
 const connectionsMax = 64
@@ -42,14 +64,17 @@ const hardening = {
   'content-security-policy':
     'default-src \'none\'; script-src \'unsafe-inline\'; style-src \'unsafe-inline\'; connect-src \'self\'; frame-ancestors \'none\'',
 } as const
-const loopbackName = /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i
 
-/** Read-only HTTP for people, Prometheus and health checks. Nothing here changes anything. */
+/** HTTP for people, Prometheus and health checks. Anybody may send GET; other methods need trust (http-trust.ts). */
 export class StatusServer {
   readonly #server: Server
   readonly #pages: StatusPages
+  readonly #token: string | undefined
+  /** Connections that came to another port, and the address that is listened on there. */
+  readonly #accepted = new WeakMap<Socket, string>()
 
-  private constructor(pages: StatusPages) {
+  private constructor(pages: StatusPages, token: string | undefined) {
+    this.#token = token
     this.#pages = pages
     this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
       (request, response) => { this.#answer(request, response) })
@@ -60,8 +85,8 @@ export class StatusServer {
   }
 
   /** @throws StartupError('addressInUse') */
-  static async listen(address: string, pages: StatusPages): Promise<StatusServer> {
-    const status = new StatusServer(pages)
+  static async listen(address: string, pages: StatusPages, token?: string): Promise<StatusServer> {
+    const status = new StatusServer(pages, token)
     const at = address.lastIndexOf(':')
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
     await new Promise<void>((resolve, reject) => {
@@ -82,7 +107,10 @@ export class StatusServer {
   }
 
   /** Pages for a connection that came elsewhere. */
-  accept(connection: Socket): void { this.#server.emit('connection', connection) }
+  accept(connection: Socket, listenAddress: string): void {
+    this.#accepted.set(connection, listenAddress)
+    this.#server.emit('connection', connection)
+  }
 
   close(): void {
     this.#server.close()
@@ -92,12 +120,8 @@ export class StatusServer {
   #answer(request: IncomingMessage, response: ServerResponse): void {
     for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
     // Who listens on loopback is not for web pages, whatever name they have pointed at it.
-    if (isLoopback(this.address) && !loopbackName.test(request.headers.host ?? '')) {
+    if (isLoopback(this.#accepted.get(request.socket) ?? this.address) && !isCalledLoopback(request.headers)) {
       return sendJson(response, 421, { error: `this server listens on loopback and is not called "${request.headers.host ?? ''}"` })
-    }
-    if (request.method !== 'GET' && request.method !== 'HEAD') {
-      response.setHeader('allow', 'GET, HEAD')
-      return sendJson(response, 405, { error: `${request.method ?? ''} is not served here; everything is read with GET` })
     }
     let url: URL
     try {
@@ -105,25 +129,44 @@ export class StatusServer {
     } catch {
       return sendJson(response, 400, { error: 'the path cannot be read' })
     }
-    this.#route(url, response).catch((error: unknown) => { sendJson(response, 500, { error: String(error) }) })
+    this.#admit(url, request, response).catch((error: unknown) => { sendJson(response, 500, { error: String(error) }) })
   }
 
-  async #route(url: URL, response: ServerResponse): Promise<void> {
-    switch (url.pathname) {
+  async #admit({ pathname: path, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { headers, method = 'GET' } = request
+    const trust = trustOf(request.socket.remoteAddress ?? '', headers, this.#token)
+    if (method === 'GET' || method === 'HEAD') return this.#route({ method: 'GET', path, query, headers, body: '', trust }, response)
+    if (commonPaths.includes(path)) {
+      return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} is read with GET, not with ${method}` })
+    }
+    if (isCrossSite(headers)) return sendJson(response, 403, { error: 'a page of another site may change nothing here' })
+    if (trust === 'none') {
+      return sendJson(response, 403, { error: `${method} is taken from this machine only: send it there, to 127.0.0.1 or localhost` })
+    }
+    const body = await readBody(request)
+    if (body === undefined) return sendJson(response, 413, { error: `a body may have ${bodyBytesMax} bytes at most` })
+    return this.#route({ method, path, query, headers, body, trust }, response)
+  }
+
+  async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
+    const { method, path, query } = request
+    switch (path) {
       case '/status': return sendJson(response, 200, this.#pages.status())
       case '/config': return sendJson(response, 200, this.#pages.config())
-      case '/ready': return sendChecks(response, 'ready', this.#pages.ready(), url.searchParams.has('verbose'))
-      case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], url.searchParams.has('verbose'))
+      case '/ready': return sendChecks(response, 'ready', this.#pages.ready(), query.has('verbose'))
+      case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
       case '/metrics': return this.#sendMetrics(response)
       default: break
     }
-    const page = await this.#pages.page?.(url.pathname, url.searchParams)
+    const page = await this.#pages.page?.(request)
     if (page === undefined) {
-      sendJson(response, 404, { error: `no page ${url.pathname}; there are /status /live /ready /metrics /config and /` })
+      sendJson(response, 404, { error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /` })
     } else if (page.kind === 'json') {
       sendJson(response, page.code ?? 200, page.body)
     } else if (page.kind === 'elsewhere') {
       sendJson(response.setHeader('location', page.url), 307, { error: 'another member answers this', location: page.url })
+    } else if (page.kind === 'bytes') {
+      response.writeHead(page.code ?? 200, { 'content-type': page.contentType, ...page.headers }).end(page.body)
     } else {
       response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page.body)
     }
@@ -135,6 +178,14 @@ export class StatusServer {
       text => { response.writeHead(200, { 'content-type': metricsContentType }).end(text) },
       (error: unknown) => { sendJson(response, 500, { error: String(error) }) })
   }
+}
+
+/** @returns undefined: too long. The rest is read and dropped, or the sender would see a reset in place of the answer. */
+async function readBody(request: AsyncIterable<Buffer>): Promise<string | undefined> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of request) if ((bytes += chunk.length) <= bodyBytesMax) chunks.push(chunk)
+  return bytes > bodyBytesMax ? undefined : Buffer.concat(chunks).toString()
 }
 
 function sendChecks(response: ServerResponse, word: string, checks: readonly ReadyCheck[], isVerbose: boolean): void {

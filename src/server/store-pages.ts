@@ -40,7 +40,7 @@ export function storePages(face: StoreFace, metrics: NodeMetrics): StatusPages {
     ready: () => storeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
     config: face.config,
-    page: (path, query) => storePage(face, path, query),
+    page: ({ method, path, query }) => method === 'GET' ? storePage(face, path, query) : undefined,
   }
 }
 

@@ -1,23 +1,26 @@
 import { request } from 'node:http'
 import t from 'tap'
 import type { Test } from 'tap'
+import { trustOf } from '../../src/server/http-trust.js'
 import { NodeMetrics } from '../../src/server/metrics.js'
-import { StatusServer } from '../../src/server/status-http.js'
+import { bodyBytesMax, StatusServer } from '../../src/server/status-http.js'
 import type { ReadyCheck } from '../../src/server/status-http.js'
 
 interface Answer { readonly code: number; readonly headers: Record<string, unknown>; readonly body: string }
 
-function ask(address: string, path: string, options: { method?: string; host?: string } = {}): Promise<Answer> {
+interface Asking { readonly method?: string; readonly host?: string; readonly headers?: Record<string, string>; readonly body?: string }
+
+function ask(address: string, path: string, options: Asking = {}): Promise<Answer> {
   const at = address.lastIndexOf(':')
   return new Promise((resolve, reject) => {
-    const headers = { host: options.host ?? address }
+    const headers = { host: options.host ?? address, ...options.headers }
     const sent = request({ host: address.substring(0, at), port: address.substring(at + 1), path, method: options.method ?? 'GET', headers, agent: false },
       answer => {
         let body = ''
         answer.setEncoding('utf8').on('data', chunk => { body += chunk })
         answer.on('end', () => { resolve({ code: answer.statusCode ?? 0, headers: answer.headers, body }) })
       })
-    sent.on('error', reject).end()
+    sent.on('error', reject).end(options.body)
   })
 }
 
@@ -26,7 +29,7 @@ async function serve(t: Test, checks: () => readonly ReadyCheck[] = () => []): P
   metrics.add(() => ({ things_total: 3, depth: 1.5, 'kinds_total{kind="a"}': 2, odd: Number.NaN }))
   const server = await StatusServer.listen('127.0.0.1:0', {
     metrics, status: () => ({ big: 12345678901234567890n, bytes: new Uint8Array([1, 255]) }), ready: checks, config: () => ({ a: 1 }),
-    page: path => path === '/boom' ? boom() : path === '/' ? { kind: 'html', body: '<p>hello</p>' } : undefined,
+    page: ({ path }) => path === '/boom' ? boom() : path === '/' ? { kind: 'html', body: '<p>hello</p>' } : undefined,
   })
   t.teardown(() => {
     server.close()
@@ -85,4 +88,33 @@ t.test('a taken address is a typed error that says what to do', async t => {
   await t.rejects(StatusServer.listen(server.address, {
     metrics: new NodeMetrics({}), status: () => ({}), ready: () => [], config: () => ({}),
   }), { name: 'StartupError', code: 'addressInUse', message: /taken by another program; choose another --status-addr/ })
+})
+
+t.test('a page gets the request with its trust, and no change comes from another site', async t => {
+  const server = await StatusServer.listen('127.0.0.1:0', {
+    metrics: new NodeMetrics({}), status: () => ({}), ready: () => [], config: () => ({}),
+    page: ({ method, query, body, trust }) => ({
+      kind: 'bytes', body: Buffer.from(`${method} ${String(query)} ${body} ${trust}`), contentType: 'text/css',
+      headers: { 'cache-control': 'max-age=9' },
+    }),
+  }, 'word')
+  t.teardown(() => { server.close() })
+  const post = (headers: Record<string, string>, body = 'é'): Promise<Answer> =>
+    ask(server.address, '/x?a=1', { method: 'POST', headers, body })
+  t.match(await post({}), { body: 'POST a=1 é loopback', headers: { 'content-type': 'text/css', 'cache-control': 'max-age=9' } })
+  t.match(await post({ origin: `http://${server.address}` }), { code: 200 })
+  for (const origin of ['http://evil.example', 'http://127.0.0.1:1', 'null']) t.match(await post({ origin }), { code: 403 }, origin)
+  for (const site of ['cross-site', 'same-site']) t.match(await post({ 'sec-fetch-site': site }), { code: 403 }, site)
+  t.match(await post({ 'x-forwarded-for': '10.0.0.1' }), { code: 403, body: /from this machine only/ })
+  t.match(await post({ 'x-forwarded-for': '10.0.0.1', authorization: 'Bearer word' }), { body: 'POST a=1 é token' })
+  t.match(await post({}, 'x'.repeat(bodyBytesMax + 1)), { code: 413 })
+})
+
+t.test('trust needs both the address and the name of loopback, or the token', async t => {
+  for (const address of ['127.0.0.1', '::1', '::ffff:127.0.0.1']) t.equal(trustOf(address, { host: 'localhost:1' }, undefined), 'loopback')
+  t.equal(trustOf('127.0.0.1', { host: 'rebound.example:1' }, undefined), 'none')
+  t.equal(trustOf('10.0.0.1', { host: 'localhost:1' }, 'word'), 'none')
+  t.equal(trustOf('10.0.0.1', { authorization: 'Bearer wor' }, 'word'), 'none')
+  t.equal(trustOf('10.0.0.1', { authorization: 'Bearer undefined' }, undefined), 'none')
+  t.equal(trustOf('10.0.0.1', { authorization: 'Bearer word' }, 'word'), 'token')
 })

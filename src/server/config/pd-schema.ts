@@ -34,6 +34,10 @@ const memberFields: readonly Field[] = [
       + 'alone, else the host of the first client URL and the port of the peer URL plus 1000.',
   },
   {
+    key: 'security.status-token-file', kind: 'text', default: '', flag: 'status-token-file',
+    doc: 'File with a random word that opens the dashboard to other machines (Authorization: Bearer). Empty: loopback only.',
+  },
+  {
     key: 'grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
     doc: 'Where clients of TiKV find PD, by gRPC. Whoever reaches it may ask and write. Port 0 takes any free one; empty: nowhere.',
   },
@@ -210,6 +214,8 @@ export interface PdSettings {
   readonly dataDir: string
   /** '': the default place. */
   readonly clusterSecretFile: string
+  /** '': no token. */
+  readonly statusTokenFile: string
   readonly connections: DoorLimits
   readonly budgets: ServerBudgets
   readonly config: Partial<PdConfig>
@@ -221,7 +227,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
     name: values.text('name'), clientUrls: values.list('client-urls'), advertiseClientUrls: values.list('advertise-client-urls'),
     peerUrls: values.list('peer-urls'), join: values.list('join'), statusAddress: values.text('status-addr'),
     grpcAddress: values.text('grpc-addr'), initialCluster: values.text('initial-cluster'), dataDir: values.text('data-dir'),
-    clusterSecretFile: values.text('security.cluster-secret-file'),
+    clusterSecretFile: values.text('security.cluster-secret-file'), statusTokenFile: values.text('security.status-token-file'),
     connections: connectionSettings(values, ''), budgets: budgetSettings(values, ''),
     config: {
       ...scheduleSettings(values),
