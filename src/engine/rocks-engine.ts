@@ -51,6 +51,7 @@ export class RocksEngine implements Engine {
   readonly #onError: ((error: StorageError) => void) | undefined
   #submits: Waiting[] = []
   #flushes: Waiting[] = []
+  #queued = 0
   #applied = 0
   #flushed = 0
   #drainScheduled = false
@@ -107,7 +108,11 @@ export class RocksEngine implements Engine {
     return this.reads.scanAt(snapshot, options, cancelToken)
   }
 
+  /** By what the loop has heard, so that no answer depends on how far the apply thread is. */
+  get #hasQueued(): boolean { return this.#queued > this.#applied && !this.#failed }
+
   write(batch: Uint8Array): void {
+    if (this.#hasQueued) throw new StorageError('invalid', 'write while submits are pending')
     try {
       addon.engineWrite(this.#handle, batch)
     } catch (error) {
@@ -116,6 +121,7 @@ export class RocksEngine implements Engine {
   }
 
   tryWrite(batch: Uint8Array): boolean {
+    if (this.#hasQueued) return false
     try {
       return addon.engineTryWrite(this.#handle, batch) !== 0
     } catch (error) {
@@ -133,6 +139,7 @@ export class RocksEngine implements Engine {
     }
     this.#submits.push({ ordinal, onDone })
     if (ordinal === 0) this.#scheduleDrain()
+    else this.#queued = ordinal
   }
 
   flush(onDone: () => void): void {

@@ -20,6 +20,9 @@ interface Subject {
   end(): Promise<void>
 }
 
+/** Holds the loop, as a busy machine does. */
+function letThreadsWin(): void { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100) }
+
 function rocks(): Subject {
   const folder = temporaryFolder()
   const open = (): Engine => openRocksEngine({ path: join(folder.path, 'db') })
@@ -225,6 +228,7 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       const large = new BatchWriter().put(Cf.Default, key('k'), new Uint8Array(4_000_000)).finish()
       t.notOk(engine.tryWrite(large), 'large ones are for the apply thread')
       const done = submitted(engine, large)
+      letThreadsWin()
       t.notOk(engine.tryWrite(put('a=2')), 'it would overtake')
       t.equal(text(engine.get(Cf.Default, key('a'))), '1')
       await done
@@ -235,6 +239,7 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
 
     check('write is refused while submits are pending', async (t, { engine }) => {
       const done = submitted(engine, new BatchWriter().put(Cf.Default, key('k'), new Uint8Array(4_000_000)).finish())
+      letThreadsWin()
       t.throws(() => engine.write(put('a=1')), { code: 'invalid' })
       await done
       engine.write(put('a=1'))
