@@ -5,6 +5,7 @@ import { tsZero } from '../common/ts-codec.js'
 import type { ClusterHealth, HealthProblem, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
+import { PatrolPace } from './core/patrol-pace.js'
 import { regionViolations, rulesOf } from './core/placement.js'
 import { problemsMax, RegionCensus } from './core/region-census.js'
 import type { RegionCounts, RegionVerdict } from './core/region-census.js'
@@ -22,12 +23,11 @@ export interface HealthPort {
   readonly state: () => ClusterState
   readonly stores: () => ReadonlyMap<StoreId, StoreView>
   readonly nowMs: () => number
+  readonly circumstances: () => string
 }
 
 /** Regions counted in one go: some milliseconds. */
 const regionsPerStep = 4_096
-/** A round over all of them begins at most so often. */
-const roundMsMin = 1_000
 /** A leader whose report is this many of its intervals old is none any more. */
 const beatsMissedMax = 3
 /** Of a store that does not tell its own. */
@@ -39,13 +39,17 @@ const clockAheadMsMax = 2_000
 export class Health {
   readonly #port: HealthPort
   readonly #census = new RegionCensus()
+  readonly #pace = new PatrolPace()
 
   constructor(port: HealthPort) { this.#port = port }
 
   get counts(): Readonly<RegionCounts> { return this.#census.counts }
   get countedMsAgo(): number { return Math.max(0, Math.round(this.#port.nowMs() - this.#census.countedAtMs)) }
 
-  onTick(): void { if (this.#census.isUnderWay || this.#census.countedAtMs === 0 || this.countedMsAgo >= roundMsMin) this.#count() }
+  onTick(): void {
+    const { tree, nowMs, circumstances } = this.#port
+    if (this.#census.isUnderWay || this.#pace.begins(nowMs(), tree.size, circumstances)) this.#count()
+  }
 
   #count(): void {
     const stores = new Lazy(this.#port.stores)

@@ -104,7 +104,9 @@ export class Leadership {
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
-    this.health = new Health({ config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs })
+    this.health = new Health({
+      config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs, circumstances: this.#circumstances,
+    })
     this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
@@ -160,7 +162,7 @@ export class Leadership {
     this.#expire(this.#waitingIds, nowMs)
     if (this.#waitingIds.length > 0) this.#askIds(0)
     this.health.onTick()
-    this.silent.onTick(nowMs)
+    this.silent.onTick(nowMs, this.#circumstances)
     this.coordinator.onTick()
     this.dispatch.onTick(nowMs)
     this.#enableFeatures()
@@ -171,6 +173,12 @@ export class Leadership {
     this.routes.patrol()
     this.#forgetStores()
     this.#buryEmptyStores()
+  }
+
+  /** What the judgement of regions depends on (core/patrol-pace.ts). */
+  readonly #circumstances = (): string => {
+    const stores = [...this.scheduler.storeViews().values()].map(store => `${store.liveness} ${store.isBusy} ${store.space.isDiskFull}`)
+    return [this.tree.changes, this.#port.state().changes, this.scheduler.needsSeen, this.operators.size, ...stores].join()
   }
 
   #enableFeatures(): void {

@@ -54,6 +54,8 @@ export class ReplicaScheduler {
   readonly learners = new Learners()
   readonly priority = new RepairPriority()
   readonly limits: StoreLimits
+  /** How often a region was found in need of something that can be done, now or later. */
+  needsSeen = 0
   readonly #port: SchedulerPort
   readonly #lateRegions: Backoffs<RegionId>
   readonly #badStores: Backoffs<StoreId>
@@ -185,6 +187,7 @@ export class ReplicaScheduler {
     const step = checkReplicas(record, views.value, this.#port.config, this.#around(record, nowMs))
     const isCrowded = step.kind === 'none' ? step.isCrowded === true : step.kind === 'addLearner' && !this.#mayAdd
     if (isCrowded) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
+    if (isCrowded || step.kind !== 'none') this.needsSeen++
     if (step.kind === 'none') return undefined
     if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
     // What ends a learner's time needs no place: it gives one back.

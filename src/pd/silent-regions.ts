@@ -1,5 +1,6 @@
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { Operator, RegionBeat } from '../wire/messages.js'
+import { PatrolPace } from './core/patrol-pace.js'
 import type { RegionRecord } from './core/region-record.js'
 import type { RegionTree } from './core/region-tree.js'
 import { Lazy } from './replica-scheduler.js'
@@ -7,8 +8,6 @@ import type { ReplicaScheduler } from './replica-scheduler.js'
 
 /** Regions looked at in one tick: a few milliseconds. */
 const regionsPerTick = 2_048
-/** A round over all begins at most so often. */
-const roundMsMin = 1_000
 /** That one answer carries. */
 const operatorsMax = 1_024
 
@@ -22,7 +21,7 @@ export class SilentRegions {
   readonly #scheduler: ReplicaScheduler
   readonly #isLed: (region: RegionRecord) => boolean
   #after: string | undefined
-  #roundAtMs = -Infinity
+  readonly #pace = new PatrolPace()
 
   /** @param isLed  by a store that lives: nobody else would carry a wish out, and it would take the place of another */
   constructor(tree: RegionTree, scheduler: ReplicaScheduler, isLed: (region: RegionRecord) => boolean) {
@@ -31,11 +30,8 @@ export class SilentRegions {
     this.#scheduler = scheduler
   }
 
-  onTick(nowMs: number): void {
-    if (this.#after === undefined) {
-      if (nowMs - this.#roundAtMs < roundMsMin) return
-      this.#roundAtMs = nowMs
-    }
+  onTick(nowMs: number, circumstances: () => string): void {
+    if (this.#after === undefined && !this.#pace.begins(nowMs, this.#tree.size, circumstances)) return
     const views = new Lazy(() => this.#scheduler.storeViews())
     let left = regionsPerTick
     const from = this.#after

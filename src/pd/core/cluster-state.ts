@@ -77,6 +77,7 @@ export class ClusterState {
   #features = 0n
   /** Higher each time that PD was made anew from what the stores knew; 0: never. */
   #generation = 0
+  #changes = 0
   /** Stores up to here that were not known then were empty, or buried. */
   #rebuiltIdBound = 0
   readonly gc = new GcState()
@@ -123,9 +124,12 @@ export class ClusterState {
   get awaitedMembers(): ReadonlyMap<number, number> { return this.#awaited }
   /** Bits of what is on in the cluster. Only ever more. */
   get features(): bigint { return this.#features }
+  /** Commands applied in this process, but for those that come with time alone. Not replicated. */
+  get changes(): number { return this.#changes }
   get retiredMembers(): ReadonlySet<number> { return this.#retired }
 
   apply(command: PdCommand): CommandResult {
+    if (command.kind !== 'tsoWindow') this.#changes++
     switch (command.kind) {
       case 'initCluster':
         if (this.#clusterId === 0n) this.#clusterId = command.clusterId

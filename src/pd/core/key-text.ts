@@ -3,9 +3,11 @@
  * memory and never pin the frame that they arrived in.
  */
 export function keyText(key: Uint8Array): string {
+  // Spreading a typed array goes through its iterator, several times slower.
+  if (key.length <= chunkBytes) return Reflect.apply(String.fromCharCode, undefined, key) as string
   let text = ''
   for (let at = 0; at < key.length; at += chunkBytes) {
-    text += String.fromCharCode(...key.subarray(at, at + chunkBytes))
+    text += keyText(key.subarray(at, at + chunkBytes))
   }
   return text
 }

@@ -63,10 +63,10 @@ export class RegionCensus {
   get violations(): readonly HealthProblem[] { return this.#violations }
   get countedAtMs(): number { return this.#countedAtMs }
 
-  /** @param isStarted  there is a first region: then keys without one are a hole */
   /** A round has begun and has not come to its end. */
   get isUnderWay(): boolean { return this.#after !== undefined }
 
+  /** @param isStarted  there is a first region: then keys without one are a hole */
   step(
     tree: RegionTree, regionsMax: number, isStarted: boolean, judge: (region: RegionRecord) => RegionVerdict,
     nowMs: number,

@@ -107,7 +107,13 @@ export class RegionRecord {
 }
 
 function packPeers(region: Region): readonly number[] {
-  const packed: number[] = []
-  for (const peer of region.peers) packed.push(peer.peerId, peer.storeId, roles.indexOf(peer.role))
+  // Of its exact length: an array that grows keeps room for twice as many.
+  const packed = new Array<number>(idsPerPeer * region.peers.length)
+  let at = 0
+  for (const peer of region.peers) {
+    packed[at++] = peer.peerId
+    packed[at++] = peer.storeId
+    packed[at++] = roles.indexOf(peer.role)
+  }
   return packed
 }

@@ -32,6 +32,9 @@ export class RegionTree {
   /** Told of each record that is accepted, with the one that its region had before. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
 
+  /** Records accepted so far. */
+  changes = 0
+
   get size(): number { return this.#byId.size }
 
   /** A leader's heartbeat. `stale`: we know something newer, by epoch or, in the same epoch, by raft term. */
@@ -73,6 +76,7 @@ export class RegionTree {
     }
     this.#byId.set(record.regionId, record)
     this.#count(record, 1)
+    this.changes++
     this.onPut?.(record, known)
     return 'accepted'
   }
