@@ -169,8 +169,10 @@ export class ApplyPump {
   #applied(peer: Peer, entry: Entry, applied: Applied): void {
     if (applied.kind === 'split') this.#events.onSplit(peer, applied.regions)
     else if (applied.kind === 'conf') this.#events.onConfChange(peer, applied)
-    else if (applied.kind === 'data') this.#shared.observers.applied(peer.regionId, entry)
-    else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown') this.#events.onMerge(peer, applied)
+    else if (applied.kind === 'data') {
+      this.#shared.observers.applied(peer.regionId, entry)
+      this.#shared.reclaimer.onApplied(peer, entry.data)
+    } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown') this.#events.onMerge(peer, applied)
     else if (applied.kind === 'check') this.#shared.onCheckPoint(applied.region, entry)
     if (peer.pending.isEmpty) return
     const refusal = applied.kind === 'stale' ? this.#refusal(peer) : staleCommand

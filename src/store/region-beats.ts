@@ -6,11 +6,15 @@ import type { ReceivedOperator, RegionBeat } from '../wire/messages.js'
 import { storeLimits } from './config.js'
 import { downPeersOf, hasDownPeers, pendingPeersOf } from './followers.js'
 import type { Peer } from './peer.js'
-import { sizeOf } from './region-size.js'
+import { bytesOf, sizeOf } from './region-size.js'
 import type { StoreShared } from './shared.js'
 
 /** PD balances what is asked this share (one in …) of what makes a region be cut. */
 const busyShare = 30
+
+/** Replicas whose size is measured anew with one report, and the share (one in …) by which it must differ to be told. */
+const measuredPerReport = 512
+const sizeShare = 8
 
 interface BeatEvents {
   /** Of a snapshot under way. */
@@ -23,18 +27,20 @@ interface BeatEvents {
 interface Told {
   readonly beat: RegionBeat
   readonly visibleIndex: LogIndex
+  /** Of the whole engine, when the region's size was last found to be right; 'resized': it is not. */
+  measuredAt: number | 'resized'
 }
 
 /**
  * Tells PD of the regions that this store leads: at once those that have changed, and now and then a digest of all. Where nothing
- * happens nothing is said, as long as PD answers that it knows the same; a PD that does not hears of all of them. So the size that PD knows
- * is of the last change.
+ * happens nothing is said, as long as PD answers that it knows the same; a PD that does not hears of all of them.
  */
 export class RegionBeats {
   readonly #shared: StoreShared
   readonly #events: BeatEvents
   readonly #due = new Set<Peer>()
   readonly #told = new WeakMap<Peer, Told>()
+  #lap: Iterator<Peer, undefined> | undefined
   #isBeatScheduled = false
   #isReportDue = false
 
@@ -54,10 +60,30 @@ export class RegionBeats {
 
   /** What has changed without a word, and the digest. */
   report(): void {
+    this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
     for (const peer of this.#shared.peers.values()) if (peer.isLeader && this.#newsless(peer, now) === undefined) this.#due.add(peer)
     this.#isReportDue = true
     if (!this.#isBeatScheduled) this.#beat()
+  }
+
+  /** Compactions change the sizes of regions to which nobody writes. */
+  #measureSome(): void {
+    const { engine, peers } = this.#shared
+    const { diskBytes } = engine.stats()
+    this.#lap ??= peers.values()
+    for (let left = measuredPerReport; left > 0;) {
+      const peer = this.#lap.next().value
+      if (peer === undefined) {
+        this.#lap = undefined
+        return
+      }
+      const told = peer.isLeader ? this.#told.get(peer) : undefined
+      if (told === undefined || told.measuredAt === diskBytes || told.visibleIndex !== peer.state?.visibleIndex) continue
+      left--
+      const { region, approximateBytes } = told.beat
+      told.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
+    }
   }
 
   /** PD may know nothing of us: it hears all that we would tell now, and what it was told of those that have been silent. */
@@ -69,7 +95,7 @@ export class RegionBeats {
   /** @returns what was told last, where that is still all there is to say */
   #newsless(peer: Peer, now: number): RegionBeat | undefined {
     const told = this.#told.get(peer)
-    if (told === undefined || told.visibleIndex !== peer.state?.visibleIndex) return undefined
+    if (told === undefined || told.measuredAt === 'resized' || told.visibleIndex !== peer.state?.visibleIndex) return undefined
     const { region, term, downPeers, pendingPeers, unknownOperator } = told.beat
     if (region !== peer.region || term !== peer.node.term) return undefined
     // PD watches how these get on.
@@ -131,7 +157,7 @@ export class RegionBeats {
       approximateBytes: size.bytes, approximateKeys: size.keys,
       pendingProgress: this.#progressOf(peer, pendingPeers), unknownOperator, requestsPerSecond: peer.load?.perSecond ?? 0,
     }
-    this.#told.set(peer, { beat, visibleIndex: state.visibleIndex })
+    this.#told.set(peer, { beat, visibleIndex: state.visibleIndex, measuredAt: 0 })
     return beat
   }
 

@@ -9,15 +9,18 @@ export interface RegionSize {
   readonly keys: number
 }
 
-const dataFamilies = [Cf.Default, Cf.Write] as const
+export const dataFamilies = [Cf.Default, Cf.Write] as const
 
 type BorderPorts = Pick<StoreDependencies, 'engine' | 'boundaryOf'>
 
+export const bytesOf = (engine: Engine, { startKey, endKey }: Region): number =>
+  Math.round(dataFamilies.reduce<number>((sum, cf) => sum + engine.approximateBytes(cf, startKey, endKey), 0))
+
 /** Rough, with old versions. A long value of a transaction has a row in both families, so keys are not added up. */
-export function sizeOf(engine: Engine, { startKey, endKey }: Region): RegionSize {
-  const bytes = dataFamilies.reduce<number>((sum, cf) => sum + engine.approximateBytes(cf, startKey, endKey), 0)
+export function sizeOf(engine: Engine, region: Region): RegionSize {
+  const { startKey, endKey } = region
   const keys = Math.max(...dataFamilies.map(cf => engine.approximateRows(cf, startKey, endKey)))
-  return { bytes: Math.round(bytes), keys: Math.round(keys) }
+  return { bytes: bytesOf(engine, region), keys: Math.round(keys) }
 }
 
 /**

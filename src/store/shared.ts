@@ -13,6 +13,7 @@ import type { Peer } from './peer.js'
 import { LatencyWatch } from './latency-watch.js'
 import { Observers } from './observers.js'
 import { Pins } from './pins.js'
+import { Reclaimer } from './reclaimer.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './safe-point.js'
 import { Timetable } from './timetable.js'
@@ -79,6 +80,7 @@ export class StoreShared {
   readonly pins: Pins
   readonly safePoint: SafePoint
   readonly applier: Applier
+  readonly reclaimer: Reclaimer
   readonly counters: StoreCounters = {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
@@ -113,6 +115,7 @@ export class StoreShared {
     this.syncLatency = new LatencyWatch(deps.env.clock)
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)
+    this.reclaimer = new Reclaimer(engine, deps.config)
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({ engine, evaluator, fateOf, guarded: run => { this.guarded(run) } })
   }

@@ -205,7 +205,10 @@ class Store implements StoreApi {
     this.#every(storeLimits.patrolMs, watchForHungDisk(this.#shared, this.#turn, this.#handOver))
     this.#every(config.splitCheckMs, () => { this.#splitChecker.run() })
     this.#every(1_000, () => { this.#loads.run() })
-    this.#every(config.regionHeartbeatMs, () => { this.#beats.report() })
+    this.#every(config.regionHeartbeatMs, () => {
+      this.#shared.reclaimer.run()
+      this.#beats.report()
+    })
     this.#every(config.storeHeartbeatMs, () => { deps.pd.storeHeartbeat(this.stats()) })
     this.#shared.guarded(() => { deps.pd.storeHeartbeat(this.stats()) })
   }

@@ -41,3 +41,26 @@ t.test('generations of rows that expire leave no space taken, on any replica', a
   t.ok(most < 3 * generationBytes, `${most} bytes at most`)
   t.equal(Buffer.from((await raw.get('stays'))!).toString(), 'here')
 })
+
+t.test('deleted rows give their space back, and PD hears of the new size, though nothing is written afterwards', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'karst-space-'))
+  const storeConfig = { ...settings, 'raftstore.pd-heartbeat-tick-interval': '300ms', 'coprocessor.region-split-size': '16MiB' }
+  const cluster = await startCluster({ dataDir: folder, storeConfig, timeoutMs: 120_000 })
+  t.teardown(async () => {
+    await cluster.close()
+    rmSync(folder, { recursive: true, force: true })
+  })
+  const { client: { raw }, pd } = cluster.connection({ timeoutMs: 60_000 })
+  const keys = Array.from({ length: 500 }, (_, at) => `row-${at}`)
+  const bytes = 3 * keys.length * 4_096
+  const sizes = async (): Promise<number[]> =>
+    [tableBytes(folder), (await pd.getScheduling()).stores.reduce((sum, store) => sum + store.regionBytes, 0)]
+  const again = { retryUndetermined: true }
+  const ways = { 'as a range': () => raw.deleteRange({ prefix: 'row-' }, again), 'key by key': () => raw.batchDelete(keys, again) }
+  for (const [name, remove] of Object.entries(ways)) {
+    await raw.batchPut(keys.map(key => [key, randomBytes(4_096)] as const), again)
+    await waitFor('the rows on all disks', 60_000, async () => Math.min(...await sizes()) > 0.8 * bytes ? true : undefined)
+    await remove()
+    await t.resolves(waitFor('space that comes back', 60_000, async () => Math.max(...await sizes()) < 0.1 * bytes ? true : undefined), name)
+  }
+})
