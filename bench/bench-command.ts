@@ -31,6 +31,8 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./startup.js')).runStartup(...of) },
   { name: 'idle', about: '1,000 regions in which nothing happens, with safe timestamps and without: CPU',
     run: async (...of) => await (await import('./idle.js')).runIdle(...of) },
+  { name: 'regions', about: 'what --regions cost: memory, idle CPU, the first write, the death of a store, a start of all',
+    run: async (...of) => await (await import('./region-cost.js')).runRegionCost(...of) },
   { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes', run: async (...of) => await (await import('./loop.js')).runLoop(...of) },
   { name: 'cold', about: '5 GiB, the page cache emptied: how long calls into the engine keep the event loops, also under 50 MB/s of writes',
     run: async (...of) => await (await import('./cold.js')).runCold(...of) },
@@ -38,6 +40,10 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./strangers.js')).runStrangers(...of) },
   { name: 'rebalance', about: 'a store is added and one removed under YCSB-B; the data is --records times --value-bytes',
     run: async (...of) => await (await import('./scheduling.js')).runRebalance(...of) },
+  { name: 'shrink', about: '90 % of the data is deleted and written again, under a load that is judged: regions merge, and split',
+    run: async (...of) => await (await import('./shrink.js')).runShrink(...of) },
+  { name: 'rolling', about: 'each store and each of three members of PD is restarted under load',
+    run: async (...of) => await (await import('./scheduling.js')).runRolling(...of) },
   { name: 'hot-spot', about: 'a Zipf load on neighbouring keys of one store, at first and two minutes later',
     run: async (...of) => await (await import('./scheduling.js')).runHotSpot(...of) },
   { name: 'slow-store', about: 'the syncs of one store take 50 ms more: time until it leads nothing, latency for --seconds afterwards',
@@ -94,11 +100,11 @@ export function register(program: Command): void {
     .option('--theta <n>', 'skew of the zipf workloads', parse.theta, 0.99)
     .option('--seed <n>', 'of keys and values', parse.seed, 1)
     .option('--client <list>', 'typescript, native, 1 or n connections: all of these if not given; go: client-go through gRPC', parse.client, [])
-    .option('--regions <n>', 'failover, startup, idle: cut the data into so many regions', parse.regions, 1)
+    .option('--regions <n>', 'cut the raw keys into so many regions', parse.regions, 1)
     .option('--pd <addresses>', 'a cluster that runs already', parse.address)
     .option('--keyspace <id>', 'where the keys go', parse.keyspace, 1_000)
     .option('--dir <folder>', 'data of the own cluster and of etcd; put it on the disk that is meant', 'karst-data/bench')
-    .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), or that keep all versions (keep); or with another checkout', parse.vs)
+    .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), with all versions (keep) or one region (one); or a checkout', parse.vs)
     .option('--json <file>', 'write every run, the medians and the machine\'s facts to a file')
     .option('--markdown', 'also print the result as a section for bench/RESULTS.md')
     .addHelpText('after', help())

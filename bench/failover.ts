@@ -6,7 +6,7 @@ import { BenchError, median } from './figures.js'
 import { KarstCluster } from './karst-cluster.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
-import { pause } from './processes.js'
+import { inParallel, pause } from './processes.js'
 import { asTable, markdownTable } from './report.js'
 import { missingForEtcd } from './tools.js'
 import { keyOf } from './workloads.js'
@@ -88,20 +88,25 @@ async function karstOutages(blow: Blow, folder: string, options: BenchOptions, k
   return outages
 }
 
-async function karstOutage(blow: Blow, cluster: KarstCluster, regions: number): Promise<Outage> {
-  const { raw } = cluster.connection.client
+export async function writeEach({ connection: { client } }: KarstCluster, keys: readonly string[]): Promise<void> {
+  await inParallel(keys.length, 1_000, at => client.raw.put(keys[at]!, 'value', { timeoutMs: outageMsMax, retryUndetermined: true }))
+}
+
+/** @param asleepMs  without a request before the blow */
+export async function karstOutage(blow: Blow, cluster: KarstCluster, regions: number, asleepMs = 0): Promise<Outage> {
   const keys = Array.from({ length: regions }, (_, at) => keyOf(at))
   // Warm: the client has used every region before.
-  await Promise.all(keys.map(key => raw.put(key, 'before', { timeoutMs: 30_000, retryUndetermined: true })))
-  const routes = await Promise.all(keys.map(async key => ({ key, route: await cluster.route(key, key) })))
-  const address = routes[0]?.route.address ?? ''
-  const hit = routes.filter(one => one.route.address === address).map(one => one.key)
+  await writeEach(cluster, keys)
+  await pause(asleepMs)
+  const addresses: string[] = []
+  await inParallel(regions, 64, async at => { addresses[at] = (await cluster.route(keys[at]!, keys[at]!)).address })
+  const address = addresses[0] ?? ''
+  const hit = keys.filter((_, at) => addresses[at] === address)
   const node = cluster.processAt(address)
   node.child?.kill(blow)
   const started = performance.now()
-  const write = (key: string): Promise<void> => raw.put(key, 'after', { timeoutMs: outageMsMax, retryUndetermined: true })
-  const all = Promise.all(hit.map(write)).then(() => performance.now() - started)
-  const [firstMs, allMs] = await Promise.all([firstSuccess(() => write(hit[0] ?? '')), all])
+  const all = writeEach(cluster, hit).then(() => performance.now() - started)
+  const [firstMs, allMs] = await Promise.all([firstSuccess(() => writeEach(cluster, hit.slice(0, 1))), all])
   if (blow === 'SIGSTOP') node.child?.kill('SIGCONT')
   else await cluster.relaunch(node)
   return { firstMs, allMs, regions: hit.length }

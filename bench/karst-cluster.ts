@@ -2,6 +2,7 @@ import { engineKeyOf, wireKeyOfText } from '../src/rawkv/codec.js'
 import { toTxnKey } from '../src/client/txn/keys.js'
 import { emptyBytes, equalBytes, toHex } from '../src/common/bytes.js'
 import { regionCovers } from '../src/common/region.js'
+import { defaultScheduleConfig } from '../src/pd/core/schedule/config.js'
 import { ProcessCluster, type NodeProcess } from '../src/verify/process-cluster.js'
 import type { RequestContext } from '../src/wire/messages.js'
 import { openConnection, type Connection } from '../src/server/connection.js'
@@ -23,6 +24,7 @@ const probeTimeoutMs = 5_000
 const stopMsMax = 5_000
 const splitMsMax = 30_000
 const replicatedMsMax = 60_000
+const spreadMsMax = 600_000
 const ownStores = 3
 
 export interface KarstOptions {
@@ -141,6 +143,15 @@ export class KarstCluster {
     }
   }
 
+  /** Waits until PD has balanced the leaders. */
+  async leadersSpread(): Promise<void> {
+    for (const untilMs = performance.now() + spreadMsMax; ; await pause(500)) {
+      const leaders = (await this.connection.pd.getScheduling()).stores.map(store => store.leaders)
+      if (Math.max(...leaders) - Math.min(...leaders) <= defaultScheduleConfig.tolerantRegions) return
+      if (performance.now() > untilMs) throw new BenchError(`the stores still lead ${leaders.join(', ')} regions`)
+    }
+  }
+
   /** PD hears of new regions with their first heartbeats. */
   async #known(keys: readonly Uint8Array[]): Promise<void> {
     const until = performance.now() + splitMsMax
@@ -168,13 +179,7 @@ export class KarstCluster {
   async relaunch(node: NodeProcess): Promise<void> {
     await this.processes?.kill(node)
     this.processes?.launch(node)
-    const until = performance.now() + readyMsMax
-    while (performance.now() < until) {
-      const isReady = await fetch(`http://${node.statusAddress}/ready`, { signal: AbortSignal.timeout(1_000) }).then(answer => answer.ok, () => false)
-      if (isReady) return
-      await pause(100)
-    }
-    throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
+    await untilReady(node)
   }
 
   named(): { readonly name: string; readonly pid: number }[] {
@@ -198,4 +203,12 @@ export class KarstCluster {
     await Promise.all([...processes.stores, processes.pd].map(node => processes.stop(node, stopMsMax)))
     this.#data?.remove()
   }
+}
+
+/** As a load balancer or a rolling restart asks it. @throws BenchError */
+export async function untilReady(node: NodeProcess): Promise<void> {
+  for (const untilMs = performance.now() + readyMsMax; performance.now() < untilMs; await pause(100)) {
+    if (await fetch(`http://${node.statusAddress}/ready`, { signal: AbortSignal.timeout(1_000) }).then(answer => answer.ok, () => false)) return
+  }
+  throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
 }

@@ -24,14 +24,22 @@ function withDoors(options: KarstOptions, pdDoor: string): KarstOptions {
   return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdDoor] }
 }
 
+export interface SystemOptions extends KarstOptions {
+  readonly hasDoors?: boolean
+  /** The raw records are cut into so many, whose leaders are spread. Default 1. */
+  readonly regions?: number
+}
+
 export class KarstSystem implements System {
   readonly drivers: readonly Driver[]
   #hasTxnRecords = false
 
-  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, door: string | undefined) {
+  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, door: string | undefined,
+    readonly regions: number) {
     const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
       client: name, sharing,
-      skips: cell => cell.work.mix === undefined ? 'only the TypeScript client runs it' : isWide && cell.inFlight === 1 ? '' : undefined,
+      skips: cell => cell.work.mix === undefined || regions > 1 ? 'only the TypeScript client runs it'
+        : isWide && cell.inFlight === 1 ? '' : undefined,
       run: (cell, settings) => this.#native(cell, settings, isWide ? cell.inFlight : 1),
     })
     this.drivers = [
@@ -42,13 +50,13 @@ export class KarstSystem implements System {
     ]
   }
 
-  static async start(given: KarstOptions & { readonly hasDoors?: boolean }, name = 'karst'): Promise<KarstSystem> {
+  static async start(given: SystemOptions, name = 'karst'): Promise<KarstSystem> {
     const door = given.hasDoors === true ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined
     const options = door === undefined ? given : withDoors(given, door)
     const cluster = await KarstCluster.open(options)
     try {
       await cluster.replicated(keyOf(0))
-      return new KarstSystem(name, cluster, await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace), door)
+      return new KarstSystem(name, cluster, await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace), door, given.regions ?? 1)
     } catch (error) {
       await cluster.stop()
       throw error
@@ -69,6 +77,9 @@ export class KarstSystem implements System {
       await this.cluster.connection.client.raw.batchPut(pairs, { timeoutMs: 30_000, retryUndetermined: true })
       onProgress(done += pairs.length)
     })
+    if (this.regions === 1) return
+    await this.cluster.split(Array.from({ length: this.regions - 1 }, (_, at) => keyOf(Math.floor((at + 1) * records / this.regions))))
+    await this.cluster.leadersSpread()
   }
 
   /** Reads keys back: as many carry the stamp of the run as puts at random must have hit. */

@@ -20,6 +20,9 @@ const heads = ['phase', 'seconds', 'ops/s', 'p50 ms', 'p99 ms', 'errors', 'leade
 export interface MovingPlan {
   /** Of all stores. */
   readonly flags: readonly string[]
+  readonly pdFlags?: readonly string[]
+  /** Of PD. Default 1. */
+  readonly members?: number
   readonly firstStore?: (folder: string) => LaunchOptions
   /** The load: which record is next, and how many of the requests write. */
   readonly nextRecord: () => number
@@ -42,15 +45,16 @@ export class MovingCluster {
     const machine = describe(machineFacts(resolve(options.dir)))
     const folder = join(resolve(options.dir), `karst-${process.pid}`)
     // All stores share one disk, whose other contents are not what is measured.
-    const pdFlags = ['--set', 'schedule.low-space-ratio=1', '--set', 'schedule.high-space-ratio=1']
-    const processes = await ProcessCluster.prepare({ folder, stores: 4, flags: plan.flags, pdFlags })
+    const pdFlags = ['--set', 'schedule.low-space-ratio=1', '--set', 'schedule.high-space-ratio=1', ...plan.pdFlags ?? []]
+    const processes = await ProcessCluster.prepare({ folder, stores: 4, members: plan.members ?? 1, flags: plan.flags, pdFlags })
     const data = temporaryFolder(folder)
     const connection = openConnection({ name: 'bench', log: noLog, pdAddresses: processes.pdAddresses, keyspace: options.keyspace })
     try {
-      processes.launch(processes.pd)
+      for (const member of processes.members) processes.launch(member)
       for (const node of processes.stores.slice(0, 3)) processes.launch(node, node.index === 0 ? plan.firstStore?.(folder) : undefined)
       const cluster = new MovingCluster(processes, connection, plan, options, context)
-      await cluster.#fill()
+      await cluster.until('three stores have the region', stores => stores.filter(store => store.regions > 0).length === 3)
+      await cluster.fill(0)
       const lines = (await story(cluster)).join('\n')
       context.print(`${asTable(heads, cluster.#rows)}\n${lines}\n${machine}`)
       if (options.markdown) context.print(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, cluster.#rows)}\n\n${lines}\n`)
@@ -67,11 +71,11 @@ export class MovingCluster {
     return this.#noise.subarray(from, from + this.options.valueBytes)
   }
 
-  async #fill(): Promise<void> {
+  /** Writes all records from this one on. */
+  async fill(from: number): Promise<void> {
     const { records, valueBytes } = this.options
-    await this.until('three stores have the region', stores => stores.filter(store => store.regions > 0).length === 3)
     const batch = Math.min(1_000, Math.ceil(fillBatchBytes / valueBytes))
-    for (let first = 0; first < records && !this.context.signal.aborted; first += batch) {
+    for (let first = from; first < records && !this.context.signal.aborted; first += batch) {
       const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => ({ key: keyOf(first + at), value: this.#valueOf(first + at) }))
       await this.connection.client.raw.batchPut(pairs, { timeoutMs: 60_000, retryUndetermined: true })
     }

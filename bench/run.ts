@@ -6,8 +6,7 @@ import { Comparison, secondsOf, type Plan } from './comparison.js'
 import { EtcdSystem } from './etcd-system.js'
 import { BenchError } from './figures.js'
 import { buildGoLoader } from './go-load.js'
-import type { KarstOptions } from './karst-cluster.js'
-import { KarstSystem } from './karst-system.js'
+import { KarstSystem, type SystemOptions } from './karst-system.js'
 import { describe, machineFacts, type Machine } from './machine.js'
 import { programOf, type BenchOptions } from './options.js'
 import { pairedMarkdown, pairedTable, pairRounds } from './paired.js'
@@ -25,11 +24,12 @@ const peerOf = (vs: string): string => vs === 'etcd' || vs in variants ? vs : 'b
 
 const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
-type Variant = Pick<KarstOptions, 'flags' | 'pdFlags'>
+type Variant = Pick<SystemOptions, 'flags' | 'pdFlags' | 'regions'>
 
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: Variant; readonly other: Variant }>> = {
   ws: { own: { flags: ['--set', 'server.sockets=uwebsockets'] }, other: { flags: ['--set', 'server.sockets=ws'] } },
+  one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {
     own: { flags: ['--set', 'gc.check-interval=1s', '--set', 'raftstore.pd-store-heartbeat-tick-interval=1s'], pdFlags: ['--set', 'gc.life-time=5s'] },
@@ -47,7 +47,7 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   try {
     systems.push(await KarstSystem.start({
       pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
-      ...variants[options.vs ?? '']?.own,
+      regions: options.regions, ...variants[options.vs ?? '']?.own,
     }))
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
     else if (options.vs !== undefined) systems.push(await startOther(options.vs, folder, options))
@@ -60,9 +60,9 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */
 async function startOther(vs: string, folder: string, options: BenchOptions): Promise<System> {
-  const [{ keyspace }, hasDoors] = [options, wantsGo(options)]
+  const [{ keyspace, regions }, hasDoors] = [options, wantsGo(options)]
   const other = variants[vs]?.other ?? { program: programOf(vs) }
-  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasDoors, ...other }, peerOf(vs))
+  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasDoors, regions, ...other }, peerOf(vs))
 }
 
 async function measure(works: readonly Workload[], systems: readonly System[], options: BenchOptions, { signal }: RunContext): Promise<Comparison> {

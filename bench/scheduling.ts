@@ -7,6 +7,7 @@ import type { StoreStatus } from '../src/wire/schedule-messages.js'
 import { buildShim } from '../test/engine/shim.js'
 import type { RunContext } from './bench-command.js'
 import { BenchError } from './figures.js'
+import { untilReady } from './karst-cluster.js'
 import { MovingCluster, type MovingPlan } from './moving-cluster.js'
 import type { BenchOptions } from './options.js'
 import { pause } from './processes.js'
@@ -16,7 +17,7 @@ const regionBytesMax = 16 << 20
 const regionsMin = 64
 
 /** YCSB-B over regions of 16 MiB; smaller ones where there would be too few to balance. */
-function ycsbB({ records, valueBytes, theta, seed }: BenchOptions): MovingPlan {
+export function ycsbB({ records, valueBytes, theta, seed }: BenchOptions): MovingPlan {
   const zipf = new ScrambledZipf(records, theta, new Dice(seed))
   const kib = Math.max(64, Math.floor(Math.min(regionBytesMax, records * valueBytes / regionsMin) / 1_024))
   return { flags: ['--set', `coprocessor.region-split-size=${kib}KiB`], nextRecord: () => zipf.next(), writeShare: 0.05 }
@@ -58,6 +59,26 @@ export async function runRebalance(options: BenchOptions, context: RunContext): 
     const after = await cluster.checksum()
     if (after !== before) throw new BenchError(`the data has changed: checksum ${before}, then ${after}`)
     return [`added: ${added}`, `removed: ${removed}`, `checksum ${before} before and after`]
+  })
+}
+
+export async function runRolling(options: BenchOptions, context: RunContext): Promise<void> {
+  await MovingCluster.run(options, context, { ...ycsbB(options), writeShare: 0.5, members: 3 }, async cluster => {
+    const { processes } = cluster
+    await cluster.phase('leaders spread', () => untilBalanced(cluster, 3))
+    await cluster.steady('quiet')
+    for (let round = 0; round < options.rounds; round++) {
+      for (const [name, nodes] of [['members of PD', processes.members], ['stores', processes.stores.slice(0, 3)]] as const) {
+        await cluster.phase(name, async () => {
+          for (const node of nodes) {
+            if (await processes.stop(node) !== 0) throw new BenchError(`${node.kind} ${node.index} did not stop well:\n${processes.tail(node)}`)
+            processes.launch(node)
+            await untilReady(node)
+          }
+        })
+      }
+    }
+    return ['each gets SIGTERM and is started again; the next follows as soon as /ready says yes']
   })
 }
 

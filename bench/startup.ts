@@ -26,7 +26,7 @@ interface Startup {
   readonly idle: readonly Idle[]
 }
 
-interface Idle {
+export interface Idle {
   readonly process: string
   readonly residentMib: number
   /** Of one core. */
@@ -107,7 +107,7 @@ async function etcdStartup(folder: string, rounds: number, signal: AbortSignal):
   return { system: 'etcd', coldMs, replicatedMs, warmMs, idle }
 }
 
-async function idleOf(processes: readonly { readonly name: string; readonly pid: number }[], signal: AbortSignal): Promise<Idle[]> {
+export async function idleOf(processes: readonly { readonly name: string; readonly pid: number }[], signal: AbortSignal): Promise<Idle[]> {
   const wait = async (ms: number): Promise<void> => { for (let left = ms; left > 0 && !signal.aborted; left -= 250) await pause(250) }
   await wait(settleMs)
   const before = processes.map(({ pid }) => cpuSeconds(pid))
