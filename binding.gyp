@@ -5,6 +5,7 @@
       "sources": [
         "native/addon.cc",
         "native/apply_thread.cc",
+        "native/checked_iterator.cc",
         "native/compactor.cc",
         "native/completion.cc",
         "native/crc32c.cc",

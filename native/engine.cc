@@ -11,6 +11,7 @@
 
 #include <algorithm>
 
+#include "checked_iterator.h"
 #include "expiry.h"
 #include "memtable.h"
 #include "versions.h"
@@ -57,6 +58,7 @@ rocksdb::DBOptions DbOptions(const EngineOptions& options) {
   db.info_log_level = rocksdb::WARN_LEVEL;
   db.keep_log_file_num = 2;
   db.max_log_file_size = 4 << 20;
+  db.statistics = NewUnreadCounter();
   db.stats_dump_period_sec = 0;
   db.stats_persist_period_sec = 0;
   db.skip_stats_update_on_db_open = true;
@@ -131,6 +133,7 @@ Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* resu
   }
   if (!status.ok()) return Failure::Of(status);
   engine->db_.reset(db);
+  engine->readsFromCache_ = !isDamaged;
   engine->healer_->Start(db, &engine->families_, engine->damage_.get());
   if (engine->damage_->owesFlush()) engine->healer_->Wake();
   if (isDamaged) engine->damage_->LookThroughAll(db);

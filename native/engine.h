@@ -98,6 +98,8 @@ class Engine {
   /** Up to where old versions may go, and what compactions have found of them. */
   Versions& versions() const { return *versions_; }
 
+  /** No, if a file could not be opened: from the cache alone RocksDB would find an empty value under each of its keys. */
+  bool readsFromCache() const { return readsFromCache_; }
   /** Damaged files, and range tombstones in the memtables. */
   DamageListener& damage() const { return *damage_; }
   /**
@@ -121,6 +123,7 @@ class Engine {
   mutable LiveLocks locks_;
   std::shared_ptr<Versions> versions_;
   bool isUnbound_ = false;
+  bool readsFromCache_ = true;
   std::unique_ptr<rocksdb::DB> db_;
   std::vector<rocksdb::ColumnFamilyHandle*> families_;
   struct Held {

@@ -136,11 +136,6 @@ napi_value EngineFlush(napi_env env, napi_callback_info info) {
 
 Sink ArenaOf(EnvState& state) { return {state.arena, state.arenaBytes, &state.spill}; }
 
-void LookIn(int32_t tier, rocksdb::ReadOptions* options) {
-  if (tier == kTierPersisted) options->read_tier = rocksdb::kPersistedTier;
-  if (tier == kTierCached) options->read_tier = rocksdb::kBlockCacheTier;
-}
-
 /** JS says UINT64_MAX as a negative number. */
 uint64_t TailBytes(int32_t bytes) { return bytes < 0 ? UINT64_MAX : static_cast<uint64_t>(bytes); }
 
@@ -155,7 +150,7 @@ napi_value EngineGet(napi_env env, napi_callback_info info) {
   const OnLoop timer(reader.session);
   const size_t keyBytes = static_cast<size_t>(args.Int(3));
   if (keyBytes > reader.state->arenaBytes) return Throw(env, Failure::Of(Code::invalid, "key is longer than the arena"));
-  LookIn(args.Int(4), &reader.options);
+  if (!LookIn(args.Int(4), &reader)) return Int(env, kCold);
   const rocksdb::Slice key(reinterpret_cast<const char*>(reader.state->arena), keyBytes);
   int32_t answer = 0;
   Failure failure =
@@ -177,7 +172,7 @@ napi_value EngineMultiGet(napi_env env, napi_callback_info info) {
   std::vector<rocksdb::Slice> keys;
   const size_t count = static_cast<size_t>(std::max(0, args.Int(3)));
   if (Failure failure = KeysOf(reader.state->arena, requestBytes, count, &keys); !failure.ok()) return Throw(env, failure);
-  LookIn(args.Int(6), &reader.options);
+  if (!LookIn(args.Int(6), &reader)) return Int(env, kCold);
   int32_t answer = 0;
   Failure failure = ReadMany(*reader.engine, reader.options, reader.family, keys, args.U64(5), ArenaOf(*reader.state), &answer);
   return failure.ok() ? Int(env, answer) : Throw(env, failure);

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <memory>
 
+#include "checked_iterator.h"
+
 namespace karst {
 namespace {
 
@@ -134,7 +136,7 @@ void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
   options.total_order_seek = true;
   options.fill_cache = false;
   {
-    const std::unique_ptr<rocksdb::Iterator> it(db->NewIterator(options, family));
+    const auto it = NewCheckedIterator(db, options, family);
     bool isFilling = true;
     for (it->SeekToFirst(); it->Valid() && isFilling; it->Next()) {
       const std::lock_guard<std::mutex> lock(mutex_);

@@ -25,7 +25,7 @@ napi_value RecordsRead(napi_env env, napi_callback_info info) {
     reader.snapshot = std::make_shared<EngineSnapshot>(reader.engine->db());
     reader.options.snapshot = reader.snapshot->snapshot;
   }
-  if (args.Int(3) == kTierCached) reader.options.read_tier = rocksdb::kBlockCacheTier;
+  if (!LookIn(args.Int(3), &reader)) return Int(env, kCold);
   const Slice request(reinterpret_cast<const char*>(state.arena), requestBytes);
   const Sink sink{state.arena + requestBytes, state.arenaBytes - requestBytes, &state.spill};
   int32_t answer = 0;

@@ -8,6 +8,7 @@
 
 #include "args.h"
 #include "bytes.h"
+#include "checked_iterator.h"
 #include "compactor.h"
 #include "expiry.h"
 #include "modules.h"
@@ -72,7 +73,7 @@ RangeEnds EndsOf(Reader& reader, const std::string& start, const std::string& en
   options.total_order_seek = true;
   options.iterate_lower_bound = &lower;
   if (!end.empty()) options.iterate_upper_bound = &upper;
-  const std::unique_ptr<rocksdb::Iterator> it(reader.engine->db()->NewIterator(options, reader.family));
+  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
   it->SeekToFirst();
   *status = it->status();
   if (!it->Valid()) return ends;
@@ -89,7 +90,7 @@ RangeEnds EndsOf(Reader& reader, const std::string& start, const std::string& en
 bool ExactMiddle(Reader& reader, const RangeEnds& ends, std::string* middle, rocksdb::Status* status) {
   rocksdb::ReadOptions options = reader.options;
   options.total_order_seek = true;
-  const std::unique_ptr<rocksdb::Iterator> it(reader.engine->db()->NewIterator(options, reader.family));
+  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
   std::vector<std::pair<std::string, uint64_t>> rows;
   uint64_t bytes = 0;
   for (it->Seek(ends.first); it->Valid() && it->key().compare(ends.last) <= 0; it->Next()) {
@@ -129,7 +130,7 @@ std::string Halfway(const std::string& low, const std::string& high) {
 std::string BisectedMiddle(Reader& reader, const RangeEnds& ends, rocksdb::Status* status) {
   rocksdb::ReadOptions options = reader.options;
   options.total_order_seek = true;
-  const std::unique_ptr<rocksdb::Iterator> it(reader.engine->db()->NewIterator(options, reader.family));
+  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
   const uint64_t total = ApproximateBytes(reader, ends.first, ends.last);
   std::string low = ends.first;
   std::string high = ends.last;
@@ -285,7 +286,7 @@ napi_value SstExport(napi_env env, napi_callback_info info) {
   reader.options.total_order_seek = true;
   reader.options.fill_cache = false;
   if (high.size > 0) reader.options.iterate_upper_bound = &upper;
-  const std::unique_ptr<rocksdb::Iterator> it(reader.engine->db()->NewIterator(reader.options, reader.family));
+  const auto it = NewCheckedIterator(reader.engine->db(), reader.options, reader.family);
   it->Seek(rocksdb::Slice(reinterpret_cast<const char*>(low.data), low.size));
   if (!it->Valid()) return it->status().ok() ? Number(env, 0) : Throw(env, Failure::Of(it->status()));
   rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), reader.engine->db()->GetOptions(reader.family), reader.family);

@@ -37,4 +37,11 @@ class OnLoop {
 /** @param snapshot 0 = now */
 Failure ReaderOf(napi_env env, int32_t handle, int32_t snapshot, int32_t cf, Reader* reader);
 
+/** @returns false: the answer is kCold */
+inline bool LookIn(int32_t tier, Reader* reader) {
+  if (tier == kTierPersisted) reader->options.read_tier = rocksdb::kPersistedTier;
+  if (tier == kTierCached) reader->options.read_tier = rocksdb::kBlockCacheTier;
+  return tier != kTierCached || reader->engine->readsFromCache();
+}
+
 }  // namespace karst

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "bytes.h"
+#include "checked_iterator.h"
 
 namespace karst {
 namespace {
@@ -152,7 +153,7 @@ void RangeIterator::Place(const Engine& engine, rocksdb::ColumnFamilyHandle* fam
     startSlice = start;
     options.iterate_lower_bound = &startSlice;
   }
-  it.reset(engine.db()->NewIterator(options, family));
+  it = NewCheckedIterator(engine.db(), options, family);
   if (reverse) it->SeekToLast();
   else it->SeekToFirst();
 }

@@ -1,5 +1,7 @@
 #include "record_source.h"
 
+#include "checked_iterator.h"
+
 namespace karst {
 namespace {
 
@@ -59,14 +61,14 @@ Rows::Rows(RecordSource& source, size_t family, const std::string& low, const st
   options.max_skippable_internal_keys = kHiddenStep;
   if (!low_.empty()) options.iterate_lower_bound = &lowSlice_;
   if (!high_.empty()) options.iterate_upper_bound = &highSlice_;
-  it_.reset(source.engine_.db()->NewIterator(options, source.engine_.families()[family]));
+  it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[family]);
 }
 
 Rows::Rows(RecordSource& source) : source_(source), isBounded_(false) {
   rocksdb::ReadOptions options = source.options_;
   options.prefix_same_as_start = true;
   options.max_skippable_internal_keys = kHiddenStep;
-  it_.reset(source.engine_.db()->NewIterator(options, source.engine_.families()[kFamilyWrite]));
+  it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[kFamilyWrite]);
 }
 
 void Rows::Seek(const rocksdb::Slice& at) {

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "bytes.h"
+#include "checked_iterator.h"
 
 namespace karst {
 namespace {
@@ -21,7 +22,7 @@ const std::string kBehindEveryKey(64, '\xff');
 rocksdb::Status EndOfFamily(const Engine& engine, int32_t cf, const rocksdb::Slice& lastInBatch, std::string* end) {
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
-  const std::unique_ptr<rocksdb::Iterator> it(engine.db()->NewIterator(options, engine.Family(cf)));
+  const auto it = NewCheckedIterator(engine.db(), options, engine.Family(cf));
   it->SeekToLast();
   // An iterator that failed looks like one at the end: rows would stay here that are gone on other replicas. A damaged last
   // block must not keep its rows from being deleted.
@@ -38,12 +39,13 @@ rocksdb::Status EndOfFamily(const Engine& engine, int32_t cf, const rocksdb::Sli
 
 /** The rows of [start, end) when they are few and all in caches. @returns false: use a range tombstone */
 bool FewKeys(const Engine& engine, int32_t cf, const rocksdb::Slice& start, const rocksdb::Slice& end, std::vector<std::string>* keys) {
+  if (!engine.readsFromCache()) return false;
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
   options.iterate_upper_bound = &end;
   options.read_tier = rocksdb::kBlockCacheTier;
   options.max_skippable_internal_keys = 256;
-  const std::unique_ptr<rocksdb::Iterator> it(engine.db()->NewIterator(options, engine.Family(cf)));
+  const auto it = NewCheckedIterator(engine.db(), options, engine.Family(cf));
   for (it->Seek(start); it->Valid(); it->Next()) {
     if (keys->size() == kPointDeletesMax) return false;
     keys->push_back(it->key().ToString());

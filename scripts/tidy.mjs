@@ -170,7 +170,10 @@ function checkNative() {
   if (!existsSync(join(root, 'native'))) return
   for (const name of readdirSync(join(root, 'native'))) {
     if (!/\.(cc|h)$/.test(name)) continue
-    const lines = readFileSync(join(root, 'native', name), 'utf8').split('\n').length
+    const text = readFileSync(join(root, 'native', name), 'utf8').split('\n')
+    const lines = text.length
+    const unchecked = name === 'checked_iterator.cc' ? -1 : text.findIndex(line => line.includes('->NewIterator('))
+    if (unchecked >= 0) find(join(root, 'native', name), unchecked + 1, 'iterators of the DB come from NewCheckedIterator')
     if (lines - 1 > fileLinesMax) find(join(root, 'native', name), 1, `${lines - 1} lines, at most ${fileLinesMax}`)
   }
 }

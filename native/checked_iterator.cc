@@ -1,0 +1,83 @@
+#include "checked_iterator.h"
+
+#include <rocksdb/version.h>
+
+namespace karst {
+namespace {
+
+constexpr int kVersion = 100 * ROCKSDB_MAJOR + ROCKSDB_MINOR;
+constexpr bool kForgetsStatus = kVersion >= 707 && kVersion <= 806;
+
+/** Blocks and files that this thread wanted and did not get. Only the difference over one call means something. */
+thread_local uint64_t unread = 0;
+
+class UnreadCounter final : public rocksdb::Statistics {
+ public:
+  UnreadCounter() { set_stats_level(rocksdb::kExceptHistogramOrTimers); }
+  const char* Name() const override { return "karst.UnreadCounter"; }
+
+  void recordTick(uint32_t ticker, uint64_t count) override {
+    using namespace rocksdb;
+    if (ticker == BLOCK_CACHE_DATA_MISS || ticker == BLOCK_CACHE_INDEX_MISS || ticker == NO_FILE_ERRORS) unread += count;
+    else if (ticker == BLOCK_CACHE_DATA_ADD || ticker == BLOCK_CACHE_INDEX_ADD) unread -= count;
+  }
+
+  uint64_t getTickerCount(uint32_t) const override { return 0; }
+  uint64_t getAndResetTickerCount(uint32_t) override { return 0; }
+  void setTickerCount(uint32_t, uint64_t) override {}
+  void histogramData(uint32_t, rocksdb::HistogramData*) const override {}
+  void recordInHistogram(uint32_t, uint64_t) override {}
+  bool HistEnabledForType(uint32_t) const override { return false; }
+};
+
+class CheckedIterator final : public rocksdb::Iterator {
+ public:
+  CheckedIterator(rocksdb::DB* db, const rocksdb::ReadOptions& options, rocksdb::ColumnFamilyHandle* family)
+      : isCachedOnly_(options.read_tier == rocksdb::kBlockCacheTier) {
+    Check([&] { it_.reset(db->NewIterator(options, family)); });
+  }
+
+  void SeekToFirst() override { Check([&] { it_->SeekToFirst(); }); }
+  void SeekToLast() override { Check([&] { it_->SeekToLast(); }); }
+  void Seek(const rocksdb::Slice& at) override { Check([&] { it_->Seek(at); }); }
+  void SeekForPrev(const rocksdb::Slice& at) override { Check([&] { it_->SeekForPrev(at); }); }
+  void Next() override { Check([&] { it_->Next(); }); }
+  void Prev() override { Check([&] { it_->Prev(); }); }
+
+  bool Valid() const override { return !hasMissed_ && it_->Valid(); }
+  rocksdb::Slice key() const override { return it_->key(); }
+  rocksdb::Slice value() const override { return it_->value(); }
+  rocksdb::Status GetProperty(std::string name, std::string* value) override {
+    return hasMissed_ ? status() : it_->GetProperty(std::move(name), value);
+  }
+
+  rocksdb::Status status() const override {
+    const rocksdb::Status own = it_->status();
+    if (!hasMissed_ || (!own.ok() && !own.IsIncomplete())) return own;
+    return isCachedOnly_ ? rocksdb::Status::Incomplete() : rocksdb::Status::Corruption("a block or a file of the range cannot be read");
+  }
+
+ private:
+  template <typename Step>
+  void Check(Step step) {
+    const uint64_t before = unread;
+    step();
+    hasMissed_ |= unread != before;
+  }
+
+  std::unique_ptr<rocksdb::Iterator> it_;
+  const bool isCachedOnly_;
+  bool hasMissed_ = false;
+};
+
+}  // namespace
+
+std::shared_ptr<rocksdb::Statistics> NewUnreadCounter() { return kForgetsStatus ? std::make_shared<UnreadCounter>() : nullptr; }
+
+std::unique_ptr<rocksdb::Iterator> NewCheckedIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family) {
+  if (!kForgetsStatus) return std::unique_ptr<rocksdb::Iterator>(db->NewIterator(options, family));
+  options.fill_cache = true;
+  return std::make_unique<CheckedIterator>(db, options, family);
+}
+
+}  // namespace karst

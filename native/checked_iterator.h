@@ -1,0 +1,20 @@
+// Iterators that never pass over what they could not read.
+//
+// RocksDB 7.7 to 8.6 forget the status of a level when they step into its next file or seek past a range tombstone (facebook/rocksdb#11782,
+// #11786). If the block there is damaged, or a read from the cache alone misses it, the rest of the level is left out and the status is OK.
+// RocksDB's statistics still tell: a block that was missed in the cache and not added to it has not been read.
+#pragma once
+#include <rocksdb/db.h>
+#include <rocksdb/statistics.h>
+
+#include <memory>
+
+namespace karst {
+
+/** For DBOptions::statistics; nullptr where RocksDB needs no check. */
+std::shared_ptr<rocksdb::Statistics> NewUnreadCounter();
+
+/** In place of DB::NewIterator. Where it checks, it fills the cache whatever the options say, and after a failure it stays failed. */
+std::unique_ptr<rocksdb::Iterator> NewCheckedIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family);
+
+}  // namespace karst
