@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { openConnection, type Connection } from '../src/server/connection.js'
 import { noLog } from '../src/server/logging.js'
@@ -65,7 +65,7 @@ export class MovingCluster {
     }
   }
 
-  /** Always the same for a record, so that the load does not change the checksum. */
+  /** Always the same for a record, so that the load does not change the data. */
   #valueOf(record: number): Uint8Array {
     const from = record * 7_919 % (1 << 20)
     return this.#noise.subarray(from, from + this.options.valueBytes)
@@ -81,10 +81,16 @@ export class MovingCluster {
     }
   }
 
-  async checksum(): Promise<string> {
-    const hash = createHash('sha256')
-    for await (const { key, value } of this.connection.client.raw.scan()) hash.update(key).update(value)
-    return hash.digest('hex').substring(0, 16)
+  /** Reads all data, and compares each row with what was written. @returns that in words @throws BenchError */
+  async audit(): Promise<string> {
+    let record = 0
+    for await (const { key, value } of this.connection.client.raw.scan()) {
+      const isSame = Buffer.from(key).toString() === keyOf(record) && Buffer.compare(value, this.#valueOf(record)) === 0
+      if (!isSame) throw new BenchError(`the data has changed at ${keyOf(record)}: found ${Buffer.from(key).toString()}`)
+      record++
+    }
+    if (record !== this.options.records) throw new BenchError(`${record} of ${this.options.records} rows are left`)
+    return `afterwards all ${record} rows are as they were written, byte for byte`
   }
 
   async storeIdAt(index: number): Promise<number | undefined> {

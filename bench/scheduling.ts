@@ -49,16 +49,13 @@ async function untilBalanced(cluster: MovingCluster, count: number): Promise<str
 export async function runRebalance(options: BenchOptions, context: RunContext): Promise<void> {
   await MovingCluster.run(options, context, ycsbB(options), async cluster => {
     const { processes, connection: { pd } } = cluster
-    const before = await cluster.checksum()
     await cluster.phase('leaders spread', () => untilBalanced(cluster, 3))
     await cluster.steady('quiet')
     processes.launch(processes.stores[3]!)
     const added = await cluster.phase('a store is added', () => untilBalanced(cluster, 4))
     await pd.putStore({ ...(await pd.getStores())[0]!, state: 'offline' })
     const removed = await cluster.phase('a store is removed', () => untilBalanced(cluster, 3))
-    const after = await cluster.checksum()
-    if (after !== before) throw new BenchError(`the data has changed: checksum ${before}, then ${after}`)
-    return [`added: ${added}`, `removed: ${removed}`, `checksum ${before} before and after`]
+    return [`added: ${added}`, `removed: ${removed}`, await cluster.audit()]
   })
 }
 

@@ -25,7 +25,6 @@ export async function runShrink(options: BenchOptions, context: RunContext): Pro
     ...ycsbB(options), nextRecord: ycsbB({ ...options, records: kept }).nextRecord, pdFlags: ['--set', 'schedule.split-merge-interval=30s'],
   }
   await MovingCluster.run(options, context, plan, async cluster => {
-    const before = await cluster.checksum()
     const judged = await withRegisters(cluster, borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`), async () => {
       const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
       await cluster.phase('90 % are deleted', () => deleteStretches(cluster, borders))
@@ -33,9 +32,7 @@ export async function runShrink(options: BenchOptions, context: RunContext): Pro
       await cluster.phase('written again', () => cluster.fill(kept))
       await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
     })
-    const after = await cluster.checksum()
-    if (after !== before) throw new BenchError(`the data has changed: checksum ${before}, then ${after}`)
-    return [judged, `checksum ${before} before and after`]
+    return [judged, await cluster.audit()]
   })
 }
 

@@ -105,7 +105,8 @@ export class Leadership {
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
     this.health = new Health({
-      config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs, circumstances: this.#circumstances,
+      config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs,
+      circumstances: this.#circumstances,
     })
     this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
