@@ -60,7 +60,7 @@ class RawService {
   get(request: Requests['RawGet'], respond: Respond<'RawGet'>, rpc: RpcHandlerContext): void {
     const refusal = checkKey(request.key)
     if (refusal) return respond(err(refusal))
-    if (this.#isLate(request.context, rpc)) return respond(late)
+    if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
     const key = engineKeyOf(request.key)
     this.#store.read(request.context, singleKey(key), result => {
       if (result.ok) readValue(result.value, key, respond)
@@ -74,7 +74,7 @@ class RawService {
     const bytes = putBytes(key, value, ttlSeconds)
     const refusal = checkKey(key) ?? checkTtl(ttlSeconds) ?? checkEntry(bytes)
     if (refusal) return respond(err(refusal))
-    if (this.#isLate(request.context, rpc)) return respond(late)
+    if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
     if (this.#store.isBusy) return respond(busy)
     // Copied once more when the entry of the turn is put together; large ones are not.
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
@@ -190,8 +190,9 @@ class RawService {
     return false
   }
 
-  #isLate(context: RequestContext, rpc: RpcHandlerContext): boolean {
-    return context.timeoutMs > 0 && this.#env.clock.monotonicMs() - rpc.arrivedAtMs >= context.timeoutMs
+  /** @param nowMs  where the clock has just been read */
+  #isLate(context: RequestContext, rpc: RpcHandlerContext, nowMs?: number): boolean {
+    return context.timeoutMs > 0 && (nowMs ?? this.#env.clock.monotonicMs()) - rpc.arrivedAtMs >= context.timeoutMs
   }
 }
 

@@ -13,6 +13,7 @@ import { ownFeatures, spoken } from '../wire/features.js'
 import type { Hello } from '../wire/messages.js'
 import { Closers } from './closers.js'
 import { withoutScheme } from './config/fields.js'
+import { RequestTimings } from './request-timings.js'
 import { memberRequests, pdRequests, RpcDoor } from './rpc-door.js'
 
 /** What the place has to give in which a member lives: a machine, a test, the simulator. */
@@ -31,18 +32,24 @@ type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' 
 /** One member of PD, put together: its sockets, and the node behind them. Production and simulator use this one. */
 export class PdAssembly {
   readonly #place: PdPlace
-  readonly #door = new RpcDoor(pdRequests)
-  readonly #peerDoor = new RpcDoor(memberRequests)
+  readonly #door: RpcDoor
+  readonly #peerDoor: RpcDoor
   readonly #bearers = new Bearers()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
+  readonly timings: RequestTimings
   /** 0 until it knows. */
   memberId = 0
   /** Once it is certain that no other process is this member. */
   incarnation: number | undefined
   node: PdNode | undefined
 
-  constructor(place: PdPlace) { this.#place = place }
+  constructor(place: PdPlace) {
+    this.#place = place
+    this.timings = new RequestTimings(place.env.clock)
+    this.#door = new RpcDoor(pdRequests, this.timings.timed)
+    this.#peerDoor = new RpcDoor(memberRequests, this.timings.timed)
+  }
 
   get clusterId(): bigint { return this.node?.clusterId ?? 0n }
 

@@ -95,6 +95,8 @@ export class PdProcess implements PdFace {
   get memberId(): number { return this.#assembly.memberId }
   get name(): string { return this.#options.settings.name }
   get state(): NodeState { return this.#state }
+  /** Latencies by kind of request, `Tso` among them. */
+  get timings(): PdAssembly['timings'] { return this.#assembly.timings }
   get #node(): PdNode | undefined { return this.#assembly.node }
   get node(): PdNode { return this.#node! }
   get clusterId(): bigint { return this.#assembly.clusterId }

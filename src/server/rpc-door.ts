@@ -12,7 +12,7 @@ export const storeRequests = [
   'KvCheckSecondaryLocks', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvScanLock', 'KvResolveLock', 'KvFlush', 'KvBufferGet', 'KvInspect',
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Ping',
-  'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage',
+  'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'StoreVitals',
 ] as const satisfies readonly RpcName[]
 /** Between members of PD. */
 export const memberRequests = ['GreetMember', 'SyncRegions'] as const satisfies readonly RpcName[]
@@ -33,8 +33,9 @@ export class RpcDoor {
   #inner: RpcHandlers | undefined
   readonly handlers: RpcHandlers
 
-  constructor(names: readonly RpcName[]) {
-    this.handlers = Object.fromEntries(names.map(name => [name, this.#guarded(name)]))
+  /** @param timed  wraps each handler */
+  constructor(names: readonly RpcName[], timed = (_name: RpcName, handler: RpcHandler<RpcName>) => handler) {
+    this.handlers = Object.fromEntries(names.map(name => [name, timed(name, this.#guarded(name))]))
   }
 
   /** @param inner answers all the names that were given */

@@ -27,11 +27,14 @@ import { Closers } from './closers.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { RegionChecks } from './region-checks.js'
 import { RpcDoor, storeRequests } from './rpc-door.js'
+import { defaultSlowLogSettings } from './slow-log.js'
+import type { SlowLogSettings } from './slow-log.js'
 import { StoreDirectory } from './store-directory.js'
 import { joinCluster } from './store-join.js'
 import type { JoinOptions } from './store-join.js'
 import { StorePdAdapter } from './store-pd.js'
 import { storeHandlers } from './store-services.js'
+import { VitalsRecorder } from './store-vitals.js'
 
 /** What the place has to give in which a store lives: a machine, a test, the simulator. */
 export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'registerAfter' | 'serveAfter' | 'whoAnswers'> {
@@ -42,6 +45,7 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'reg
   /** Absent: as configured by default. */
   readonly leaderLocks?: LeaderLockLimits
   readonly advanceMs?: number
+  readonly slowLog?: SlowLogSettings
   /** What this program says that it understands. */
   readonly features: bigint
   readonly keeper: IdentityKeeper
@@ -68,7 +72,8 @@ const pdDeadlineMs = 3_000
 /** One store, put together: its sockets, its place in the cluster, and the regions behind them. Production and simulator use this one. */
 export class StoreAssembly {
   readonly #place: StorePlace
-  readonly #door = new RpcDoor(storeRequests)
+  readonly #vitals: VitalsRecorder
+  readonly #door: RpcDoor
   readonly #bearers = new Bearers()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
@@ -91,6 +96,8 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
+    this.#vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
+    this.#door = new RpcDoor(storeRequests, this.#vitals.timed)
   }
 
   readonly hello = (): Hello => ({
@@ -141,7 +148,7 @@ export class StoreAssembly {
       env, storeId: identity.storeId, checks: store.checks, channelTo: to => directory.requestChannel(to),
     })
     this.#closers.add(() => { checks.close() })
-    this.#door.open({ ...storeHandlers(store, env, this.txns), ...checks.handlers })
+    this.#door.open({ ...storeHandlers(store, env, this.txns), ...checks.handlers, StoreVitals: this.#vitals.answer })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
@@ -203,7 +210,7 @@ export class StoreAssembly {
     return createStore({
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, spool,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring,
-      versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf,
+      versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf, onLogSynced: this.#vitals.onLogSynced,
       ...(diskSpace !== undefined && { diskSpace }),
     })
   }

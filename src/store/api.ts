@@ -283,6 +283,8 @@ export interface StoreDependencies {
   readonly config: StoreConfig
   /** The process must end: a broken invariant or a broken disk. Never returns to normal work. */
   readonly onFatal: (error: Error) => void
+  /** Hears how long each synced append to the raft log took. @param isDiskSlow  all of them are slow, for seconds now */
+  readonly onLogSynced?: (ms: number, isDiskSlow: boolean) => void
   /** Of the disk the store writes to; asked about once a second. Absent: nobody knows, and it is never full. */
   readonly diskSpace?: () => { readonly capacityBytes: number; readonly availableBytes: number; readonly heldBackBytes?: number }
   /** What is wrong with a key as a boundary of regions? Absent: any key will do. */

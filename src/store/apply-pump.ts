@@ -1,4 +1,5 @@
 import type { ServerError, StorageError } from '../common/errors.js'
+import { Stage } from '../common/request-trace.js'
 import { EntryType } from '../raft/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { Applied, ReplicaState } from './applier.js'
@@ -55,6 +56,7 @@ export class ApplyPump {
   take(peer: Peer, { entries, responses }: Pick<Message, 'entries' | 'responses'>): void {
     const last = entries[entries.length - 1]
     if (last !== undefined) peer.onCommitted(last.index, last.term)
+    if (last !== undefined) peer.pending.reach(Stage.apply, last.index, this.#shared.env.clock)
     if (peer.isStuck) {
       peer.applying.push({ entries: [], responses, bytes: 0, at: 0 })
       return

@@ -21,7 +21,12 @@ export class LatencyWatch {
   // hot path: bench put
   begin(): void { this.#begunAtMs.push(this.#clock.monotonicMs()) }
 
-  end(): void { this.#fastestMs = Math.min(this.#fastestMs, this.#clock.monotonicMs() - this.#begunAtMs.shift()!) }
+  /** @returns how long it took, in ms */
+  end(): number {
+    const ms = this.#clock.monotonicMs() - this.#begunAtMs.shift()!
+    this.#fastestMs = Math.min(this.#fastestMs, ms)
+    return ms
+  }
 
   get isMeasuring(): boolean { return this.#begunAtMs.length > 0 }
 

@@ -1,8 +1,10 @@
 import { assert } from '../common/assert.js'
 import { concatBytes, emptyBytes } from '../common/bytes.js'
+import type { Clock } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import type { Epoch } from '../common/region.js'
+import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { Cf } from '../engine/api.js'
@@ -27,6 +29,8 @@ interface Pending {
   readonly proposedAtMs: number
   readonly writes: readonly QueuedWrite[]
   readonly admin: AdminDone | undefined
+  /** In which the traces of its writes are. */
+  stage?: Stage
   /** Whoever wants to know has heard that it is committed. */
   isCommitted?: boolean
   /** It was said to be undetermined: what comes now only settles it. */
@@ -125,6 +129,7 @@ export class PendingProposals {
    * entries may still come back, from whoever has them, until their index is applied.
    */
   add(pending: Pending): void {
+    enter(pending, Stage.append, pending.proposedAtMs)
     if (!this.#isWatched) this.#isWatched = pending.writes.some(({ options }) => options.onCommitted !== undefined)
     let at = this.#list.length
     while (at > 0 && this.#list[at - 1]!.index > pending.index) at--
@@ -136,6 +141,15 @@ export class PendingProposals {
   committed({ index, term }: EntryPlace): void {
     const pending = this.#list.find(one => one.index === index && one.term === term)
     if (pending !== undefined) tellCommitted(pending)
+  }
+
+  /** Entries up to `index` have come so far, unless they are further. */
+  reach(stage: Stage, index: LogIndex, clock: Clock): void {
+    let nowMs: number | undefined
+    for (const pending of this.#list) {
+      if (pending.index > index) break
+      if (pending.stage! < stage) enter(pending, stage, nowMs ??= clock.monotonicMs())
+    }
   }
 
   /** When the oldest entry with this index or a lower one was proposed; for the lease. */
@@ -214,6 +228,11 @@ export class PendingProposals {
     this.#list = this.#list.filter(pending => !isOver(pending))
     for (const pending of over) this.#settle(pending)
   }
+}
+
+function enter(pending: Pending, stage: Stage, nowMs: number): void {
+  pending.stage = stage
+  for (const { trace } of pending.writes) trace?.enter(stage, nowMs)
 }
 
 function tellCommitted(pending: Pending): void {

@@ -1,6 +1,7 @@
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex } from '../common/ids.js'
 import type { KeyRange } from '../common/key-range.js'
+import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RequestContext } from '../wire/messages.js'
@@ -28,6 +29,7 @@ export class ReplicaReads {
     const peer = found.value
     const needed = peer.grownIndex > index ? peer.grownIndex : index
     const behind = needed - peer.state!.visibleIndex
+    context.trace?.enter(behind <= 0 ? Stage.read : Stage.confirm)
     if (behind <= 0) {
       if (!peer.isLeader) this.#shared.counters.replicaReads++
       return done(ok(this.#viewOf(peer, context)))

@@ -1,6 +1,7 @@
 import type { ServerError, StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { PeerRef, Region } from '../common/region.js'
+import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { MessageType } from '../raft/types.js'
@@ -328,7 +329,8 @@ class Store implements StoreApi {
     if (refusal !== undefined) return done(err(refusal))
     this.#shared.counters.writes++
     this.#loads.count(peer, range.start, records.length)
-    const write: QueuedWrite = { records, bytes: records.length, version: peer.region!.epoch.version, done, options }
+    context.trace?.continueAs(Stage.propose)
+    const write: QueuedWrite = { records, bytes: records.length, version: peer.region!.epoch.version, done, options, trace: context.trace }
     this.#shared.ledger.begin(write)
     peer.queue.push(write)
     this.#turn.markDirty(peer)
@@ -355,10 +357,12 @@ class Store implements StoreApi {
     if (!found.ok) return this.#sendElsewhere(found, done)
     const peer = found.value
     const now = this.#shared.env.clock.monotonicMs()
+    context.trace?.enter(Stage.confirm, now)
     peer.lastReadMs = now
     this.#loads.count(peer, range.start)
     if (peer.canReadLocally()) {
       this.#shared.counters.leaseReads++
+      context.trace?.continueAs(Stage.read)
       done(ok(this.#view(peer, context)))
       return
     }
@@ -377,6 +381,7 @@ class Store implements StoreApi {
       return done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason: 'leadership was not confirmed' }))
     }
     this.#shared.counters.indexReads++
+    context.trace?.enter(Stage.read)
     done(ok(this.#view(asked, context)))
   }
 

@@ -1,10 +1,12 @@
 import type { StorageError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'
+import { Stage } from '../common/request-trace.js'
 import type { LogBatch } from '../engine/api.js'
 import { localAppendThread, localApplyThread } from '../raft/message.js'
 import { MessageType } from '../raft/types.js'
 import type { HardState, Message } from '../raft/types.js'
 import type { Ready } from '../raft/raw-node.js'
+import { slowMsMin } from '../wire/schedule-messages.js'
 import type { Applied } from './applier.js'
 import { ApplyPump } from './apply-pump.js'
 import type { PumpEvents } from './apply-pump.js'
@@ -257,7 +259,8 @@ export class Turn {
     const shared = this.#shared
     shared.env.failpoint('store.durable')
     shared.counters.syncs++
-    shared.syncLatency.end()
+    const syncMs = shared.syncLatency.end()
+    shared.deps.onLogSynced?.(syncMs, syncMs >= slowMsMin.syncMs && shared.syncLatency.ms >= slowMsMin.syncMs)
     this.#syncing.splice(this.#syncing.indexOf(after), 1)
     for (const responses of after) {
       responses.peer.syncsPending--
@@ -269,6 +272,10 @@ export class Turn {
   #deliver({ peer, messages }: Responses): void {
     if (peer.isRemoved) return
     for (const message of messages) {
+      // A leader acknowledges its own entries to itself, when its log has them.
+      if (message.to === peer.peerId && message.type === MessageType.AppendResponse) {
+        peer.pending.reach(Stage.replicate, message.index, this.#shared.env.clock)
+      }
       if (message.to === peer.peerId) peer.node.step(message)
       else this.#send(peer, message)
     }

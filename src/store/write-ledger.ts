@@ -1,4 +1,5 @@
 import type { ServerError } from '../common/errors.js'
+import type { RequestTrace } from '../common/request-trace.js'
 import type { Result } from '../common/result.js'
 import type { WriteOptions } from './api.js'
 
@@ -14,6 +15,7 @@ export interface QueuedWrite {
   readonly version: number
   readonly done: WriteDone
   readonly options: WriteOptions
+  readonly trace?: RequestTrace | undefined
 }
 
 /**

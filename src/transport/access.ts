@@ -36,7 +36,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   ReportWaits: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
-  SplitRegion: anybody, TransferLeader: anybody, ListPeers: anybody,
+  SplitRegion: anybody, TransferLeader: anybody, ListPeers: anybody, StoreVitals: anybody,
   CheckRegion: anybody, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
   SnapshotBegin: {
     ...stores, refuses: ({ envelope, snapshotId }, nodeId) =>

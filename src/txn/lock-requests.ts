@@ -3,6 +3,7 @@ import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import type { KeyError, WaitForEntry } from '../common/key-error.js'
+import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { Requests } from '../wire/messages.js'
@@ -104,6 +105,7 @@ export class LockRequests {
         else attempt(lock.key)
       },
     }
+    context.trace?.enter(Stage.lock)
     open.waiter = waiter
     this.#waits.add(waiter)
     this.#reports.begin(report)

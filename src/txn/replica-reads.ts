@@ -3,6 +3,7 @@ import { rangeOfKeys, singleKey } from '../common/key-range.js'
 import { limits } from '../common/limits.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import { endWithin } from '../common/region.js'
+import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import { packedRows } from '../mvcc/packed-read.js'
 import { getRead } from '../mvcc/read.js'
@@ -68,6 +69,7 @@ export class ReplicaReads {
       refused(err({ kind: 'DataIsNotReady', regionId, peerId, safeTs: this.#safe.of(context).ts }))
       return true
     }
+    context.trace?.enter(Stage.confirm)
     return this.#leader.ask(context, range, read, { refused, blocked, seen: view => { seen(view, read.at) } })
   }
 

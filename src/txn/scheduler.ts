@@ -6,6 +6,7 @@ import { peerId } from '../common/ids.js'
 import type { RegionId, Term } from '../common/ids.js'
 import { rangeOfKeys, singleKey } from '../common/key-range.js'
 import { endWithin } from '../common/region.js'
+import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { Cf } from '../engine/api.js'
@@ -89,6 +90,7 @@ export class Scheduler {
     if (this.#running >= commandsMax) return command.done(crowded)
     this.#running++
     if (!this.#ports.store.isBusy) return this.#start(command)
+    command.context.trace?.enter(Stage.queue)
     this.#patience.wait(Math.min(this.#patience.end(), command.untilMs), hasRoom => {
       if (hasRoom) return this.#start(command)
       this.#running--
@@ -98,6 +100,7 @@ export class Scheduler {
 
   #start<Request, Value>(command: Command<Request, Value>): void {
     const reads = command.action.reads(command.request)
+    command.context.trace?.enter(Stage.latch)
     this.#latches.acquire(reads.map(read => read.engineKey), latch => { this.#begin(command, reads, latch) }, command.isWoken)
   }
 

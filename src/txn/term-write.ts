@@ -2,6 +2,7 @@ import type { ServerError } from '../common/errors.js'
 import type { Term } from '../common/ids.js'
 import type { KeyRange } from '../common/key-range.js'
 import { limits } from '../common/limits.js'
+import { Stage } from '../common/request-trace.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RegionStore } from '../store/api.js'
@@ -60,7 +61,8 @@ export class TermWrite {
   }
 
   run(): void {
-    const { context: { regionId }, records } = this.#write
+    const { context: { regionId, trace }, records } = this.#write
+    trace?.enter(Stage.propose)
     if (records.length <= limits.entryBytesMax) this.#propose()
     else this.#finish(err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes: limits.entryBytesMax }))
   }

@@ -1,5 +1,6 @@
 import type { PeerId, RegionId, StoreId, Term } from '../common/ids.js'
 import type { Epoch } from '../common/region.js'
+import type { RequestTrace } from '../common/request-trace.js'
 
 /**
  * Which region the sender believes it speaks to, and how long the answer is of use. kvproto's Context; what that says of a read's
@@ -14,6 +15,8 @@ export interface RequestContext {
   readonly timeoutMs: number
   /** Apart, because few requests have any: they cost the others nothing. */
   readonly extras?: RequestExtras | undefined
+  /** Never on the wire: the store that serves the request adds it. */
+  readonly trace?: RequestTrace | undefined
 }
 
 export interface RequestExtras {

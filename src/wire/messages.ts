@@ -16,6 +16,7 @@ import type { Member, MemberRequests, MemberResponses, SyncPosition } from './me
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { UpkeepRequests, UpkeepResponses } from './upkeep-messages.js'
+import type { StoreVitals } from './vitals-messages.js'
 
 export type { LockQueue, Member, RequestContext, RequestExtras }
 
@@ -282,6 +283,8 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   SplitRegion: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
   ListPeers: { readonly regionId: RegionId }
+  /** slowWithinMs 0: the last hour. */
+  StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
   // store to store, own connection
   SnapshotBegin: { readonly regionId: RegionId; readonly envelope: RaftEnvelope; readonly snapshotId: string; readonly totalBytes: number }
   SnapshotChunk: { readonly snapshotId: string; readonly sequence: number; readonly rows: Uint8Array; readonly crc32c: number }
@@ -352,6 +355,7 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
   SplitRegion: { readonly regions: readonly Region[] }
   TransferLeader: Empty
   ListPeers: { readonly peers: readonly PeerInfo[] }
+  StoreVitals: StoreVitals
   SnapshotBegin: Empty
   SnapshotChunk: Empty
   SnapshotEnd: Empty
@@ -455,7 +459,7 @@ export const FrameKind = {
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, SurveyStore: 48,
-  CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38,
+  CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49,
   PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,

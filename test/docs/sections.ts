@@ -13,12 +13,12 @@ import { examples } from './examples.js'
 /** From dist/test/docs/. */
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 export const pagePath = `${root}docs/PROTOCOL.md`
-const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft', 'snapshot', 'survey', 'upkeep'].map(name => ({
+const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft', 'snapshot', 'survey', 'upkeep', 'vitals'].map(name => ({
   name, text: readFileSync(`${root}schemas/${name}.fbs`, 'utf8'),
 }))
 
 const kindNames: Readonly<Record<string, string>> = {
-  kv: 'store', txn: 'store', pd: 'PD', pd_members: 'PD', schedule: 'PD', snapshot: 'store', survey: 'store', upkeep: 'store', common: 'everybody',
+  kv: 'store', txn: 'store', pd: 'PD', pd_members: 'PD', schedule: 'PD', snapshot: 'store', survey: 'store', upkeep: 'store', vitals: 'store', common: 'everybody',
 }
 
 function askedBy(name: string): string {

@@ -111,6 +111,8 @@ const stats = {
   regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000,
   resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) }, load,
 }
+const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
+
 export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   RawGet: [{ context, key }, { context: noContext, key: emptyBytes }],
   RawPut: [{ context, key, value: bytes(256, 3), ttlSeconds: 0 }, { context, key, value: emptyBytes, ttlSeconds: 60 }],
@@ -163,6 +165,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SyncRegions: [{ term: 0, sequence: 0, copyFrom: undefined }, { term: 3, sequence: 9, copyFrom: new Uint8Array(0) }],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
   GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
+  StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
   Salvage: [{ action: 'refound', regionId: regionId(9), lastIndex: 77, bounds: [new Uint8Array(0), Uint8Array.of(1)], version: 1_003 }],
   GreetMember: [{ peerUrls: ['http://a:1'], searchingStoreIds: [storeId(7)] }],
@@ -248,6 +251,10 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   TransferPdLeader: [{}],
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
   CheckRegion: [{ region, index: logIndex(77), replicas: [{ storeId: storeId(7), verdict: 'differs', detail: 'locks' }] }],
+  StoreVitals: [{
+    storeId: storeId(7), uptimeMs: 9_000, slowThresholdMs: 100, requests: [{ kind: 'RawPut', buckets: [0, 2, 1], count: 3, sumMs: 0.1, errors: 1 }],
+    slow: [{ kind: 'RawPut', msAgo: 5, regionId: regionId(9), key: Uint8Array.of(1), client: '10.0.0.1:5', outcome: 'ok', waterfall }],
+  }],
   GetDigest: [{ state: 'done', reason: '', parts: ['1 ab', '0 cd'] }],
   SurveyReplicas: [{ storeId: storeId(7), replicas: [
     { region, peerId: peerId(3), lastTerm: 6, lastIndex: 77, hasTail: true, isLeader: false, isDamaged: true, mergesInto: regionId(9) }] }],

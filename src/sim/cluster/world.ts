@@ -323,7 +323,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   onLogged(node: SimNode, event: string, level: LogLevel): void {
     if (level !== 'info') this.complaints.push(`${node.name}: ${event}`)
-    if (this.nodes.includes(node)) this.nemesis.onStep(node, event)
+    if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)
     this.#mergeFaults.onLogged(node, event)
   }
 

@@ -3,6 +3,7 @@
 import type { ServerError } from '../../common/errors.js'
 import type { KeyError, LockInfo, WaitForEntry } from '../../common/key-error.js'
 import type { Epoch, PeerRef, Region } from '../../common/region.js'
+import type { Waterfall } from '../../common/request-trace.js'
 import type { ReadAt, ReadStatistics } from '../../mvcc/read.js'
 import type { BodyReader } from '../body-reader.js'
 import * as blocks from '../blocks.js'
@@ -38,6 +39,43 @@ function readPeerRef(r: BodyReader, at: number): PeerRef {
     peerId: r.u64(at + 0) as never,
     storeId: r.u64(at + 8) as never,
     role: layouts.peerRoleNames[r.u8(at + 16)]!,
+  }
+}
+
+export function writeStageTime(w: FrameWriter, v: Waterfall['stages'][number]): number {
+  const t = w.table(layouts.stageTimeLayout)
+  w.string(t + 12, v.name)
+  w.setF64(t + 4, v.ms)
+  return t
+}
+
+export function readStageTime(r: BodyReader, t: number): Waterfall['stages'][number] {
+  const vt = r.vtable(t)
+  return {
+    name: r.string(t, vt, 4),
+    ms: r.fieldF64(t, vt, 6),
+  }
+}
+
+export function writeWaterfall(w: FrameWriter, v: Waterfall): number {
+  const t = w.table(layouts.waterfallLayout)
+  w.setF64(t + 4, v.totalMs)
+  {
+    const list = w.offsetVector(t + 28, v.stages.length)
+    for (let i = 0; i < v.stages.length; i++) w.link(list + i * 4, writeStageTime(w, v.stages[i]!))
+  }
+  w.setU64(t + 12, v.blocksRead)
+  w.setU64(t + 20, v.versionsSkipped)
+  return t
+}
+
+export function readWaterfall(r: BodyReader, t: number): Waterfall {
+  const vt = r.vtable(t)
+  return {
+    totalMs: r.fieldF64(t, vt, 4),
+    stages: r.tables(t, vt, 6, readStageTime),
+    blocksRead: r.fieldU64(t, vt, 8) as never,
+    versionsSkipped: r.fieldU64(t, vt, 10) as never,
   }
 }
 
@@ -3597,6 +3635,95 @@ export function readSalvageRequest(r: BodyReader, t: number): Requests['Salvage'
   }
 }
 
+export function writeStoreVitalsRequest(w: FrameWriter, v: Requests['StoreVitals']): number {
+  const t = w.table(layouts.storeVitalsRequestLayout)
+  w.setU32(t + 4, v.slowMax)
+  w.setU32(t + 8, v.slowWithinMs)
+  return t
+}
+
+export function readStoreVitalsRequest(r: BodyReader, t: number): Requests['StoreVitals'] {
+  const vt = r.vtable(t)
+  return {
+    slowMax: r.fieldU32(t, vt, 4),
+    slowWithinMs: r.fieldU32(t, vt, 6),
+  }
+}
+
+export function writeRequestLatencies(w: FrameWriter, v: Responses['StoreVitals']['requests'][number]): number {
+  const t = w.table(layouts.requestLatenciesLayout)
+  w.string(t + 28, v.kind)
+  w.u64s(t + 32, v.buckets)
+  w.setU64(t + 4, v.count)
+  w.setF64(t + 12, v.sumMs)
+  w.setU64(t + 20, v.errors)
+  return t
+}
+
+export function readRequestLatencies(r: BodyReader, t: number): Responses['StoreVitals']['requests'][number] {
+  const vt = r.vtable(t)
+  return {
+    kind: r.string(t, vt, 4),
+    buckets: r.u64s(t, vt, 6) as never,
+    count: r.fieldU64(t, vt, 8) as never,
+    sumMs: r.fieldF64(t, vt, 10),
+    errors: r.fieldU64(t, vt, 12) as never,
+  }
+}
+
+export function writeSlowRequest(w: FrameWriter, v: Responses['StoreVitals']['slow'][number]): number {
+  const t = w.table(layouts.slowRequestLayout)
+  w.string(t + 12, v.kind)
+  w.setU32(t + 16, v.msAgo)
+  w.setU64(t + 4, v.regionId)
+  w.bytes(t + 20, v.key)
+  w.string(t + 24, v.client)
+  w.string(t + 28, v.outcome)
+  w.link(t + 32, writeWaterfall(w, v.waterfall))
+  return t
+}
+
+export function readSlowRequest(r: BodyReader, t: number): Responses['StoreVitals']['slow'][number] {
+  const vt = r.vtable(t)
+  return {
+    kind: r.string(t, vt, 4),
+    msAgo: r.fieldU32(t, vt, 6),
+    regionId: r.fieldU64(t, vt, 8) as never,
+    key: r.bytes(t, vt, 10),
+    client: r.string(t, vt, 12),
+    outcome: r.string(t, vt, 14),
+    waterfall: readWaterfall(r, r.target(t, vt, 16)),
+  }
+}
+
+export function writeStoreVitalsResponse(w: FrameWriter, v: Responses['StoreVitals']): number {
+  const t = w.table(layouts.storeVitalsResponseLayout)
+  w.absent(t, 4)
+  w.setU64(t + 4, v.storeId)
+  w.setU64(t + 12, v.uptimeMs)
+  w.setF64(t + 20, v.slowThresholdMs)
+  {
+    const list = w.offsetVector(t + 32, v.requests.length)
+    for (let i = 0; i < v.requests.length; i++) w.link(list + i * 4, writeRequestLatencies(w, v.requests[i]!))
+  }
+  {
+    const list = w.offsetVector(t + 36, v.slow.length)
+    for (let i = 0; i < v.slow.length; i++) w.link(list + i * 4, writeSlowRequest(w, v.slow[i]!))
+  }
+  return t
+}
+
+export function readStoreVitalsResponse(r: BodyReader, t: number): Responses['StoreVitals'] {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 6) as never,
+    uptimeMs: r.fieldU64(t, vt, 8) as never,
+    slowThresholdMs: r.fieldF64(t, vt, 10),
+    requests: r.tables(t, vt, 12, readRequestLatencies),
+    slow: r.tables(t, vt, 14, readSlowRequest),
+  }
+}
+
 /** How one RPC is written, verified and read. */
 export interface RpcCodec<N extends RpcName> {
   readonly name: N
@@ -3735,6 +3862,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.surveyStoreRequestLayout, responseLayout: layouts.surveyStoreResponseLayout,
     writeRequest: writeSurveyStoreRequest, readRequest: readSurveyStoreRequest,
     writeResponse: writeSurveyStoreResponse, readResponse: readSurveyStoreResponse,
+  },
+  StoreVitals: {
+    name: 'StoreVitals', kind: 49,
+    requestLayout: layouts.storeVitalsRequestLayout, responseLayout: layouts.storeVitalsResponseLayout,
+    writeRequest: writeStoreVitalsRequest, readRequest: readStoreVitalsRequest,
+    writeResponse: writeStoreVitalsResponse, readResponse: readStoreVitalsResponse,
   },
   PollOperators: {
     name: 'PollOperators', kind: 57,

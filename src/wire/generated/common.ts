@@ -127,6 +127,168 @@ static createPeerRef(builder:flatbuffers.Builder, peer_id: bigint, store_id: big
 
 }
 
+export class StageTime {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):StageTime {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsStageTime(bb:flatbuffers.ByteBuffer, obj?:StageTime):StageTime {
+  return (obj || new StageTime()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsStageTime(bb:flatbuffers.ByteBuffer, obj?:StageTime):StageTime {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new StageTime()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+name():string|null
+name(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+name(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+ms():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+static startStageTime(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addName(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, nameOffset, 0);
+}
+
+static addMs(builder:flatbuffers.Builder, ms:number) {
+  builder.addFieldFloat64(1, ms, 0.0);
+}
+
+static endStageTime(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // name
+  return offset;
+}
+
+static createStageTime(builder:flatbuffers.Builder, nameOffset:flatbuffers.Offset, ms:number):flatbuffers.Offset {
+  StageTime.startStageTime(builder);
+  StageTime.addName(builder, nameOffset);
+  StageTime.addMs(builder, ms);
+  return StageTime.endStageTime(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):StageTime {
+  return StageTime.getRootAsStageTime(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class Waterfall {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):Waterfall {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsWaterfall(bb:flatbuffers.ByteBuffer, obj?:Waterfall):Waterfall {
+  return (obj || new Waterfall()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsWaterfall(bb:flatbuffers.ByteBuffer, obj?:Waterfall):Waterfall {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new Waterfall()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+totalMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+stages(index: number, obj?:StageTime):StageTime|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new StageTime()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+stagesLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+blocksRead():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+versionsSkipped():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startWaterfall(builder:flatbuffers.Builder) {
+  builder.startObject(4);
+}
+
+static addTotalMs(builder:flatbuffers.Builder, totalMs:number) {
+  builder.addFieldFloat64(0, totalMs, 0.0);
+}
+
+static addStages(builder:flatbuffers.Builder, stagesOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, stagesOffset, 0);
+}
+
+static createStagesVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startStagesVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addBlocksRead(builder:flatbuffers.Builder, blocksRead:bigint) {
+  builder.addFieldInt64(2, blocksRead, BigInt('0'));
+}
+
+static addVersionsSkipped(builder:flatbuffers.Builder, versionsSkipped:bigint) {
+  builder.addFieldInt64(3, versionsSkipped, BigInt('0'));
+}
+
+static endWaterfall(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createWaterfall(builder:flatbuffers.Builder, totalMs:number, stagesOffset:flatbuffers.Offset, blocksRead:bigint, versionsSkipped:bigint):flatbuffers.Offset {
+  Waterfall.startWaterfall(builder);
+  Waterfall.addTotalMs(builder, totalMs);
+  Waterfall.addStages(builder, stagesOffset);
+  Waterfall.addBlocksRead(builder, blocksRead);
+  Waterfall.addVersionsSkipped(builder, versionsSkipped);
+  return Waterfall.endWaterfall(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):Waterfall {
+  return Waterfall.getRootAsWaterfall(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class RequestContext {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;

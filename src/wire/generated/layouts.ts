@@ -209,6 +209,24 @@ export const peerRefStruct: StructLayout = {
   ],
 }
 
+export const stageTimeLayout: Layout = {
+  name: 'StageTime', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
+  fields: [
+    { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'ms', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const waterfallLayout: Layout = {
+  name: 'Waterfall', isResponse: false, tableBytes: 32, vtable: [12, 32, 4, 28, 12, 20],
+  fields: [
+    { path: 'totalMs', slot: 4, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'stages', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => stageTimeLayout },
+    { path: 'blocksRead', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'versionsSkipped', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const requestContextLayout: Layout = {
   name: 'RequestContext', isResponse: false, tableBytes: 44, vtable: [14, 44, 4, 12, 28, 36, 40],
   fields: [
@@ -1952,5 +1970,49 @@ export const salvageRequestLayout: Layout = {
     { path: 'lastIndex', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'bounds', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'version', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const storeVitalsRequestLayout: Layout = {
+  name: 'StoreVitalsRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'slowMax', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'slowWithinMs', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const requestLatenciesLayout: Layout = {
+  name: 'RequestLatencies', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 32, 4, 12, 20],
+  fields: [
+    { path: 'kind', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'buckets', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'count', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sumMs', slot: 10, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'errors', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const slowRequestLayout: Layout = {
+  name: 'SlowRequest', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 4, 20, 24, 28, 32],
+  fields: [
+    { path: 'kind', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'msAgo', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'regionId', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'key', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'client', slot: 12, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'outcome', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'waterfall', slot: 16, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => waterfallLayout },
+  ],
+}
+
+export const storeVitalsResponseLayout: Layout = {
+  name: 'StoreVitalsResponse', isResponse: true, tableBytes: 40, vtable: [16, 40, 28, 4, 12, 20, 32, 36],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'storeId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'uptimeMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'slowThresholdMs', slot: 10, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'requests', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => requestLatenciesLayout },
+    { path: 'slow', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => slowRequestLayout },
   ],
 }

@@ -1,0 +1,77 @@
+const firstBoundLog2Us = 4
+const boundCount = 22
+
+/** Upper bounds of the buckets of every latency histogram: 16 µs, doubling up to 33.6 s. Part of the protocol (`StoreVitals`). */
+export const bucketBoundsMs: readonly number[] = Array.from({ length: boundCount }, (_, at) => 2 ** (firstBoundLog2Us + at) / 1_000)
+const [firstBoundMs, lastBoundMs] = [bucketBoundsMs[0]!, bucketBoundsMs[boundCount - 1]!]
+
+/** Durations since a process started. */
+export interface Latencies {
+  /** `buckets[i]` counts durations in (bucketBoundsMs[i - 1], bucketBoundsMs[i]]; the last one, those above all bounds. */
+  readonly buckets: readonly number[]
+  readonly count: number
+  readonly sumMs: number
+}
+
+export class Histogram {
+  readonly #buckets = new Float64Array(boundCount + 1)
+  #sumMs = 0
+
+  // hot path: bench put
+  observe(ms: number): void {
+    const at = ms <= firstBoundMs ? 0 : ms > lastBoundMs ? boundCount : 32 - firstBoundLog2Us - Math.clz32(Math.ceil(ms * 1_000) - 1)
+    this.#buckets[at]!++
+    this.#sumMs += ms
+  }
+
+  read(): Latencies {
+    const buckets = Array.from(this.#buckets)
+    return { buckets, count: sumOf(buckets), sumMs: this.#sumMs }
+  }
+
+  /**
+   * As Prometheus' series; none before the first observation.
+   * @param name  ends in `_seconds` @param labels  such as `kind="RawGet"`
+   */
+  figures(name: string, labels = ''): Record<string, number> {
+    const { buckets, count, sumMs } = this.read()
+    if (count === 0) return {}
+    const figures: Record<string, number> = {}
+    let below = 0
+    buckets.forEach((inBucket, at) => {
+      const bound = at < boundCount ? 2 ** (firstBoundLog2Us + at) / 1e6 : '+Inf'
+      figures[`${name}_bucket{${labels && `${labels},`}le="${bound}"}`] = below += inBucket
+    })
+    const braced = labels && `{${labels}}`
+    return { ...figures, [`${name}_sum${braced}`]: sumMs / 1_000, [`${name}_count${braced}`]: count }
+  }
+}
+
+const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0)
+
+/** What was observed between two readings. A count that went back means a restart: then all of `now` is new. */
+export function bucketsSince(now: readonly number[], before: readonly number[] = []): readonly number[] {
+  const added = now.map((count, at) => count - (before[at] ?? 0))
+  return added.some(count => count < 0) ? now : added
+}
+
+/** Of several kinds of requests, or several stores, together. */
+export function mergeBuckets(all: readonly (readonly number[])[]): readonly number[] {
+  return Array.from({ length: boundCount + 1 }, (_, at) => sumOf(all.map(buckets => buckets[at] ?? 0)))
+}
+
+/**
+ * Interpolated inside its bucket, as by Prometheus' `histogram_quantile`; never above the last bound.
+ * @param quantile  0 to 1 @returns undefined: nothing was observed
+ */
+export function quantileMs(buckets: readonly number[], quantile: number): number | undefined {
+  const total = sumOf(buckets)
+  if (total === 0) return undefined
+  let rank = quantile * total
+  for (const [at, upperMs] of bucketBoundsMs.entries()) {
+    const [count = 0, lowerMs = 0] = [buckets[at], bucketBoundsMs[at - 1]]
+    if (count > 0 && rank <= count) return lowerMs + (upperMs - lowerMs) * rank / count
+    rank -= count
+  }
+  return lastBoundMs
+}

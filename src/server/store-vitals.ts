@@ -1,0 +1,103 @@
+import { emptyBytes } from '../common/bytes.js'
+import type { Clock, Env } from '../common/env.js'
+import { Histogram } from '../common/histogram.js'
+import type { StoreId } from '../common/ids.js'
+import { RequestTrace, stageNames } from '../common/request-trace.js'
+import type { Waterfall } from '../common/request-trace.js'
+import { ok } from '../common/result.js'
+import type { RpcHandler } from '../transport/api.js'
+import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
+import { isDataRequest, slowRequestsMax, worstOf } from '../wire/vitals-messages.js'
+import { firstKeyOf } from './first-key.js'
+import { keyErrorOf, RequestTimings } from './request-timings.js'
+import { SlowLog } from './slow-log.js'
+import type { SlowLogSettings } from './slow-log.js'
+
+/** Between two lines of the log. */
+const lineMsMin = { requests: 1_000, appends: 10_000 }
+
+/** Times the requests of a store. Reads and writes carry a trace in their context, which the rooms that they pass keep up to date. */
+export class VitalsRecorder {
+  readonly #clock: Clock
+  readonly #storeId: () => StoreId
+  readonly #startedAtMs: number
+  readonly #timings: RequestTimings
+  readonly #stages = stageNames.map(() => new Histogram())
+  readonly #slow: SlowLog
+  readonly #slowAppends: SlowLog
+
+  constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {
+    this.#clock = env.clock
+    this.#storeId = storeId
+    this.#startedAtMs = env.clock.monotonicMs()
+    this.#timings = new RequestTimings(env.clock)
+    this.#slow = new SlowLog(env, storeId, settings, lineMsMin.requests)
+    this.#slowAppends = new SlowLog(env, storeId, settings, lineMsMin.appends)
+  }
+
+  readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> =>
+    isDataRequest(name) ? this.#traced(name, handler) : this.#timings.timed(name, handler)
+
+  // hot path: bench put, bench get
+  #traced(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
+    const record = this.#timings.recorder(name)
+    return (request, respond, rpc) => {
+      const trace = new RequestTrace(this.#clock, rpc.arrivedAtMs)
+      // A copy: the gateway uses one context for several requests.
+      const asked = request as { context: RequestContext }
+      const { regionId, epoch, peerId, timeoutMs, extras } = asked.context
+      asked.context = { regionId, epoch, peerId, timeoutMs, extras, trace }
+      handler(request, result => {
+        const totalMs = this.#end(trace) - rpc.arrivedAtMs
+        record(totalMs, result)
+        if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc.remote, totalMs)
+        respond(result)
+      }, rpc)
+    }
+  }
+
+  /** @returns now */
+  #end(trace: RequestTrace): number {
+    const nowMs = this.#clock.monotonicMs()
+    trace.end(nowMs)
+    const { spentMs } = trace
+    for (let stage = 0; stage < spentMs.length; stage++) if (spentMs[stage]! > 0) this.#stages[stage]!.observe(spentMs[stage]!)
+    return nowMs
+  }
+
+  #onSlow(kind: RpcName, request: Requests[RpcName], result: RpcResult<RpcName>, client: string, totalMs: number): void {
+    const { regionId, trace } = (request as Requests['RawGet']).context
+    this.#slow.add(totalMs, () => ({
+      kind, regionId, key: firstKeyOf(kind, request), client, waterfall: waterfallOf(trace!, result),
+      outcome: result.ok ? keyErrorOf(result.value)?.kind ?? 'ok' : result.error.kind,
+    }))
+  }
+
+  /** A store that leads nothing has no requests of clients by which its slow disk would show. */
+  readonly onLogSynced = (ms: number, isDiskSlow: boolean): void => {
+    if (!isDiskSlow && ms < this.#slow.settings.thresholdMs) return
+    const waterfall = { totalMs: ms, stages: [{ name: 'append', ms }], blocksRead: 0, versionsSkipped: 0 }
+    this.#slowAppends.add(ms, () => ({ kind: 'RaftAppend', regionId: 0, key: emptyBytes, client: '', outcome: 'ok', waterfall }))
+  }
+
+  readonly answer: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
+    // One append is enough to name the disk; more would crowd out the requests that waited for them.
+    const slow = [...this.#slow.within(slowWithinMs), ...worstOf(this.#slowAppends.within(slowWithinMs), 1)]
+    respond(ok({
+      storeId: this.#storeId(), uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),
+      slowThresholdMs: this.#slow.settings.thresholdMs, requests: this.#timings.read(),
+      slow: worstOf(slow, Math.min(slowMax, slowRequestsMax)),
+    }))
+  }
+
+  metrics(): Record<string, number> {
+    const figures = { ...this.#timings.metrics(), slow_requests_total: this.#slow.count }
+    stageNames.forEach((name, at) => Object.assign(figures, this.#stages[at]!.figures('request_stage_seconds', `stage="${name}"`)))
+    return figures
+  }
+}
+
+function waterfallOf(trace: RequestTrace, result: RpcResult<RpcName>): Waterfall {
+  const read = result.ok && 'statistics' in result.value ? result.value.statistics : undefined
+  return trace.waterfall(read === undefined ? 0 : Math.max(0, read.totalVersions - read.processedVersions))
+}

@@ -1,0 +1,45 @@
+/** How fast a store answers. schemas/vitals.fbs describes each field. */
+import type { Latencies } from '../common/histogram.js'
+import type { RegionId, StoreId } from '../common/ids.js'
+import type { Waterfall } from '../common/request-trace.js'
+
+/** Slow requests in one answer, and how long they are kept. */
+export const slowRequestsMax = 32
+export const slowKeptMs = 3_600_000
+
+export interface RequestLatencies extends Latencies {
+  /** The name of the request, such as `RawPut`. */
+  readonly kind: string
+  /** Of `count`, those that were answered with a ServerError. */
+  readonly errors: number
+}
+
+export interface SlowRequest {
+  /** The name of the request; `RaftAppend`: a write to the raft log, which followers make, too. */
+  readonly kind: string
+  readonly msAgo: number
+  readonly regionId: RegionId | 0
+  /** The beginning of its first key, as an API v2 key. Empty: it has none, or keys are redacted. */
+  readonly key: Uint8Array
+  readonly client: string
+  /** `ok`, or the kind of its error. */
+  readonly outcome: string
+  readonly waterfall: Waterfall
+}
+
+export interface StoreVitals {
+  readonly storeId: StoreId
+  /** The counts began so long ago. */
+  readonly uptimeMs: number
+  readonly slowThresholdMs: number
+  /** Kinds that were asked at least once. */
+  readonly requests: readonly RequestLatencies[]
+  /** The worst first. */
+  readonly slow: readonly SlowRequest[]
+}
+
+/** Reads and writes of clients. A watch is none: it waits on purpose. */
+export const isDataRequest = (kind: string): boolean => /^(Raw|Kv)/.test(kind) && kind !== 'KvWatch' && kind !== 'KvReadIndex'
+
+export const worstOf = <T extends SlowRequest>(requests: readonly T[], count: number): T[] =>
+  [...requests].sort((left, right) => right.waterfall.totalMs - left.waterfall.totalMs).slice(0, count)
