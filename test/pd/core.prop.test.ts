@@ -75,7 +75,9 @@ t.test('keys as text keep every byte and the order of bytes', async t => {
 /** A list that is searched from end to end. */
 class NaiveTree {
   regions: { region: Region; term: number }[] = []
-  put(of: Region, term: number): boolean {
+  /** By the number of a key: the highest that a region has had there. */
+  readonly versions = new Uint32Array(2_100)
+  put(of: Region, term: number, from: number, to: number): boolean {
     const overlapping = this.regions.filter(({ region: other }) => {
       const below = of.endKey.length === 0 || Buffer.compare(other.startKey, of.endKey) < 0
       return below && (other.endKey.length === 0 || Buffer.compare(of.startKey, other.endKey) < 0)
@@ -87,10 +89,8 @@ class NaiveTree {
       const same = of.epoch.version === epoch.version && of.epoch.confVer === epoch.confVer
       if (same && term < known.term) return false
     }
-    const isSameRange = known !== undefined && equalBytes(known.region.startKey, of.startKey)
-      && equalBytes(known.region.endKey, of.endKey)
-    if (!isSameRange && overlapping.some(other => other.region.regionId !== of.regionId
-      && other.region.epoch.version > of.epoch.version)) return false
+    if (this.versions.subarray(from, to).some(version => version > of.epoch.version)) return false
+    this.versions.fill(of.epoch.version, from, to)
     this.regions = this.regions.filter(other => other.region.regionId !== of.regionId && !overlapping.includes(other))
     this.regions.push({ region: of, term })
     this.regions.sort((left, right) => Buffer.compare(left.region.startKey, right.region.startKey))
@@ -101,6 +101,18 @@ class NaiveTree {
       && (of.endKey.length === 0 || Buffer.compare(key, of.endKey) < 0))?.region
   }
 }
+
+t.test('a late report does not bring a merged region back into the hole of a later split', async t => {
+  const tree = new RegionTree()
+  const peers = [peer(1, 1)]
+  const merged = { id: 1, start: 'a', end: 'b', version: 2, peers }
+  for (const shape of [merged, { id: 2, start: 'a', end: 'd', version: 4, peers }, { id: 2, start: 'c', end: 'd', version: 5, peers }]) {
+    t.equal(tree.putBeat(beat(shape)), 'accepted')
+  }
+  t.equal(tree.putRegion(region(merged), peers[0]!.peerId), 'stale', 'the report of its split')
+  t.equal(tree.putBeat(beat(merged)), 'stale', 'its heartbeat')
+  t.equal(tree.putBeat(beat({ id: 3, start: 'a', end: 'c', version: 5, peers })), 'accepted')
+})
 
 t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lookups, scans, counts', async t => {
   let accepted = 0
@@ -121,7 +133,7 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
           version: 1 + below(1 + Math.floor(step / 50)),
         peers: [peer(1, 1 + below(4)), peer(2, 5 + below(3))], term: 1 + below(4),
       }
-      const wanted = naive.put(region(shape), shape.term)
+      const wanted = naive.put(region(shape), shape.term, from, Math.min(from + wide, keys))
       const got = tree.putBeat(beat(shape)) === 'accepted'
       if (wanted !== got) throw new Error(`seed ${seed} step ${step}: ${got}`)
       if (got) accepted++

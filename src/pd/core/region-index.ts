@@ -1,5 +1,10 @@
 import { assert } from '../../common/assert.js'
-import type { RegionRecord } from './region-record.js'
+
+/** [start, end), as `keyText` has them. Empty end: no bound. */
+export interface KeySpan {
+  readonly start: string
+  readonly end: string
+}
 
 const leafRecordsMax = 512
 
@@ -8,9 +13,9 @@ const leafRecordsMax = 512
  * an insert moves at most one leaf, and the root (4,000 leaves for a million regions) once in 256 inserts.
  * Start keys are unique.
  */
-export class RegionIndex {
+export class RegionIndex<T extends KeySpan> {
   /** None is empty, except a sole one. */
-  #leaves: RegionRecord[][] = [[]]
+  #leaves: T[][] = [[]]
   #size = 0
 
   get size(): number { return this.#size }
@@ -28,7 +33,7 @@ export class RegionIndex {
   }
 
   /** How many records of the leaf start at or before `start`. */
-  static #rankIn(leaf: readonly RegionRecord[], start: string): number {
+  static #rankIn(leaf: readonly KeySpan[], start: string): number {
     let low = 0
     let high = leaf.length
     while (low < high) {
@@ -40,13 +45,13 @@ export class RegionIndex {
   }
 
   /** The last record that starts at or before `start`. */
-  floor(start: string): RegionRecord | undefined {
+  floor(start: string): T | undefined {
     const leaf = this.#leaves[this.#leafOf(start)]!
     return leaf[RegionIndex.#rankIn(leaf, start) - 1]
   }
 
   /** The last record that starts before `start`. */
-  lower(start: string): RegionRecord | undefined {
+  lower(start: string): T | undefined {
     const at = this.#leafOf(start)
     const leaf = this.#leaves[at]!
     let rank = RegionIndex.#rankIn(leaf, start)
@@ -54,10 +59,10 @@ export class RegionIndex {
     return rank > 0 ? leaf[rank - 1] : this.#leaves[at - 1]?.at(-1)
   }
 
-  last(): RegionRecord | undefined { return this.#leaves[this.#leaves.length - 1]!.at(-1) }
+  last(): T | undefined { return this.#leaves[this.#leaves.length - 1]!.at(-1) }
 
   /** Visits records that start after `start`, upwards, until `visit` says false. */
-  walkAfter(start: string, visit: (record: RegionRecord) => boolean): void {
+  walkAfter(start: string, visit: (record: T) => boolean): void {
     let at = this.#leafOf(start)
     let rank = RegionIndex.#rankIn(this.#leaves[at]!, start)
     for (; at < this.#leaves.length; at++, rank = 0) {
@@ -66,13 +71,26 @@ export class RegionIndex {
     }
   }
 
+  /** Those that share a key with the span, ascending. */
+  overlapping({ start, end }: KeySpan): T[] {
+    const found: T[] = []
+    const first = this.floor(start)
+    if (first !== undefined && (first.end === '' || start < first.end)) found.push(first)
+    this.walkAfter(start, other => {
+      if (end !== '' && other.start >= end) return false
+      found.push(other)
+      return true
+    })
+    return found
+  }
+
   /** Visits all, in order, until `visit` says false. */
-  walk(visit: (record: RegionRecord) => boolean): void {
+  walk(visit: (record: T) => boolean): void {
     for (const leaf of this.#leaves) for (const record of leaf) if (!visit(record)) return
   }
 
   /** Inserts, or replaces the record with the same start key. */
-  put(record: RegionRecord): void {
+  put(record: T): void {
     const at = this.#leafOf(record.start)
     const leaf = this.#leaves[at]!
     const rank = RegionIndex.#rankIn(leaf, record.start)

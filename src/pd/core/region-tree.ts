@@ -4,6 +4,7 @@ import type { LedSummary } from '../../common/led-regions.js'
 import type { Region } from '../../common/region.js'
 import type { RegionBeat } from '../../wire/messages.js'
 import { keyText } from './key-text.js'
+import { RegionHoles } from './region-holes.js'
 import { RegionIndex } from './region-index.js'
 import { RegionRecord } from './region-record.js'
 import { StoreRegions } from './store-regions.js'
@@ -24,7 +25,8 @@ export type PutResult = 'accepted' | 'stale'
  * There may be holes, right after PD started or between the two halves' reports of a split.
  */
 export class RegionTree {
-  readonly #byStart = new RegionIndex()
+  readonly #byStart = new RegionIndex<RegionRecord>()
+  readonly #holes = new RegionHoles()
   readonly #byId = new Map<RegionId, RegionRecord>()
   readonly #counts = new Map<StoreId, Counts>()
   readonly byStore = new StoreRegions()
@@ -65,12 +67,14 @@ export class RegionTree {
       this.byStore.replace(known, record)
       this.#byStart.put(record)
     } else {
-      const overlaps = this.#overlaps(record)
+      const overlaps = this.#byStart.overlapping(record)
       for (const other of overlaps) {
         if (other.regionId !== record.regionId && other.version > record.version) return 'stale'
       }
-      for (const other of overlaps) this.#drop(other)
-      if (known !== undefined && this.#byId.has(known.regionId)) this.#drop(known)
+      if (this.#holes.hasNewerThan(record)) return 'stale'
+      const dropped = known === undefined || overlaps.includes(known) ? overlaps : [...overlaps, known]
+      for (const other of dropped) this.#drop(other)
+      this.#holes.replace(dropped, record)
       this.byStore.add(record)
       this.#byStart.put(record)
     }
@@ -79,18 +83,6 @@ export class RegionTree {
     this.changes++
     this.onPut?.(record, known)
     return 'accepted'
-  }
-
-  #overlaps(record: RegionRecord): RegionRecord[] {
-    const found: RegionRecord[] = []
-    const first = this.#byStart.floor(record.start)
-    if (first !== undefined && (first.end === '' || record.start < first.end)) found.push(first)
-    this.#byStart.walkAfter(record.start, other => {
-      if (record.end !== '' && other.start >= record.end) return false
-      found.push(other)
-      return true
-    })
-    return found
   }
 
   #drop(record: RegionRecord): void {
