@@ -19,10 +19,10 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const seedMsMax = 180_000
 
 /** In a process of its own: says which seed it is at, then what it came to. */
-async function work({ bundle, levels, from, seeds, disksFail, isMerging }) {
+async function work({ bundle, levels, from, seeds, disksFail }) {
   const planted = await import(pathToFileURL(bundle).href)
   const clean = await import(pathToFileURL(join(root, 'dist/src/sim/run.js')).href)
-  const options = { untilMs: undefined, print: undefined, disksFail, isMerging }
+  const options = { untilMs: undefined, print: undefined, disksFail }
   for (const level of levels) {
     for (let seed = from; seed < from + seeds; seed++) {
       process.send({ level, seed })
@@ -36,7 +36,7 @@ async function work({ bundle, levels, from, seeds, disksFail, isMerging }) {
 }
 
 /** @returns where the plant was found; no seed: nowhere */
-function hunt(bundle, levels, { from, seeds, disksFail, isMerging }) {
+function hunt(bundle, levels, { from, seeds, disksFail }) {
   return new Promise(done => {
     const worker = fork(fileURLToPath(import.meta.url), ['--worker'])
     let found
@@ -60,7 +60,7 @@ function hunt(bundle, levels, { from, seeds, disksFail, isMerging }) {
       clearTimeout(timer)
       done(found ?? { ...at, rule: `the simulator itself ended (${signal ?? code})` })
     })
-    worker.send({ bundle, levels, from, seeds, disksFail, isMerging })
+    worker.send({ bundle, levels, from, seeds, disksFail })
   })
 }
 
@@ -92,7 +92,7 @@ async function huntOne(plant, folder, flags) {
   }
   const started = performance.now()
   const levels = flags.level === undefined ? levelsOf(plant) : [flags.level]
-  const { isOver, ...found } = await hunt(bundle, levels, { from: Number(flags.from), seeds: Number(flags.seeds), disksFail: plant.disks || flags.disks === true, isMerging: plant.merges })
+  const { isOver, ...found } = await hunt(bundle, levels, { from: Number(flags.from), seeds: Number(flags.seeds), disksFail: plant.disks || flags.disks === true })
   const seconds = ((performance.now() - started) / 1_000).toFixed(1)
   return isOver ? { status: 'not found', level: levels.join('+'), seconds } : { status: 'found', ...found, seconds }
 }
@@ -103,7 +103,7 @@ async function replay(plant, folder, flags) {
   await buildPlanted(plant, bundle)
   const { runSeed, report } = await import(pathToFileURL(bundle).href)
   const print = flags.log ? text => { console.log(text) } : undefined
-  const outcome = await runSeed(flags.level ?? levelsOf(plant)[0], { seed: Number(flags.seed), untilMs: undefined, print, disksFail: plant.disks || flags.disks === true, isMerging: plant.merges })
+  const outcome = await runSeed(flags.level ?? levelsOf(plant)[0], { seed: Number(flags.seed), untilMs: undefined, print, disksFail: plant.disks || flags.disks === true })
   console.log(report(outcome, `this+${plant.name}`))
 }
 

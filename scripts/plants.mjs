@@ -4,7 +4,6 @@
 //   what = "a leader commits an entry of an older term by counting replicas"
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
-//   merges = true                                   … where regions are merged (`karst sim --merges`)
 //   [[change]]                                      one or more, made in this order
 //   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc_* by its differential test
 //   find = '''exact text that is there once'''
@@ -25,7 +24,7 @@ export function readPlants(folder) {
 }
 
 function readPlant(path) {
-  const plant = { name: basename(path, '.toml'), path, what: '', oracle: undefined, disks: false, merges: false, changes: [], mistakes: [] }
+  const plant = { name: basename(path, '.toml'), path, what: '', oracle: undefined, disks: false, changes: [], mistakes: [] }
   const mistake = text => { plant.mistakes.push(text) }
   let said
   try {
@@ -34,10 +33,9 @@ function readPlant(path) {
     mistake(`line ${error.lineNumber ?? '?'}: ${error.message}`)
     return plant
   }
-  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'merges', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
+  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
   for (const key of ['name', 'what', 'oracle']) if (typeof said[key] === 'string') plant[key] = said[key]
   plant.disks = said.disks === true
-  plant.merges = said.merges === true
   if (!Array.isArray(said.change) || said.change.length === 0) mistake('there is no [[change]]')
   else for (const { file, find, put = '' } of said.change) {
     if ([file, find, put].every(text => typeof text === 'string') && find !== '') plant.changes.push({ file, find, put })

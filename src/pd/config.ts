@@ -64,9 +64,8 @@ export const defaultPdConfig: PdConfig = {
   maxPendingPeers: 4,
   operatorTimeoutMs: 10 * 60_000,
   replicaScheduleLimit: 64,
-  // Nothing is merged by itself until longer runs have proved it; TiKV has 8.
-  enableRegionMerge: false,
-  mergeScheduleLimit: 0,
+  enableRegionMerge: true,
+  mergeScheduleLimit: 8,
   maxMergeRegionBytes: 54 << 20,
   maxMergeRegionKeys: 540_000,
   splitMergeIntervalMs: 60 * 60_000,

@@ -101,6 +101,7 @@ export class Leadership {
     })
     this.merger = new RegionMerger({
       env, config, tree, operators: this.operators, takeId: () => this.#takeId(),
+      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })

@@ -19,6 +19,8 @@ export interface MergerPort {
   /** undefined: none at hand, soon there will be. */
   readonly takeId: () => number | undefined
   readonly bounds: () => MergeBounds
+  /** Per second; 0 unless it is among the busiest of its store. */
+  readonly requestsOf: (region: RegionRecord) => number
   /** Every node of the cluster knows what a merge is, and several changes of members in one. */
   readonly isPossible: () => boolean
 }
@@ -27,6 +29,8 @@ export interface MergerPort {
 const tryAgainMs = 10_000
 /** Regions looked at in one patrol. */
 const regionsPerPatrol = 4_096
+/** Per second. A region that serves more stays as it is: load may have cut it, and would again. */
+const requestsMax = 500
 
 const offText = 'regions are not merged in this cluster (schedule.enable-region-merge)'
 
@@ -85,6 +89,7 @@ export class RegionMerger {
     if (!isSmall(source, config, this.#port.bounds())) return 'it is large enough, or has not reported yet'
     if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'PD has led for less than split-merge-interval'
     if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
+    if (this.#port.requestsOf(source) > requestsMax) return `it serves more than ${requestsMax} requests a second`
     if (operators.of(source.regionId) !== undefined) return 'something else is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
     return typeof target === 'string' ? target : `region ${target.regionId} will take it`
@@ -146,7 +151,9 @@ export class RegionMerger {
     }
   }
 
-  #isFree({ regionId }: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
+  #isFree(region: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
+    const { regionId } = region
+    if (this.#port.requestsOf(region) > requestsMax) return false
     return !merging.has(regionId) && !this.#splitAtMs.has(regionId) && this.#port.operators.of(regionId) === undefined
   }
 

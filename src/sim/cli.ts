@@ -18,7 +18,6 @@ interface Flags {
   readonly twice?: boolean
   readonly json?: boolean
   readonly disks?: boolean
-  readonly merges?: boolean
 }
 
 /** `karst sim` */
@@ -33,7 +32,6 @@ export function register(program: Command): void {
     .option('--log <how>', '"full": print every event as it happens', logMode)
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: disks rot and run full as well')
-    .option('--merges', 'cluster level: regions are merged as well')
     .option('--json', 'one JSON object per run, for machines')
     .addHelpText('after', `
 examples
@@ -59,7 +57,7 @@ type Totals = { runs: number; failed: number; simulatedMs: number; wallMs: numbe
 
 async function one(at: Level, seed: number, flags: Flags, totals: Totals): Promise<void> {
   const print = flags.log === 'full' && flags.json !== true ? (text: string): void => { process.stdout.write(`${text}\n`) } : undefined
-  const options = { seed, untilMs: flags.until, print, disksFail: flags.disks === true, isMerging: flags.merges === true }
+  const options = { seed, untilMs: flags.until, print, disksFail: flags.disks === true }
   const { outcome, otherHash } = flags.twice === true
     ? await runTwice(at, options)
     : { outcome: await runSeed(at, options), otherHash: undefined }

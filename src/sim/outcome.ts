@@ -19,7 +19,6 @@ export interface Outcome {
   readonly plan: string
   /** Absent: disks were sound. */
   readonly disksFail?: boolean
-  readonly isMerging?: boolean
   /** Last events, ready to print; only after a failure. */
   readonly lastEvents: readonly string[]
 }
@@ -34,7 +33,7 @@ export function report(outcome: Outcome, commit: string): string {
   const { failure } = outcome
   if (failure === undefined) return `✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}`
   const until = Math.ceil(outcome.simulatedMs) + 1
-  const disks = `${outcome.disksFail === true ? ' --disks' : ''}${outcome.isMerging === true ? ' --merges' : ''}`
+  const disks = outcome.disksFail === true ? ' --disks' : ''
   return [
     `✗ sim  seed=${outcome.seed}  level=${outcome.level}  commit=${commit}  at=${outcome.simulatedMs.toFixed(1)}ms  phase=${outcome.phase}`,
     `  drawn    ${outcome.plan}`,

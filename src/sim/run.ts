@@ -9,8 +9,6 @@ export interface SeedOptions {
   readonly print: ((text: string) => void) | undefined
   /** Cluster level: disks are damaged and run full, too. The same seed without is another story. */
   readonly disksFail?: boolean
-  /** Cluster level: regions are merged. */
-  readonly isMerging?: boolean
 }
 
 /** One seed at one level, in this thread. Deterministic but for `wallMs` of the outcome. */

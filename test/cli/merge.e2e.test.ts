@@ -7,7 +7,7 @@ interface Ready { readonly endpoints: string[]; readonly pids: number[] }
 interface Route { readonly id: number; readonly leaderStore: number | null }
 
 t.test('karst ctl region merge', async t => {
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0', '--set', 'schedule.enable-region-merge=true'], { cwd: folder(t) })
+  const playground = serve(t, ['playground', '--json', '--pd-port', '0'], { cwd: folder(t) })
   const ready = await playground.line as unknown as Ready
   t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
   const pd = ['--pd', ready.endpoints.join(','), '--timeout', '60s']

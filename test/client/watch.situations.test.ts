@@ -4,7 +4,7 @@ import { fromUtf8 } from '../../src/common/bytes.js'
 import { pause, TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start({
-  pdConfig: { 'schedule.enable-region-merge': 'true' }, storeConfig: { 'raftstore.pd-heartbeat-tick-interval': '500ms' },
+  storeConfig: { 'raftstore.pd-heartbeat-tick-interval': '500ms' },
 })
 t.teardown(() => world.close())
 

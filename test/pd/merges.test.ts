@@ -34,9 +34,10 @@ class Model {
   readonly world = new World(1)
   readonly tree = new RegionTree()
   readonly operators = new Operators(defaultPdConfig)
+  readonly requests = new Map<number, number>()
   #id = 500
   readonly merger = new RegionMerger({
-    env: new TestEnv(this.world, 'pd'), config: { ...defaultPdConfig, enableRegionMerge: true, mergeScheduleLimit: 8 },
+    env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
     tree: this.tree, operators: this.operators,
     takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true,
   })
@@ -73,6 +74,17 @@ t.test('what was split stays as it is for split-merge-interval', t => {
   t.same(model.patrol(), [])
   t.match(model.merger.explain(model.tree.byId(regionId(1))!), /split less than/)
   t.same(model.patrol(hour), ['1>2'])
+  t.end()
+})
+
+t.test('a busy region neither goes nor takes another, so what load has cut stays cut', t => {
+  const model = new Model()
+  model.tell(...side([1, 1], [2, 1]))
+  model.requests.set(2, 1_500)
+  t.same(model.patrol(hour), [])
+  t.match(model.merger.explain(model.tree.byId(regionId(2))!), /requests a second/)
+  model.requests.set(2, 5)
+  t.same(model.patrol(), ['1>2'])
   t.end()
 })
 

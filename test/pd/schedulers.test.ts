@@ -121,7 +121,7 @@ t.test('scatter-range spreads a range in a cluster that is even as a whole', asy
 })
 
 t.test('shuffles and random merges go on until they are removed, and keep three voters', async t => {
-  const model = new Model(5, { enableRegionMerge: true })
+  const model = new Model(5)
   model.fill(100, evenly(model.first), mib)
   const names = ['shuffle-leader', 'shuffle-region', 'random-merge']
   for (const name of names) model.steer('add', name)

@@ -138,7 +138,7 @@ t.test('all voters move to another zone, and there are never fewer than three', 
 
 t.test('a merge that cannot succeed any more gives its slot back', async t => {
   for (const trouble of ['split', 'death']) {
-    const model = new Model(['dc2', 'dc1', 'dc3', 'dc3'], { enableRegionMerge: true })
+    const model = new Model(['dc2', 'dc1', 'dc3', 'dc3'])
     model.fill(2, () => model.first.slice(0, 3), mib)
     model.run(minute)
     const [source, target] = model.regions as [ModelRegion, ModelRegion]

@@ -69,7 +69,7 @@ t.test('replicas that have collected more or less garbage are equal', t => {
 })
 
 t.test('no false alarm amid writes, splits, merges, snapshots and restarts, on engines that differ', t => {
-  const shape = { members: 1, stores: 4, pd: { enableRegionMerge: true }, store: { regionHeartbeatMs: 300 } }
+  const shape = { members: 1, stores: 4, store: { regionHeartbeatMs: 300 } }
   return play(t, shape, async c => {
     const { disk } = c.machine('store-2')
     disk.quality = { ...disk.quality, inlineBytesMax: 0, stallChance: 0.2, stallMeanMs: 20 }

@@ -119,7 +119,7 @@ t.test('amid writes, splits and merges, all that a survivor has acknowledged is 
   let replays = 0
   for (let seed = 1; seed <= (process.argv.includes('--long') ? 100 : 10); seed++) {
     const stores = seed % 2 === 0 ? 5 : 3
-    await play(t, shapeOf(stores, { seed, pd: { maxReplicas: stores, enableRegionMerge: true }, store: { regionHeartbeatMs: 100 } }), async c => {
+    await play(t, shapeOf(stores, { seed, pd: { maxReplicas: stores }, store: { regionHeartbeatMs: 100 } }), async c => {
       await c.split('h', 'p')
       // From now on each commit needs the last store. Of five, the last but one survives too, behind.
       const away = stores === 5 ? [2, 4] : [2]

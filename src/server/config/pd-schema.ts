@@ -83,8 +83,7 @@ const stateFields: readonly Field[] = [
   },
   {
     key: 'schedule.enable-region-merge', kind: 'boolean', default: initial.enableRegionMerge,
-    doc: 'May regions become part of their neighbours, by hand or by themselves? Not yet for data that matters: merges have '
-      + 'seen far fewer simulated faults than the rest.',
+    doc: 'May regions become part of their neighbours, by hand or by themselves?',
   },
   {
     key: 'schedule.merge-schedule-limit', kind: 'integer', default: initial.mergeScheduleLimit, min: 0, max: 10_000,

@@ -102,11 +102,8 @@ export interface AdminPlan {
   readonly merge: number
 }
 
-/**
- * @param disksFail  blocks rot, bits flip and disks run full, in some of the runs; all else is drawn as without
- * @param isMerging  regions are merged in most of them
- */
-export function drawClusterPlan(random: SimRandom, disksFail: boolean, isMerging = false): ClusterPlan {
+/** @param disksFail  blocks rot, bits flip and disks run full, in some of the runs; all else is drawn as without */
+export function drawClusterPlan(random: SimRandom, disksFail: boolean): ClusterPlan {
   const stalls = random.fork('stalls')
   const expiry = random.fork('expiry')
   const later = random.fork('later')
@@ -138,7 +135,7 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean, isMerging
       ...(schedulersMs === 0 && { leaderScheduleLimit: 0, regionScheduleLimit: 0 }),
       gcLifeTimeMs: gc.pick([0, 300, 1_500, 6_000])!,
       // All regions of a run are small.
-      enableRegionMerge: isMerging, mergeScheduleLimit: merging.pick([0, 0, 1, 8])!, splitMergeIntervalMs: merging.pick([300, 3_000])!,
+      mergeScheduleLimit: merging.pick([0, 0, 1, 8])!, splitMergeIntervalMs: merging.pick([300, 3_000])!,
     },
     disk: { inlineBytesMax: random.pick([64, 16 << 10])!, persistChance: random.pick([0, 0.01, 0.2])!, ...drawStalls(stalls) },
     diskFaults,
@@ -157,7 +154,7 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean, isMerging
       move: isKept ? 0 : mean(0.6, 1_000, 6_000) * (isSpoilt ? 0 : 1),
       nearLoss: isKept || isSpoilt || later.chance(0.6) ? 0 : Math.round(later.between(300, 2_000)),
       replace: isKept || isSpoilt ? 0 : joint.pick([0, 0, 700, 3_000])!,
-      merge: isMerging ? merging.pick([0, 200, 1_000, 4_000])! : 0,
+      merge: merging.pick([0, 200, 1_000, 4_000])!,
     },
     transactions, placement: drawPlacement(placement, stores), schedulersMs,
   }
@@ -225,7 +222,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `slow-reads=${plan.disk.slowReadChance}; ` +
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
-    `merges=${plan.pd.enableRegionMerge === true ? plan.pd.mergeScheduleLimit : 'off'} barriers=${plan.barrierMs}ms ` +
+    `merges=${plan.pd.mergeScheduleLimit} barriers=${plan.barrierMs}ms ` +
     `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.birthKills} schedulers=${plan.schedulersMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)

@@ -32,7 +32,7 @@ type RunUntil = (until: number) => Promise<void>
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
-  const plan = drawClusterPlan(random.fork('plan'), options.disksFail === true, options.isMerging === true)
+  const plan = drawClusterPlan(random.fork('plan'), options.disksFail === true)
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
@@ -68,7 +68,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     seed: options.seed, level: 'cluster', failure: state.failure, hash: trace.hash, phase: state.phase, simulatedMs: world.scheduler.now,
     wallMs: options.wallMs() - startedAt, events: world.scheduler.events, operations: operationsOf(world),
     faults: Object.fromEntries(world.nemesis.counts), plan: describeCluster(plan),
-    ...(options.disksFail === true && { disksFail: true }), ...(options.isMerging === true && { isMerging: true }),
+    ...(options.disksFail === true && { disksFail: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
 }
@@ -139,8 +139,8 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
 /** One change of borders may call for another, after a while. That has an end. */
 async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const { scheduler, plan } = world
-  const { enableRegionMerge = false, mergeScheduleLimit = 0, splitMergeIntervalMs = 0 } = plan.pd
-  const isMerging = enableRegionMerge && mergeScheduleLimit > 0
+  const { mergeScheduleLimit = 0, splitMergeIntervalMs = 0 } = plan.pd
+  const isMerging = mergeScheduleLimit > 0
   const borders = (): string => world.leaders().map(({ region }) => `${region.regionId}/${region.epoch.version}`).sort().join()
   for (const untilMs = scheduler.now + convergeMsMax; ;) {
     const before = borders()

@@ -99,7 +99,7 @@ export const cases = {
     },
   },
   'region-merge': {
-    config: { enableRegionMerge: true, mergeScheduleLimit: 8, splitMergeIntervalMs: 10_000 },
+    config: { splitMergeIntervalMs: 10_000 },
     disturb: model => {
       const before = model.groups.regions.size
       for (const region of model.regions) model.groups.change(region, { bytes: Math.round(regionBytes / 10) })

@@ -14,9 +14,8 @@ export interface RunOptions {
   readonly untilMs: number | undefined
   readonly print: ((text: string) => void) | undefined
   readonly wallMs: () => number
-  /** Cluster level alone, as the next. */
+  /** Cluster level alone. */
   readonly disksFail?: boolean
-  readonly isMerging?: boolean
 }
 
 const healMsMax = 60_000

@@ -61,6 +61,12 @@ export class HotRegions {
     return leaderStore === undefined ? undefined : this.#heat.get(leaderStore)?.get(regionId)?.flow
   }
 
+  /** Per second; 0 for a region that its store does not name. */
+  requestsOf(region: RegionRecord): number {
+    const flow = this.flowOf(region)
+    return flow === undefined ? 0 : requestsOf(flow)
+  }
+
   each(nowMs: number, visit: (region: RegionRecord, flow: RegionFlow, leader: StoreId) => void): void {
     for (const [store, heat] of this.#heat) {
       for (const { flow, heardAtMs } of heat.values()) {
