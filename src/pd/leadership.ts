@@ -11,6 +11,8 @@ import type { PdConfig } from './config.js'
 import { Coordinator } from './coordinator.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import type { HeatHistory } from './core/heat/heat-history.js'
+import { HeatRecorder } from './core/heat/heat-recorder.js'
 import { IdAllocator } from './core/id-allocator.js'
 import { Lockout } from './core/lockout.js'
 import { newPeersOf, wishPlan } from './core/operator-steps.js'
@@ -38,6 +40,7 @@ export interface LeadershipPort {
   readonly env: Env
   readonly config: PdConfig
   readonly state: () => ClusterState
+  readonly heatHistory: HeatHistory
   readonly hasLease: () => boolean
   /** Monotonic ms since this member heard a leader, or was it, before this leadership; undefined: not in this life. */
   readonly sinceHeardMs: number | undefined
@@ -72,6 +75,7 @@ export class Leadership {
   readonly health: Health
   readonly features: FeatureSurvey
   readonly gc: GcKeeper
+  readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
   readonly #port: LeadershipPort
   readonly #config: PdConfig
@@ -126,6 +130,9 @@ export class Leadership {
       config, state, notLeader: port.notLeader, propose: port.propose, tsoMs: () => this.#tso.clockMs(this.#now()),
       monotonicMs: () => this.#nowMs,
     })
+    this.heat = new HeatRecorder(port.heatHistory, {
+      tree: () => this.routes.tree, storeCount: () => state().stores.size, nowMs: () => this.#tso.clockMs(this.#now()),
+    })
     this.#warnOfJump()
     this.#nameCluster()
     this.#saveTsoWindow()
@@ -165,6 +172,7 @@ export class Leadership {
     if (this.#waitingIds.length > 0) this.#askIds(0)
     this.health.onTick()
     this.silent.onTick(nowMs, this.#circumstances)
+    this.heat.onTick()
     this.coordinator.onTick()
     this.dispatch.onTick(nowMs)
     this.#enableFeatures()
@@ -343,7 +351,8 @@ export class Leadership {
         + 'of this folder')
     }
     const { wallMs, monotonicMs } = this.#now()
-    const { load, ...rest } = stats
+    const { load, traffic, ...rest } = stats
+    if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
     this.liveness.heard(rest, monotonicMs, wallMs)
     this.coordinator.onStoreBeat(stats.storeId, load)
     return undefined
@@ -413,6 +422,7 @@ export class Leadership {
       if (state !== 'tombstone') continue
       this.liveness.forget(storeId)
       this.features.forget(storeId)
+      this.heat.forget(storeId)
       this.coordinator.forget(storeId)
     }
   }

@@ -12,6 +12,7 @@ import { ClusterState } from './core/cluster-state.js'
 import { decodeProposal, encodeProposal, tooOld } from './core/commands.js'
 import type { PdCommand } from './core/commands.js'
 import { Greetings } from './greetings.js'
+import { HeatFollower } from './heat-follower.js'
 import { Leadership } from './leadership.js'
 import type { Proposed } from './leadership.js'
 import { MemberDirectory } from './member-directory.js'
@@ -75,6 +76,7 @@ export class PdNode implements MemberNode {
   readonly directory: MemberDirectory
   readonly #greetings: Greetings
   readonly regions: RegionFollower
+  readonly heat: HeatFollower
   readonly #incarnation: number
   #state = new ClusterState()
   #sequence = 0
@@ -114,6 +116,7 @@ export class PdNode implements MemberNode {
     this.directory.told(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
     this.#greetings = new Greetings(this, deps.openChannel)
     this.regions = new RegionFollower(deps.env.clock)
+    this.heat = new HeatFollower(deps.env)
     this.#memberFeatures.set(deps.memberId, this.#features)
     this.server = new PdServer(this, deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }, this.#greetings)
   }
@@ -258,7 +261,7 @@ export class PdNode implements MemberNode {
 
   #beginLeadership(): void {
     this.#leadership = new Leadership({
-      env: this.#env, config: this.config, state: () => this.#state,
+      env: this.#env, config: this.config, state: () => this.#state, heatHistory: this.heat.history,
       hasLease: () => this.#group.hasLease, sinceHeardMs: this.#group.sinceHeardMs, notLeader: () => this.notLeader(),
       ownFeatures: this.#features, memberFeatures: () => this.#membersFeatures(),
       propose: (command, done) => { this.propose(command, done) },
@@ -295,7 +298,9 @@ export class PdNode implements MemberNode {
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
     this.#greetings.onTick()
-    if (!this.#group.isLeader) this.regions.onTick(this.#greetings.channelTo(this.#group.leaderId))
+    const toLeader = this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
+    this.regions.onTick(toLeader)
+    this.heat.onTick(toLeader)
     if (this.#env.clock.monotonicMs() - (this.#greetings.removedAtMs ?? Infinity) < lingerMs) return
     throw new RemovedMemberError(`${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`)
   }

@@ -106,6 +106,9 @@ export class PdServer {
         respond(error === undefined ? ok(empty) : err(error))
       }),
       GreetMember: greetings.answer,
+      SyncHeat: this.#asLeader<'SyncHeat'>(({ heat }, { untilMs }, respond) => {
+        respond(ok({ column: heat.history.after(untilMs)?.encode() }))
+      }),
       SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, asked, respond) => { respond(ok(routes.feed.read(routes.tree, asked))) }),
     }
   }

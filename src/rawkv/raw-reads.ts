@@ -27,16 +27,23 @@ const crowded: Result<never, ServerError> =
 export function readValue(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGet'>) => void): void {
   const stored = tryStored(view, key, wholeValue, respond)
   if (stored === 'failed') return
-  if (stored !== 'cold') return respond(ok({ value: stored && liveValue(stored, view.nowMs) }))
+  if (stored !== 'cold') return respond(valueAnswer(view, stored))
   readLater<Stored>(view, done => view.reader.getLater(Cf.Default, key, wholeValue, done), found => {
-    respond(ok({ value: found && liveValue(found, view.nowMs) }))
+    respond(valueAnswer(view, found))
   }, respond)
+}
+
+function valueAnswer(view: RegionView, stored: Stored): RpcResult<'RawGet'> {
+  const value = stored && liveValue(stored, view.nowMs)
+  view.countRead(value?.length ?? 0)
+  return ok({ value })
 }
 
 /** A value of several MiB is not copied to learn when it expires. */
 export function readTtl(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGetTtl'>) => void): void {
   const take = (stored: Stored): void => {
     const isLive = stored !== undefined && liveValue(stored, view.nowMs) !== undefined
+    view.countRead(0)
     respond(ok({ ttlSeconds: isLive ? ttlLeft(stored, view.nowMs) : undefined }))
   }
   const stored = tryStored(view, key, storedTailBytes, respond)
@@ -52,7 +59,9 @@ export function readBatch(view: RegionView, keys: PackedKeys, isPrefixWelcome: b
   const bytesMax = limits.responseBytesMax + keys.length
   const take = ({ values, more }: ValuesPage): void => {
     if (more && !isPrefixWelcome) return respond(err(answerTooLarge(limits.responseBytesMax + 1)))
-    respond(ok({ values: values.map(stored => stored && liveValue(stored, view.nowMs)), more }))
+    const live = values.map(stored => stored && liveValue(stored, view.nowMs))
+    view.countRead(live.reduce((sum, value) => sum + (value?.length ?? 0), 0))
+    respond(ok({ values: live, more }))
   }
   let page: Hot<ValuesPage> = 'cold'
   try {

@@ -74,13 +74,14 @@ export class RawScanJob {
     } catch (error) {
       return this.#respond(err(readFailure(view, error)))
     }
-    if (page !== 'cold') return this.#take(page, view.nowMs)
-    readLater<ScanPage>(view, done => view.reader.scanLater(options, done), found => { this.#take(found, view.nowMs) }, this.#respond)
+    if (page !== 'cold') return this.#take(page, view)
+    readLater<ScanPage>(view, done => view.reader.scanLater(options, done), found => { this.#take(found, view) }, this.#respond)
   }
 
-  #take(page: ScanPage, nowMs: number): void {
+  #take(page: ScanPage, view: RegionView): void {
     const { reverse, keysOnly } = this.#request
-    const rows = liveRows(page.packed, nowMs, keysOnly)
+    const rows = liveRows(page.packed, view.nowMs, keysOnly)
+    view.countRead(rows.bytes.length)
     if (rows.length > 0 || !page.more) return this.#respond(ok({ rows, more: page.more }))
     // Nothing was alive, so nothing was written over.
     const key = page.resume ?? page.rows.at(-1)?.key

@@ -189,6 +189,7 @@ export class StoreAssembly {
         this.knownStores = stores
       },
       resolved: () => this.txns?.resolved(),
+      takeTraffic: () => this.store?.traffic.take(env.clock.monotonicMs()),
       onShortOfSpace: (full, low) => { this.store?.onShortOfSpace(full, low) },
       onSafePoint: safePoint => { this.store?.onSafePoint(safePoint) },
       onFeatures: features => {

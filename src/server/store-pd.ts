@@ -40,6 +40,8 @@ export interface StorePdOptions {
   readonly onNewStore: () => void
   /** Up to when all that is led here is resolved. */
   readonly resolved?: () => Pick<StoreStats, 'resolvedTs' | 'heldBy'> | undefined
+  /** Taken when a heartbeat leaves, so that one that is skipped or repeated changes no count. */
+  readonly takeTraffic?: () => StoreStats['traffic']
   readonly storeId: StoreId
   /** As it registered with; 0: not told. */
   readonly incarnation?: number
@@ -169,7 +171,7 @@ export class StorePdAdapter implements StorePd {
     if (this.#isReporting || this.#isClosed) return
     this.#isReporting = true
     this.#stats = undefined
-    const told = { ...stats, ...this.#options.resolved?.() }
+    const told = { ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.() }
     this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(told, this.#options.incarnation ?? 0, this.#tsoBound?.boundMs ?? 0), answer => {
       this.#isReporting = false
       if (answer !== undefined) {

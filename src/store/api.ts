@@ -6,6 +6,7 @@ import type { KeyRange } from '../common/key-range.js'
 import type { LedSummary } from '../common/led-regions.js'
 import type { PeerRef, Region } from '../common/region.js'
 import type { Result } from '../common/result.js'
+import type { TrafficMeter } from '../common/traffic.js'
 import type { Cf, Engine, EngineReader, RaftLog, Row } from '../engine/api.js'
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
@@ -184,6 +185,8 @@ export interface RegionView {
    * at readers. @returns what the caller is told instead
    */
   ended(readTs?: Ts): ServerError | undefined
+  /** A client's read is answered with so many bytes: for the heat map. */
+  countRead(bytes: number): void
   readonly region: Region
   /** The reader has everything up to this entry; perhaps some more. */
   readonly visibleIndex: LogIndex
@@ -394,6 +397,7 @@ export interface StoreApi extends RegionStore {
   readonly salvage: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
   stats(): StoreStats
+  readonly traffic: TrafficMeter
   /** Hands leaderships over, at most for timeoutMs; then stops ticking, drains applies. The engine and log stay open. */
   stop(timeoutMs: number, done: () => void): void
   /** Figures for /metrics: plain counters and gauges by metric name. */

@@ -23,6 +23,8 @@ export class LoadSplits {
       this.#shared.asked.add(peer)
     }
     load.count(key, this.#shared.env.random, writtenBytes)
+    // Reads are metered where their bytes are known (RegionView.countRead).
+    if (writtenBytes > 0) this.#shared.traffic.write(peer.regionId, writtenBytes)
   }
 
   /** Once a second. */

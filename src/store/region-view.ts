@@ -2,6 +2,7 @@ import type { ServerError, StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, Term, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type { Result } from '../common/result.js'
+import type { TrafficMeter } from '../common/traffic.js'
 import type { EngineReader } from '../engine/api.js'
 import type { Pin, PinWish, RegionView } from './api.js'
 import type { Peer } from './peer.js'
@@ -10,7 +11,7 @@ import type { Pins } from './pins.js'
 /** What views of all regions have in common. */
 export interface ViewSource {
   readonly reader: EngineReader
-  readonly pins: Pins
+  readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter }
   readonly failed: (regionId: RegionId, error: StorageError) => ServerError
 }
 
@@ -28,7 +29,7 @@ export class PeerView implements RegionView {
   constructor(source: ViewSource, peer: Peer, timeoutMs: number, nowMs: number) {
     this.#source = source
     this.#peer = peer
-    this.#era = source.pins.era
+    this.#era = source.shared.pins.era
     this.#timeoutMs = timeoutMs
     this.region = peer.region!
     this.term = peer.node.term
@@ -39,11 +40,13 @@ export class PeerView implements RegionView {
   get visibleIndex(): LogIndex { return this.#peer.state!.visibleIndex }
 
   pin(wish: PinWish): Result<Pin, ServerError> {
-    const { pins } = this.#source
+    const { pins } = this.#source.shared
     return pins.take(this.region, this.visibleIndex, this.#timeoutMs === 0 ? wish : { forMs: this.#timeoutMs, ...wish })
   }
 
-  ended(readTs?: Ts): ServerError | undefined { return this.#source.pins.endedSince(this.#era, this.region, readTs) }
+  ended(readTs?: Ts): ServerError | undefined { return this.#source.shared.pins.endedSince(this.#era, this.region, readTs) }
+
+  countRead(bytes: number): void { this.#source.shared.traffic.read(this.region.regionId, bytes) }
 
   failed(regionId: RegionId, error: StorageError): ServerError { return this.#source.failed(regionId, error) }
 }

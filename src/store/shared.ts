@@ -2,6 +2,7 @@ import type { Env } from '../common/env.js'
 import { isUnreadable } from '../common/errors.js'
 import type { PeerId, RegionId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
+import { TrafficMeter } from '../common/traffic.js'
 import type { Engine, RaftLog } from '../engine/api.js'
 import type { Entry } from '../raft/types.js'
 import { hasFeature } from '../wire/features.js'
@@ -91,6 +92,7 @@ export class StoreShared {
   readonly lost = new Map<RegionId, PeerId>()
   /** Leaders that somebody has asked lately: those that have a `load`. */
   readonly asked = new Set<Peer>()
+  readonly traffic: TrafficMeter
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
   /** It hands its leaderships over, and then stops. */
@@ -112,6 +114,7 @@ export class StoreShared {
     this.engine = deps.engine
     this.log = deps.raftLog
     const { engine, evaluator } = deps
+    this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
     this.syncLatency = new LatencyWatch(deps.env.clock)
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)

@@ -112,7 +112,7 @@ class Store implements StoreApi {
       snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId), onOperator: operator => { operators.carryOut(operator) },
     })
     this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
-    this.#source = { reader: shared.engine, pins: shared.pins, failed: (regionId, error) => this.#quarantine.readFailed(regionId, error) }
+    this.#source = { reader: shared.engine, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
     this.#replicaReads = new ReplicaReads(shared, (peer, context) => this.#view(peer, context))
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
@@ -309,6 +309,7 @@ class Store implements StoreApi {
 
   // --- requests -----------------------------------------------------------------------------------------------------
 
+  get traffic(): StoreApi['traffic'] { return this.#shared.traffic }
   get isBusy(): boolean { return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined }
 
   /** @param share  of the limits that the writer may make use of */

@@ -50,6 +50,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   GetPlacement: anybody, SetPlacement: anybody, CheckPlacement: anybody, SetStoreLabels: anybody,
   ReplaceMember: anybody, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
   AddMember: anybody, RemoveMember: anybody, TransferPdLeader: anybody, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
+  SyncHeat: { roles: ['pd'] },
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
   AllocId: stores,
   PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },

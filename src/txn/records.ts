@@ -5,6 +5,7 @@ import type { Ts } from '../common/ids.js'
 import { limits } from '../common/limits.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import type { PackedRows } from '../common/rows.js'
 import { wholeValue } from '../engine/api.js'
 import type { Cf, EngineReader, Hot, PendingRead, ReadDone, ScanOptions, ScanPage } from '../engine/api.js'
 import type { PackedRead } from '../mvcc/packed-read.js'
@@ -101,6 +102,16 @@ export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (resu
     done(settle(view, answer.ok ? decoded(() => answer.value, read) as Found<T> : { thrown: answer.error }))
   })
   if (pending === undefined) done(err(crowded))
+}
+
+/** readPacked for rows that a client gets. */
+export function serveRows<T extends { readonly rows: PackedRows }>(
+  view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void,
+): void {
+  readPacked(view, read, result => {
+    if (result.ok) view.countRead(result.value.rows.bytes.length)
+    done(result)
+  })
 }
 
 function decoded<T>(answer: () => Hot<Uint8Array>, read: PackedRead<T>): Found<T> | 'cold' {

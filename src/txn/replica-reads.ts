@@ -12,7 +12,7 @@ import type { KeyRange, RegionStore, RegionView } from '../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
 import type { LeaderQuestions, ReadEnds, ReplicaRead } from './leader-questions.js'
 import { checkBounds, checkKeys, checkRows } from './limits.js'
-import { readPacked } from './records.js'
+import { serveRows } from './records.js'
 import type { SafeTs } from './safe-ts.js'
 import { nothingRead, scanRead } from './txn-reads.js'
 import type { TxnReads } from './txn-reads.js'
@@ -88,7 +88,7 @@ export class ReplicaReads {
         if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, respond)
         else respond(ok({ ...nothingRead, errors, keysRead: 1 }))
       },
-      answer: (view, seenAt) => { readPacked(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond) },
+      answer: (view, seenAt) => { serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond) },
     })
     if (!isServed) this.#reads.get(request, respond)
   }
@@ -100,7 +100,7 @@ export class ReplicaReads {
     const isServed = this.#serve(context, {
       range: singleKey(start), read: { at: ofReplica(request.at), keys: [start, end], isRange: true }, refused: respond,
       blocked: errors => { respond(ok({ ...nothingRead, errors, resume: isReverse ? end : start })) },
-      answer: (view, seenAt) => { readPacked(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
+      answer: (view, seenAt) => { serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
     })
     if (!isServed) this.#reads.scan(request, respond)
   }

@@ -26,7 +26,7 @@ import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messa
 import { isAhead } from './actions/key-errors.js'
 import type { ReplicaRead } from './leader-questions.js'
 import { checkBounds, checkKeys, checkRows, locksPageMax, scanBytesMax, scanKeysMax, versionsMax } from './limits.js'
-import { readPacked, readRecords } from './records.js'
+import { readRecords, serveRows } from './records.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
@@ -70,7 +70,7 @@ export class TxnReads {
       if (blocked.length > 0) {
         return respond(ok({ ...nothingRead, errors: blocked, keysRead: 1 }))
       }
-      readPacked(viewed.value, packedRows(getRead(at, keys, limits.responseBytesMax)), respond)
+      serveRows(viewed.value, packedRows(getRead(at, keys, limits.responseBytesMax)), respond)
     })
   }
 
@@ -85,7 +85,7 @@ export class TxnReads {
       const end = endWithin(request.end, viewed.value.region)
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
       if (blocked.length > 0) return respond(ok({ ...nothingRead, errors: blocked, resume: isReverse ? end : start }))
-      readPacked(viewed.value, packedRows(scanRead(request, at, end)), respond)
+      serveRows(viewed.value, packedRows(scanRead(request, at, end)), respond)
     })
   }
 

@@ -30,6 +30,7 @@ export interface MemberRequests {
   RemoveMember: { readonly memberId: number }
   TransferPdLeader: { readonly memberId: number }
   GreetMember: { readonly peerUrls: readonly string[]; readonly searchingStoreIds: readonly StoreId[] }
+  SyncHeat: { readonly untilMs: number }
 }
 
 export interface MemberResponses {
@@ -43,4 +44,5 @@ export interface MemberResponses {
   RemoveMember: Done
   TransferPdLeader: Done
   GreetMember: { readonly memberId: number; readonly members: readonly Member[]; readonly isRemoved: boolean }
+  SyncHeat: { readonly column: Uint8Array | undefined }
 }

@@ -11,6 +11,7 @@ import type { Epoch, PeerRef, Region } from '../common/region.js'
 import type { Result } from '../common/result.js'
 import type { Message } from '../raft/types.js'
 import type { PackedRows } from '../common/rows.js'
+import type { Traffic } from '../common/traffic.js'
 import type { RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
@@ -95,6 +96,7 @@ export interface StoreStats {
   /** Why not later. */
   readonly heldBy: HoldingLock | undefined
   readonly load?: StoreLoad | undefined
+  readonly traffic?: Traffic | undefined
 }
 
 export interface RegionBeat {
@@ -465,6 +467,7 @@ export const FrameKind = {
   RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
   ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,
   JoinMember: 81, ReplaceMember: 82, AddMember: 83, RemoveMember: 84, TransferPdLeader: 85, GreetMember: 86, SyncRegions: 87,
+  SyncHeat: 91,
   GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
   GetPlacement: 92, SetPlacement: 93, CheckPlacement: 94, SetStoreLabels: 95,
   Ping: 96,

@@ -144,7 +144,9 @@ export class FakeStore implements RegionStore {
     const { reader, nowMs } = this
     const pin = (): never => { throw new Error('nobody asks for one') }
     if (!region.ok) return done(region)
-    done(ok({ reader, pin, ended: () => this.ended, region: region.value, term: term(1), visibleIndex: logIndex(1), nowMs, failed: this.#failed }))
+    done(ok({
+      reader, pin, ended: () => this.ended, region: region.value, term: term(1), visibleIndex: logIndex(1), nowMs, failed: this.#failed, countRead: () => {},
+    }))
   }
 
   readReplica(context: RequestContext, range: KeyRange, _index: LogIndex, done: (result: Result<RegionView, ServerError>) => void): void {

@@ -1,5 +1,7 @@
 /** Schedulers with real stores and their default intervals, in simulated time and under the simulator's oracles. */
 import t from 'tap'
+import type { Measure } from '../../src/common/traffic.js'
+import { keyText } from '../../src/pd/core/key-text.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { form } from '../../src/sim/cluster/run.js'
@@ -10,13 +12,14 @@ import { drawProgramPlan } from '../../src/sim/program/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Trace } from '../../src/sim/trace.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
+import { heatOf, sum, totalOf } from '../pd/heat-kit.js'
 
 const keys = Array.from({ length: 12 }, (_, at) => `k${String(at).padStart(2, '0')}`)
 
 /** Twelve regions on three of the stores, all led by one. */
-async function cluster(stores: number) {
+async function cluster(stores: number, pd = 1) {
   const random = new SimRandom(1, 'scheduling')
-  const calm = drawProgramPlan(random, { stores, pd: 1, faults: new Set(), faultsMs: 0 } as unknown as Settings)
+  const calm = drawProgramPlan(random, { stores, pd, faults: new Set(), faultsMs: 0 } as unknown as Settings)
   const plan = { ...calm, store: defaultStoreConfig, pd: { locationLabels: [], cooldownMs: 20_000, slowRecoveryMs: 10_000 } }
   const world = new ClusterWorld(plan, random, new Trace(undefined))
   const { scheduler } = world
@@ -83,4 +86,43 @@ t.test('a store that stops tells PD, and is sent no leaders', async t => {
   t.match(coordinator.leaderBar(identity!.storeId), /is stopping/)
   t.equal(figure('store_leaders')[0], 0)
   t.notOk(operators.all().some(({ operator }) => 'peer' in operator && operator.peer.storeId === identity!.storeId))
+})
+
+t.test('the heat map has what clients did, to the request, over a transfer and a split; the next leader of PD has it too', async t => {
+  const { world, env, client, run, within } = await cluster(3, 3)
+  const leading = () => world.pdHosts.find(host => host.pd?.isLeader)
+  const heat = (measure: Measure, key?: string) => {
+    const border = (text: string): string => keyText(engineKeyOf(wireKeyOfText(0, text)))
+    return heatOf(leading()!.pd!.leadership!, measure, 300_000, key === undefined ? {} : { start: border(key), end: border('k06') })
+  }
+  const work = async (): Promise<void> => {
+    for (let count = 0; count < 100; count++) {
+      await client.raw.put('k05z', 'v'.repeat(50))
+      await client.raw.get('k05z')
+      await client.raw.batchGet(['k05z', 'k05y'])
+      await new Promise<void>(resolve => env.setTimer(300, resolve))
+    }
+  }
+  const hot = () => leading()!.pd!.leadership!.tree.byKey(engineKeyOf(wireKeyOfText(0, 'k05z')))!
+  await run(15_000)
+  const worked = work()
+  await run(8_000)
+  const { regionId, epoch, peers } = hot().region()
+  const peer = peers.find(one => one.peerId !== hot().leaderId)!
+  world.askPd({ kind: 'transferLeader', regionId, epoch, peer })
+  t.ok(await within(10_000, () => hot().leaderId === peer.peerId))
+  world.askPd({ kind: 'splitRegion', regionId, epoch, keys: [engineKeyOf(wireKeyOfText(0, 'k05m'))] })
+  t.ok(await within(10_000, () => hot().version > epoch.version))
+  await run(55_000)
+  await worked
+  const totals = (key?: string) => (['writes', 'reads', 'readBytes'] as const).map(measure => totalOf(heat(measure, key)))
+  t.same(totals(), [100, 200, 10_000])
+  t.same(totals('k05'), totals(), 'all of it at the right keys')
+  const before = leading()!
+  before.pd!.stop(0, () => {})
+  await run(40_000)
+  t.not(leading(), before)
+  t.same(totals('k05'), [100, 200, 10_000])
+  const gapMs = sum(heat('reads').columns.slice(-7).map(({ coveredMs }) => 10_000 - coveredMs))
+  t.ok(gapMs > 0 && gapMs <= 25_000, `a gap of ${gapMs} ms is told as one`)
 })

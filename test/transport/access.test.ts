@@ -19,6 +19,7 @@ const names = Object.keys(requests) as RpcName[]
 const peersOnly: readonly RpcName[] = [
   'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Bootstrap', 'AllocId', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit', 'ReportSplit',
   'JoinMember', 'SurveyStore', 'ReportWaits', 'TellSafeTs', 'KvReadIndex', 'GreetMember', 'SyncRegions', 'GetDigest', 'SurveyReplicas', 'Salvage',
+  'SyncHeat',
   'PollOperators',
 ]
 

@@ -86,7 +86,7 @@ class SlowDisk {
     const reader = { tryGet: () => 'cold', tryScan: () => 'cold' } as unknown as EngineReader
     return {
       region: view.region, term: view.term, visibleIndex: view.visibleIndex, nowMs: view.nowMs, reader,
-      ended: at => view.ended(at), failed: (...failure) => view.failed(...failure),
+      ended: at => view.ended(at), failed: (...failure) => view.failed(...failure), countRead: () => {},
       pin: wish => {
         const pinned = view.pin(wish)
         if (!pinned.ok) return pinned

@@ -32,7 +32,7 @@ function viewOf(engine: Engine, pins = new Pins({ env: new FakeEnv(), engine }))
   const region = { regionId: regionId(1), startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] }
   return { failures, view: {
     reader: engine, region, term: term(1), visibleIndex: logIndex(9), nowMs: 0,
-    pin: wish => pins.take(region, logIndex(9), wish), ended: readTs => pins.endedSince(0, region, readTs),
+    pin: wish => pins.take(region, logIndex(9), wish), countRead: () => {}, ended: readTs => pins.endedSince(0, region, readTs),
     failed: (_, error) => {
       failures.push(error)
       return { kind: 'ServerIsBusy', reason: error.code, backoffMs: 1 }

@@ -110,6 +110,7 @@ const stats = {
   snapshotsReceiving: 4, snapshotsSending: 2, isDiskFull: true, reserveBytes: 2 ** 28, wallMs: 1_790_000_000_123.5,
   regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000,
   resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) }, load,
+  traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300] },
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 
@@ -162,6 +163,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   AddMember: [{ name: 'pd-4' }],
   RemoveMember: [{ memberId: 2 ** 40 }],
   TransferPdLeader: [{ memberId: 7 }],
+  SyncHeat: [{ untilMs: 1_800_000_000_000 }],
   SyncRegions: [{ term: 0, sequence: 0, copyFrom: undefined }, { term: 3, sequence: 9, copyFrom: new Uint8Array(0) }],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
   GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
@@ -249,6 +251,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   AddMember: [{ memberId: 2 ** 40 }],
   RemoveMember: [{}],
   TransferPdLeader: [{}],
+  SyncHeat: [{ column: undefined }, { column: Uint8Array.of(1, 2) }],
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
   CheckRegion: [{ region, index: logIndex(77), replicas: [{ storeId: storeId(7), verdict: 'differs', detail: 'locks' }] }],
   StoreVitals: [{

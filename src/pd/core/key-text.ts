@@ -13,6 +13,9 @@ export function keyText(key: Uint8Array): string {
 }
 const chunkBytes = 4096
 
+/** Greater than the text of any key: an end without bound that compares as one. */
+export const afterAllKeys = '\u0100'
+
 /** @returns owned bytes */
 export function keyBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length)

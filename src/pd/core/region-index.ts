@@ -8,6 +8,12 @@ export interface KeySpan {
 
 const leafRecordsMax = 512
 
+/** So many neighbours. */
+export interface RegionRun<T> {
+  readonly first: T
+  readonly count: number
+}
+
 /**
  * Records ordered by start key: a two-level B+tree, leaves of at most 512 under one sorted root. Search is O(log n);
  * an insert moves at most one leaf, and the root (4,000 leaves for a million regions) once in 256 inserts.
@@ -87,6 +93,25 @@ export class RegionIndex<T extends KeySpan> {
   /** Visits all, in order, until `visit` says false. */
   walk(visit: (record: T) => boolean): void {
     for (const leaf of this.#leaves) for (const record of leaf) if (!visit(record)) return
+  }
+
+  /** Cuts the records from the one at `start` to the last before `end` into runs of equal length. Counts by leaves, visits no others. */
+  sample(start: string, end: string, runsMax: number): RegionRun<T>[] {
+    const leaves = this.#leaves
+    let at = this.#leafOf(start)
+    let rank = Math.max(0, RegionIndex.#rankIn(leaves[at]!, start) - 1)
+    const lastAt = this.#leafOf(end)
+    let left = RegionIndex.#rankIn(leaves[lastAt]!, end) - Number(this.floor(end)?.start === end) - rank
+    for (let leaf = at; leaf < lastAt; leaf++) left += leaves[leaf]!.length
+    const runs: RegionRun<T>[] = []
+    while (left > 0) {
+      while (rank >= leaves[at]!.length) rank -= leaves[at++]!.length
+      const count = Math.max(1, Math.round(left / (runsMax - runs.length)))
+      runs.push({ first: leaves[at]![rank]!, count })
+      rank += count
+      left -= count
+    }
+    return runs
   }
 
   /** Inserts, or replaces the record with the same start key. */

@@ -6,6 +6,7 @@ import type { RegionBeat } from '../../wire/messages.js'
 import { keyText } from './key-text.js'
 import { RegionHoles } from './region-holes.js'
 import { RegionIndex } from './region-index.js'
+import type { RegionRun } from './region-index.js'
 import { RegionRecord } from './region-record.js'
 import { StoreRegions } from './store-regions.js'
 
@@ -163,6 +164,9 @@ export class RegionTree {
     })
     return found
   }
+
+  /** The regions of [start, end) in at most so many runs, for maps. Keys are texts, start < end. */
+  sample(start: string, end: string, runsMax: number): RegionRun<RegionRecord>[] { return this.#byStart.sample(start, end, runsMax) }
 
   /** Does every key belong to a region? Only then is "no region has a peer there" more than ignorance. */
   coversAllKeys(): boolean {

@@ -6,6 +6,7 @@ import { ClusterState } from '../../pd/core/cluster-state.js'
 import type { CommandResult } from '../../pd/core/cluster-state.js'
 import { decodeProposal, encodeProposal } from '../../pd/core/commands.js'
 import type { PdCommand } from '../../pd/core/commands.js'
+import { HeatHistory } from '../../pd/core/heat/heat-history.js'
 import { Leadership } from '../../pd/leadership.js'
 import { ownFeatures } from '../../wire/features.js'
 import type { SimRandom } from '../random.js'
@@ -17,6 +18,7 @@ const epochWallMs = 1_800_000_000_000
 export class ModelPd {
   state = new ClusterState()
   leadership: Leadership
+  readonly #heatHistory = new HeatHistory()
   readonly #env: Env
 
   constructor(time: Scheduler, random: SimRandom, readonly config: PdConfig) {
@@ -33,7 +35,7 @@ export class ModelPd {
     this.leadership = this.#lead(1)
   }
 
-  /** Another member leads: it has the replicated state, and has heard of nothing. */
+  /** Another member leads: it has the replicated state and the heat map, and has heard of nothing. */
   changeLeader(): void {
     this.leadership.end()
     this.state = ClusterState.decode(this.state.encode())
@@ -51,6 +53,7 @@ export class ModelPd {
       this.state.apply(decodeProposal(encodeProposal({ incarnation: 1, sequence: 1 }, command)).command)
     return new Leadership({
       env: this.#env, config: this.config, state: () => this.state, hasLease: () => true, sinceHeardMs: 0, ownFeatures,
+      heatHistory: this.#heatHistory,
       memberFeatures: () => [], notLeader: () => ({ kind: 'NotLeader', regionId: regionId(1), leader: undefined }),
       propose: (command, done) => { this.#env.defer(() => { done(apply(command)) }) },
     }, term(count))

@@ -1,5 +1,6 @@
 import type { StoreId } from '../../common/ids.js'
 import { markOf } from '../../common/led-regions.js'
+import type { Traffic } from '../../common/traffic.js'
 import { tsZero } from '../../common/ts-codec.js'
 import type { LedRegions, StoreStats } from '../../wire/messages.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
@@ -26,6 +27,7 @@ export class ModelStore {
   heartbeatAtMs = 0
   reportAtMs = 0
   pollAtMs = Infinity
+  #told = { sequence: 0, atMs: 0 }
 
   constructor(readonly storeId: StoreId, readonly labels: Readonly<Record<string, string>>, readonly capacityBytes: number) {}
 
@@ -36,6 +38,18 @@ export class ModelStore {
     let digest = 0
     for (const region of this.led) digest ^= markOf(region.regionId, region, region.leader!.peerId, region.term)
     return { storeId: this.storeId, count: this.led.size, digest: digest >>> 0 }
+  }
+
+  /** As if it had led the same regions, at the same rates, since it last told. */
+  takeTraffic(nowMs: number): Traffic | undefined {
+    const [sequence, ms] = [this.#told.sequence + 1, nowMs - this.#told.atMs]
+    this.#told = { sequence, atMs: nowMs }
+    const rows: number[] = []
+    for (const region of this.led) {
+      const [reads, writes] = [region.reads * ms / 1_000, region.writes * ms / 1_000]
+      if (reads + writes > 0) rows.push(region.regionId, reads, reads * bytesPerWrite, writes, writes * bytesPerWrite)
+    }
+    return rows.length === 0 ? undefined : { sequence, ms, rows }
   }
 
   /** @param noise  a factor for each figure of load */

@@ -101,7 +101,7 @@ export class PdModel {
     const { pd: { leadership }, time: { now }, random } = this
     const intervalMs = store.syncMs >= slowMsMin.syncMs ? 1_000 : this.storeHeartbeatMs
     store.heartbeatAtMs = now + (store.heartbeatAtMs === 0 ? random.below(intervalMs) : intervalMs)
-    const stats = store.stats(() => random.between(1 - noiseShare, 1 + noiseShare))
+    const stats = { ...store.stats(() => random.between(1 - noiseShare, 1 + noiseShare)), traffic: store.takeTraffic(now) }
     this.meter('other', () => leadership.storeHeartbeat(stats, 0))
     store.pollAtMs = Math.min(store.pollAtMs, now + (leadership.dispatch.pollMs || Infinity))
   }

@@ -832,6 +832,23 @@ export function readStoreLoad(r: BodyReader, t: number): StoreLoad {
   }
 }
 
+export function writeTraffic(w: FrameWriter, v: NonNullable<StoreStats['traffic']>): number {
+  const t = w.table(layouts.trafficLayout)
+  w.setU64(t + 4, v.sequence)
+  w.setU64(t + 12, v.ms)
+  w.u64s(t + 20, v.rows)
+  return t
+}
+
+export function readTraffic(r: BodyReader, t: number): NonNullable<StoreStats['traffic']> {
+  const vt = r.vtable(t)
+  return {
+    sequence: r.fieldU64(t, vt, 4) as never,
+    ms: r.fieldU64(t, vt, 6) as never,
+    rows: r.u64s(t, vt, 8) as never,
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -840,10 +857,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 116, v.isBusy ? 1 : 0)
+  w.setU8(t + 120, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 117, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 121, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -854,6 +871,8 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 92, v.regionSplitKeys)
   if (v.load === undefined) w.absent(t, 38)
   else w.link(t + 112, writeStoreLoad(w, v.load))
+  if (v.traffic === undefined) w.absent(t, 40)
+  else w.link(t + 116, writeTraffic(w, v.traffic))
   return t
 }
 
@@ -878,6 +897,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     regionSplitBytes: r.fieldU64(t, vt, 34) as never,
     regionSplitKeys: r.fieldU64(t, vt, 36) as never,
     load: r.tableOrNone(t, vt, 38, readStoreLoad),
+    traffic: r.tableOrNone(t, vt, 40, readTraffic),
   }
 }
 
@@ -1833,6 +1853,34 @@ export function readSyncRegionsResponse(r: BodyReader, t: number): Responses['Sy
     behind: r.fieldU64(t, vt, 10) as never,
     copyFrom: r.bytesOrNone(t, vt, 12),
     beats: r.tables(t, vt, 14, readRegionBeat),
+  }
+}
+
+export function writeSyncHeatRequest(w: FrameWriter, v: Requests['SyncHeat']): number {
+  const t = w.table(layouts.syncHeatRequestLayout)
+  w.setU64(t + 4, v.untilMs)
+  return t
+}
+
+export function readSyncHeatRequest(r: BodyReader, t: number): Requests['SyncHeat'] {
+  const vt = r.vtable(t)
+  return {
+    untilMs: r.fieldU64(t, vt, 4) as never,
+  }
+}
+
+export function writeSyncHeatResponse(w: FrameWriter, v: Responses['SyncHeat']): number {
+  const t = w.table(layouts.syncHeatResponseLayout)
+  w.absent(t, 4)
+  if (v.column === undefined) w.absent(t, 6)
+  else w.bytes(t + 8, v.column)
+  return t
+}
+
+export function readSyncHeatResponse(r: BodyReader, t: number): Responses['SyncHeat'] {
+  const vt = r.vtable(t)
+  return {
+    column: r.bytesOrNone(t, vt, 6),
   }
 }
 
@@ -4072,6 +4120,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.raiseSafePointRequestLayout, responseLayout: layouts.gcStatusResponseLayout,
     writeRequest: writeRaiseSafePointRequest, readRequest: readRaiseSafePointRequest,
     writeResponse: writeGcStatusResponse, readResponse: readGcStatusResponse,
+  },
+  SyncHeat: {
+    name: 'SyncHeat', kind: 91,
+    requestLayout: layouts.syncHeatRequestLayout, responseLayout: layouts.syncHeatResponseLayout,
+    writeRequest: writeSyncHeatRequest, readRequest: readSyncHeatRequest,
+    writeResponse: writeSyncHeatResponse, readResponse: readSyncHeatResponse,
   },
   GetPlacement: {
     name: 'GetPlacement', kind: 92,

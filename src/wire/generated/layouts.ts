@@ -589,8 +589,17 @@ export const storeLoadLayout: Layout = {
   ],
 }
 
+export const trafficLayout: Layout = {
+  name: 'Traffic', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 12, 20],
+  fields: [
+    { path: 'sequence', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'ms', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rows', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 120, vtable: [40, 120, 4, 12, 20, 28, 36, 44, 116, 100, 104, 117, 52, 60, 68, 76, 108, 84, 92, 112],
+  name: 'StoreStats', isResponse: false, tableBytes: 124, vtable: [42, 124, 4, 12, 20, 28, 36, 44, 120, 100, 104, 121, 52, 60, 68, 76, 108, 84, 92, 112, 116],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -610,6 +619,7 @@ export const storeStatsLayout: Layout = {
     { path: 'regionSplitBytes', slot: 34, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'regionSplitKeys', slot: 36, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'load', slot: 38, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => storeLoadLayout },
+    { path: 'traffic', slot: 40, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => trafficLayout },
   ],
 }
 
@@ -1083,6 +1093,21 @@ export const syncRegionsResponseLayout: Layout = {
     { path: 'behind', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'copyFrom', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'beats', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => regionBeatLayout },
+  ],
+}
+
+export const syncHeatRequestLayout: Layout = {
+  name: 'SyncHeatRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  fields: [
+    { path: 'untilMs', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const syncHeatResponseLayout: Layout = {
+  name: 'SyncHeatResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'column', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

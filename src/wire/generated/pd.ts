@@ -551,6 +551,94 @@ static deserialize(buffer: Uint8Array):StoreLoad {
 }
 }
 
+export class Traffic {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):Traffic {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsTraffic(bb:flatbuffers.ByteBuffer, obj?:Traffic):Traffic {
+  return (obj || new Traffic()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsTraffic(bb:flatbuffers.ByteBuffer, obj?:Traffic):Traffic {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new Traffic()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+sequence():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+ms():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+rows(index: number):bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb!.__vector(this.bb_pos + offset) + index * 8) : BigInt(0);
+}
+
+rowsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+static startTraffic(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addSequence(builder:flatbuffers.Builder, sequence:bigint) {
+  builder.addFieldInt64(0, sequence, BigInt('0'));
+}
+
+static addMs(builder:flatbuffers.Builder, ms:bigint) {
+  builder.addFieldInt64(1, ms, BigInt('0'));
+}
+
+static addRows(builder:flatbuffers.Builder, rowsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, rowsOffset, 0);
+}
+
+static createRowsVector(builder:flatbuffers.Builder, data:bigint[]):flatbuffers.Offset {
+  builder.startVector(8, data.length, 8);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt64(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startRowsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(8, numElems, 8);
+}
+
+static endTraffic(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createTraffic(builder:flatbuffers.Builder, sequence:bigint, ms:bigint, rowsOffset:flatbuffers.Offset):flatbuffers.Offset {
+  Traffic.startTraffic(builder);
+  Traffic.addSequence(builder, sequence);
+  Traffic.addMs(builder, ms);
+  Traffic.addRows(builder, rowsOffset);
+  return Traffic.endTraffic(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):Traffic {
+  return Traffic.getRootAsTraffic(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class StoreStats {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -659,8 +747,13 @@ load(obj?:StoreLoad):StoreLoad|null {
   return offset ? (obj || new StoreLoad()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+traffic(obj?:Traffic):Traffic|null {
+  const offset = this.bb!.__offset(this.bb_pos, 40);
+  return offset ? (obj || new Traffic()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(18);
+  builder.startObject(19);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -733,6 +826,10 @@ static addRegionSplitKeys(builder:flatbuffers.Builder, regionSplitKeys:bigint) {
 
 static addLoad(builder:flatbuffers.Builder, loadOffset:flatbuffers.Offset) {
   builder.addFieldOffset(17, loadOffset, 0);
+}
+
+static addTraffic(builder:flatbuffers.Builder, trafficOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(18, trafficOffset, 0);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {

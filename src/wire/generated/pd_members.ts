@@ -537,3 +537,137 @@ static deserialize(buffer: Uint8Array):SyncRegionsResponse {
   return SyncRegionsResponse.getRootAsSyncRegionsResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class SyncHeatRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SyncHeatRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSyncHeatRequest(bb:flatbuffers.ByteBuffer, obj?:SyncHeatRequest):SyncHeatRequest {
+  return (obj || new SyncHeatRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSyncHeatRequest(bb:flatbuffers.ByteBuffer, obj?:SyncHeatRequest):SyncHeatRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SyncHeatRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+untilMs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startSyncHeatRequest(builder:flatbuffers.Builder) {
+  builder.startObject(1);
+}
+
+static addUntilMs(builder:flatbuffers.Builder, untilMs:bigint) {
+  builder.addFieldInt64(0, untilMs, BigInt('0'));
+}
+
+static endSyncHeatRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSyncHeatRequest(builder:flatbuffers.Builder, untilMs:bigint):flatbuffers.Offset {
+  SyncHeatRequest.startSyncHeatRequest(builder);
+  SyncHeatRequest.addUntilMs(builder, untilMs);
+  return SyncHeatRequest.endSyncHeatRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SyncHeatRequest {
+  return SyncHeatRequest.getRootAsSyncHeatRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class SyncHeatResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):SyncHeatResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsSyncHeatResponse(bb:flatbuffers.ByteBuffer, obj?:SyncHeatResponse):SyncHeatResponse {
+  return (obj || new SyncHeatResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsSyncHeatResponse(bb:flatbuffers.ByteBuffer, obj?:SyncHeatResponse):SyncHeatResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new SyncHeatResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+column(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+columnLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+columnArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startSyncHeatResponse(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addColumn(builder:flatbuffers.Builder, columnOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, columnOffset, 0);
+}
+
+static createColumnVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startColumnVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endSyncHeatResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createSyncHeatResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, columnOffset:flatbuffers.Offset):flatbuffers.Offset {
+  SyncHeatResponse.startSyncHeatResponse(builder);
+  SyncHeatResponse.addError(builder, errorOffset);
+  SyncHeatResponse.addColumn(builder, columnOffset);
+  return SyncHeatResponse.endSyncHeatResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):SyncHeatResponse {
+  return SyncHeatResponse.getRootAsSyncHeatResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}

@@ -1,0 +1,98 @@
+import type { RegionId } from './ids.js'
+
+/** What is counted of a region, in the order of all packed forms. */
+export const measures = ['reads', 'readBytes', 'writes', 'writtenBytes'] as const
+export type Measure = (typeof measures)[number]
+export type Counts = [reads: number, readBytes: number, writes: number, writtenBytes: number]
+
+/** What a store has served since its last report. */
+export interface Traffic {
+  /** Counts the reports of one process: a request that is sent again has the same. */
+  readonly sequence: number
+  /** The time that it covers, up to now. */
+  readonly ms: number
+  /** A row for each region: its id, then its Counts. */
+  readonly rows: readonly number[]
+}
+
+export const rowLength = 1 + measures.length
+/** A store with more busy regions reports a sample. */
+export const trafficRowsMax = 16_384
+
+/** Counts requests by region, between two heartbeats of a store. */
+export class TrafficMeter {
+  readonly #counts = new Map<RegionId, Counts>()
+  #sequence = 0
+  #sinceMs: number
+
+  constructor(nowMs: number) { this.#sinceMs = nowMs }
+
+  // hot path: bench get
+  read(region: RegionId, bytes: number): void {
+    const counts = this.#of(region)
+    counts[0]++
+    counts[1] += bytes
+  }
+
+  // hot path: bench put
+  write(region: RegionId, bytes: number): void {
+    const counts = this.#of(region)
+    counts[2]++
+    counts[3] += bytes
+  }
+
+  #of(region: RegionId): Counts {
+    let counts = this.#counts.get(region)
+    if (counts === undefined) this.#counts.set(region, counts = [0, 0, 0, 0])
+    return counts
+  }
+
+  /** Begins anew. @returns undefined: nothing was served */
+  take(nowMs: number): Traffic | undefined {
+    const ms = Math.round(nowMs - this.#sinceMs)
+    this.#sinceMs = nowMs
+    if (this.#counts.size === 0) return undefined
+    const rows: number[] = []
+    for (const [region, counts] of this.#counts) rows.push(region, ...counts)
+    this.#counts.clear()
+    const traffic = { sequence: ++this.#sequence, ms, rows }
+    return { ...traffic, rows: sampleRows(traffic, trafficRowsMax) }
+  }
+}
+
+const goldenRatio = 0.618_033_988_75
+
+/**
+ * At most `rowsMax` rows (8 or more) with the same totals, by systematic sampling in proportion to size, for each measure by itself.
+ * A large count stays as it is. Small ones are gathered and booked on one of their regions, in each report on others.
+ */
+export function sampleRows({ rows, sequence }: Traffic, rowsMax: number): readonly number[] {
+  const length = rows.length - rows.length % rowLength
+  if (length <= rowsMax * rowLength) return rows
+  const sample: number[] = []
+  for (let field = 1; field < rowLength; field++) {
+    const book = (at: number, count: number): void => { sample[sample.push(rows[at]!, 0, 0, 0, 0) - rowLength + field] = count }
+    let total = 0
+    for (let at = 0; at < length; at += rowLength) total += rows[at + field]!
+    const step = total / (Math.floor(rowsMax / measures.length) - 1)
+    let due = step * (1 - sequence * goldenRatio % 1)
+    let gathered = 0
+    let last = 0
+    for (let at = 0; at < length; at += rowLength) {
+      const count = rows[at + field]!
+      if (count === 0) continue
+      if (count >= step) {
+        book(at, count)
+        continue
+      }
+      gathered += count
+      last = at
+      if (gathered < due) continue
+      book(at, gathered)
+      due += step - gathered
+      gathered = 0
+    }
+    if (gathered > 0) book(last, gathered)
+  }
+  return sample
+}

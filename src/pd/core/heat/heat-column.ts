@@ -1,0 +1,140 @@
+import { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import { StorageError } from '../../../common/errors.js'
+import { measures } from '../../../common/traffic.js'
+import { afterAllKeys, keyBytes, keyText } from '../key-text.js'
+
+/** On the clock of timestamps, which all leaders of PD share. */
+export interface Period {
+  readonly atMs: number
+  readonly ms: number
+  /** So much of it was recorded; in the rest PD changed its leader. */
+  readonly coveredMs: number
+}
+
+/** Keys in [start, end), as key-text.ts has them, and a count for each measure. */
+export interface HeatSpan {
+  readonly start: string
+  readonly end: string
+  readonly counts: readonly number[]
+}
+
+const width = measures.length
+
+/** What was asked of all keys in one period. The keys are cut into spans: regions as they were then, and the quiet stretches between. */
+export class HeatColumn {
+  /**
+   * @param starts  of the spans, ascending from ''
+   * @param counts  for each span, one of each measure
+   */
+  constructor(readonly period: Period, readonly starts: readonly string[], readonly counts: Float32Array) {}
+
+  /** Spans may overlap, as a region and its halves do: one that others cut is shared evenly among its pieces. */
+  static of(period: Period, spans: readonly HeatSpan[]): HeatColumn {
+    const places = new Map([['', 0], [afterAllKeys, 0]])
+    for (const { start, end } of spans) places.set(start, 0).set(end, 0)
+    const borders = [...places.keys()].sort()
+    borders.forEach((key, at) => places.set(key, at))
+    const sums = new Float32Array((borders.length - 1) * width)
+    for (const { start, end, counts } of spans) {
+      const from = places.get(start)!
+      const to = places.get(end)!
+      for (let at = from * width; at < to * width; at++) sums[at]! += counts[at % width]! / (to - from)
+    }
+    return new HeatColumn(period, borders.slice(0, -1), sums)
+  }
+
+  /** Those in which something was asked. */
+  spans(): HeatSpan[] {
+    const { starts, counts: all } = this
+    const spans: HeatSpan[] = []
+    for (let span = 0, at = 0; span < starts.length; span++, at += width) {
+      const counts = [all[at]!, all[at + 1]!, all[at + 2]!, all[at + 3]!]
+      if (counts.some(count => count > 0)) spans.push({ start: starts[span]!, end: starts[span + 1] ?? afterAllKeys, counts })
+    }
+    return spans
+  }
+
+  /** The index of the span that holds `key`. */
+  spanAt(key: string): number {
+    let low = 0
+    for (let high = this.starts.length; high - low > 1;) {
+      const middle = (low + high) >>> 1
+      if (this.starts[middle]! <= key) low = middle
+      else high = middle
+    }
+    return low
+  }
+
+  /**
+   * One measure for each row between two neighbouring `borders`, which ascend. A span is shared evenly among the pieces into which
+   * they cut it.
+   */
+  project(borders: readonly string[], measure: number): number[] {
+    const holders = borders.map(key => key === afterAllKeys ? this.starts.length : this.spanAt(key))
+    const isCut = borders.map((key, at) => key !== (this.starts[holders[at]!] ?? afterAllKeys))
+    const cuts = new Uint16Array(this.starts.length)
+    holders.forEach((span, at) => { if (isCut[at]) cuts[span]!++ })
+    return holders.slice(1).map((next, row) => {
+      const end = isCut[row + 1] ? next + 1 : next
+      let sum = 0
+      for (let span = holders[row]!; span < end; span++) sum += this.counts[span * width + measure]! / (1 + cuts[span]!)
+      return sum
+    })
+  }
+
+  /** The same totals in at most `spansMax` spans. Cool neighbours are joined; a hot span keeps its borders. */
+  coarsened(spansMax: number): HeatColumn {
+    const { counts } = this
+    const totals = measures.map(() => Number.MIN_VALUE)
+    for (let at = 0; at < counts.length; at++) totals[at % width]! += counts[at]!
+    // Weights add up to `width` at most, and any two neighbouring groups weigh more than the limit.
+    const weightMax = 2 * width / (spansMax - 1)
+    const starts: string[] = []
+    const sums = new Float64Array(counts.length)
+    let gathered = 0
+    this.starts.forEach((start, span) => {
+      let weight = 0
+      for (let at = 0; at < width; at++) weight += counts[span * width + at]! / totals[at]!
+      if (span === 0 || gathered + weight > weightMax) {
+        starts.push(start)
+        gathered = 0
+      }
+      gathered += weight
+      for (let at = 0; at < width; at++) sums[(starts.length - 1) * width + at]! += counts[span * width + at]!
+    })
+    return new HeatColumn(this.period, starts, new Float32Array(sums.subarray(0, starts.length * width)))
+  }
+
+  /** For other members of PD; schemas/pd_members.fbs has the layout. */
+  encode(): Uint8Array {
+    const { period: { atMs, ms, coveredMs }, starts, counts } = this
+    const writer = new ByteWriter('varint').u8(1).uint(atMs).uint(ms).uint(coveredMs).uint(starts.length)
+    for (const start of starts) writer.bytes(keyBytes(start))
+    const view = new DataView(new ArrayBuffer(counts.byteLength))
+    for (let at = 0; at < counts.length; at++) view.setFloat32(4 * at, counts[at]!, true)
+    return writer.bytes(new Uint8Array(view.buffer)).finish()
+  }
+
+  /** @throws StorageError('corruption') */
+  static decode(bytes: Uint8Array): HeatColumn {
+    const reader = new ByteReader(bytes, 'a column of the heat map', 'varint')
+    const must = (isSo: boolean, what: string): void => {
+      if (!isSo) throw new StorageError('corruption', `a column of the heat map must have ${what}`)
+    }
+    reader.version(1)
+    const period = { atMs: reader.uint(), ms: reader.uint(), coveredMs: reader.uint() }
+    const starts: string[] = []
+    for (let left = reader.uint(); left > 0; left--) {
+      const start = keyText(reader.bytes())
+      must(starts.length === 0 ? start === '' : start > starts.at(-1)!, 'keys that ascend from the empty one')
+      starts.push(start)
+    }
+    const packed = reader.bytes()
+    reader.end()
+    must(starts.length > 0 && packed.length === 4 * width * starts.length, `${width} counts for each key`)
+    const view = new DataView(packed.buffer, packed.byteOffset)
+    const counts = new Float32Array(width * starts.length).map((_, at) => view.getFloat32(4 * at, true))
+    must(counts.every(count => count >= 0 && count < Infinity), 'finite counts from 0 on')
+    return new HeatColumn(period, starts, counts)
+  }
+}

@@ -1,0 +1,56 @@
+import { measures } from '../../../common/traffic.js'
+import type { Measure } from '../../../common/traffic.js'
+import type { RegionTree } from '../region-tree.js'
+import type { HeatColumn } from './heat-column.js'
+import { coveredMsOf, floorTo, minuteMs, stepMs, stepsKeptMs } from './heat-history.js'
+import type { HeatHistory } from './heat-history.js'
+
+export interface HeatWindow {
+  readonly measure: Measure
+  /** start < end, as key-text.ts has them. */
+  readonly start: string
+  readonly end: string
+  /** An hour apart at most. */
+  readonly fromMs: number
+  readonly toMs: number
+  readonly rowsMax: number
+}
+
+export interface HeatMatrix {
+  /** One more than there are rows. */
+  readonly borders: readonly string[]
+  readonly fromMs: number
+  readonly columnMs: number
+  /** `coveredMs` 0: a gap. */
+  readonly columns: readonly { readonly coveredMs: number; readonly counts: readonly number[] }[]
+}
+
+/** Keys by time, in steps if the window is recent enough, else in minutes. Its cost does not grow with the number of regions. */
+export function heatMatrix(history: HeatHistory, tree: RegionTree, window: HeatWindow): HeatMatrix {
+  const columnMs = window.fromMs >= history.untilMs - stepsKeptMs ? stepMs : minuteMs
+  const fromMs = floorTo(window.fromMs, columnMs)
+  const length = Math.ceil((window.toMs - fromMs) / columnMs)
+  const periods = Array.from({ length }, (_, at) => history.columnsOf(fromMs + at * columnMs, columnMs))
+  const borders = bordersOf(tree, periods.flat(), window)
+  const columns = periods.map(parts => {
+    const counts = new Array<number>(borders.length - 1).fill(0)
+    for (const part of parts) part.project(borders, measures.indexOf(window.measure)).forEach((count, row) => { counts[row]! += count })
+    return { coveredMs: coveredMsOf(parts), counts }
+  })
+  return { borders, fromMs, columnMs, columns }
+}
+
+/** Rows have equally many of today's regions. Where there is room, borders that merges have removed are shown as well. */
+function bordersOf(tree: RegionTree, columns: readonly HeatColumn[], { start, end, rowsMax }: HeatWindow): readonly string[] {
+  const present = new Set([start, ...tree.sample(start, end, rowsMax).slice(1).map(({ first }) => first.start)])
+  const room = rowsMax - present.size
+  const past = new Set<string>()
+  for (const column of room > 0 ? columns : []) {
+    const inside = column.starts.slice(column.spanAt(start) + 1, column.spanAt(end) + 1)
+    for (const key of thinned(inside, rowsMax)) if (key !== end && !present.has(key)) past.add(key)
+  }
+  return [...present, ...thinned([...past].sort(), room), end].sort()
+}
+
+const thinned = (keys: readonly string[], length: number): readonly string[] =>
+  keys.length <= length ? keys : Array.from({ length }, (_, at) => keys[Math.floor(at * keys.length / length)]!)

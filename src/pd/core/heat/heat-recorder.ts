@@ -1,0 +1,114 @@
+import type { RegionId, StoreId } from '../../../common/ids.js'
+import { rowLength, sampleRows } from '../../../common/traffic.js'
+import type { Counts, Traffic } from '../../../common/traffic.js'
+import { afterAllKeys } from '../key-text.js'
+import type { RegionRecord } from '../region-record.js'
+import type { RegionTree } from '../region-tree.js'
+import { HeatColumn } from './heat-column.js'
+import type { HeatSpan } from './heat-column.js'
+import { floorTo, spansMax, stepMs } from './heat-history.js'
+import type { HeatHistory } from './heat-history.js'
+
+/** A step waits so long for the heartbeats that tell of its end, which come every 5 s. What is later still is booked on the next. */
+const graceMs = 6_000
+/** With more regions than `spansMax`, so many rows are taken of one round of heartbeats, and no fewer than `storeRowsMin` of each. */
+const roundRowsMax = 8_192
+const storeRowsMin = 8
+
+interface OpenSpan extends HeatSpan {
+  readonly version: number
+  readonly counts: Counts
+}
+
+/** A step that reports still add to. */
+class OpenStep {
+  readonly #latest = new Map<RegionId, OpenSpan>()
+  spans: HeatSpan[] = []
+
+  countsOf({ regionId, version, start, end }: RegionRecord): Counts {
+    let span = this.#latest.get(regionId)
+    if (span?.version === version) return span.counts
+    if (this.spans.length >= 2 * spansMax) {
+      this.spans = HeatColumn.of({ atMs: 0, ms: 0, coveredMs: 0 }, this.spans).coarsened(spansMax / 2).spans()
+      this.#latest.clear()
+    }
+    this.#latest.set(regionId, span = { start, end: end || afterAllKeys, version, counts: [0, 0, 0, 0] })
+    this.spans.push(span)
+    return span.counts
+  }
+}
+
+export interface HeatSource {
+  readonly tree: () => RegionTree
+  readonly storeCount: () => number
+  /** The clock of timestamps. */
+  readonly nowMs: () => number
+}
+
+/**
+ * Makes columns of what stores report, for one leadership of PD. A request is counted by the store that served it and booked on keys, so
+ * neither a new leader of the region nor a split loses or doubles it. Regions that nobody asks cost nothing.
+ */
+export class HeatRecorder {
+  readonly #source: HeatSource
+  readonly #sinceMs: number
+  /** By their beginning. */
+  readonly #open = new Map<number, OpenStep>()
+  #openFromMs: number
+  readonly #lastReports = new Map<StoreId, { readonly id: string; readonly atMs: number }>()
+
+  constructor(readonly history: HeatHistory, source: HeatSource) {
+    this.#source = source
+    this.#sinceMs = Math.max(source.nowMs(), history.untilMs)
+    this.#openFromMs = floorTo(this.#sinceMs, stepMs)
+  }
+
+  get nowMs(): number { return this.#source.nowMs() }
+
+  /** When the store last reported that it has served something. */
+  busyAtMs(store: StoreId): number { return this.#lastReports.get(store)?.atMs ?? -Infinity }
+
+  /** The report is spread evenly over its time; the part from before this leadership is left out. */
+  heard(store: StoreId, incarnation: number, traffic: Traffic): void {
+    const id = `${incarnation}/${traffic.sequence}`
+    if (this.#lastReports.get(store)?.id === id) return
+    const { nowMs } = this
+    this.#lastReports.set(store, { id, atMs: nowMs })
+    this.#seal(nowMs)
+    const tree = this.#source.tree()
+    const rows = sampleRows(traffic, tree.size <= spansMax ? spansMax : Math.max(storeRowsMin, roundRowsMax / this.#source.storeCount()))
+    const ms = Math.max(1, traffic.ms)
+    for (let fromMs = Math.max(nowMs - ms, this.#sinceMs); fromMs < nowMs;) {
+      const atMs = Math.max(this.#openFromMs, floorTo(fromMs, stepMs))
+      const toMs = Math.min(nowMs, atMs + stepMs)
+      this.#book(atMs, tree, rows, (toMs - fromMs) / ms)
+      fromMs = toMs
+    }
+  }
+
+  #book(atMs: number, tree: RegionTree, rows: readonly number[], share: number): void {
+    const step = this.#open.get(atMs) ?? new OpenStep()
+    this.#open.set(atMs, step)
+    for (let at = 0; at + rowLength <= rows.length; at += rowLength) {
+      const region = tree.byId(rows[at] as RegionId)
+      if (region === undefined) continue
+      const counts = step.countsOf(region)
+      for (let field = 1; field < rowLength; field++) counts[field - 1]! += share * rows[at + field]!
+    }
+  }
+
+  onTick(): void { this.#seal(this.nowMs) }
+
+  #seal(nowMs: number): void {
+    while (this.#openFromMs + stepMs + graceMs <= nowMs) {
+      const atMs = this.#openFromMs
+      const coveredMs = Math.min(stepMs, atMs + stepMs - this.#sinceMs)
+      this.history.add(HeatColumn.of({ atMs, ms: stepMs, coveredMs }, this.#open.get(atMs)?.spans ?? []))
+      this.#open.delete(atMs)
+      // Time that the process has slept through is a gap.
+      this.#openFromMs = Math.min(...this.#open.keys(), floorTo(nowMs - graceMs, stepMs))
+    }
+  }
+
+  forget(store: StoreId): void { this.#lastReports.delete(store) }
+}
