@@ -66,6 +66,8 @@ export function parseSchemas(texts) {
       } else schema.rpcs.push(...parseRpcs(body, where))
     }
   }
+  const twice = schema.rpcs.filter(rpc => schema.rpcs.some(other => other !== rpc && other.kind === rpc.kind))
+  if (twice.length > 0) throw new Error(`each rpc needs a kind of its own: ${twice.map(rpc => `${rpc.name} has ${rpc.kind}`).join(', ')}`)
   layOutStructs(schema)
   return schema
 }
