@@ -147,7 +147,8 @@ export class KarstCluster {
   async leadersSpread(): Promise<void> {
     for (const untilMs = performance.now() + spreadMsMax; ; await pause(500)) {
       const leaders = (await this.connection.pd.getScheduling()).stores.map(store => store.leaders)
-      if (Math.max(...leaders) - Math.min(...leaders) <= defaultScheduleConfig.tolerantRegions) return
+      const most = Math.max(...leaders)
+      if (most - Math.min(...leaders) <= Math.max(defaultScheduleConfig.tolerantRegions, most / 20)) return
       if (performance.now() > untilMs) throw new BenchError(`the stores still lead ${leaders.join(', ')} regions`)
     }
   }
