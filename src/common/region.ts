@@ -73,7 +73,7 @@ export function epochIsStale(left: Epoch, right: Epoch): boolean {
   return left.confVer < right.confVer || left.version < right.version
 }
 
-export function peerOnStore(region: Region, storeId: StoreId): PeerRef | undefined {
+export function peerOnStore(region: Pick<Region, 'peers'>, storeId: StoreId): PeerRef | undefined {
   return region.peers.find(peer => peer.storeId === storeId)
 }
 

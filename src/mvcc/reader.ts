@@ -5,6 +5,7 @@ import type { Ts } from '../common/ids.js'
 import type { KeyError } from '../common/key-error.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import { isTsZeroAt, readTs, tsBytes, tsMax, tsZero } from '../common/ts-codec.js'
+import { readBigU32 } from '../common/u32.js'
 import { Cf } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { KeyWalk } from './key-walk.js'
@@ -147,7 +148,7 @@ class KeyReader {
     const at = lastChangeAt(row.value)
     if (at >= 0) {
       if (isTsZeroAt(row.value, at)) return undefined
-      const versions = new DataView(row.value.buffer, row.value.byteOffset).getUint32(at + tsBytes)
+      const versions = readBigU32(row.value, at + tsBytes)
       if (versions >= lastChangeJumpMin) {
         const key = versionKeyOfBytes(engineKey, row.value, at)
         const value = this.source.get(Cf.Write, key)

@@ -29,12 +29,14 @@ const waitersMax = 65_536
 const waitMsMax = 20_000
 const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions wait for locks', backoffMs: 100 })
 
+const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
+
 /** Locks for statements: who meets a lock waits for it, as long as the client does, unless that would be for ever. */
 export class LockRequests {
   readonly #env: Env
   readonly #waits: LockWaits
   readonly #reports: WaitReports
-  /** By start timestamp. */
+  /** By start timestamp and key. */
   readonly #open = new Map<string, Set<Open>>()
 
   constructor(env: Env, waits: LockWaits, reports: WaitReports) {
@@ -46,12 +48,13 @@ export class LockRequests {
   /** @param acquire  tries once */
   run(request: Request, acquire: (done: Done, isWoken: boolean) => void, done: Done): void {
     const open: Open = { request, untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax), waiter: undefined }
-    const txn = String(request.startTs)
-    const ofTxn = this.#open.get(txn) ?? new Set()
-    this.#open.set(txn, ofTxn.add(open))
+    const names = request.keys.map(({ key }) => nameOf(request.startTs, key))
+    for (const name of names) this.#open.set(name, (this.#open.get(name) ?? new Set<Open>()).add(open))
     const answer: Done = result => {
-      ofTxn.delete(open)
-      if (ofTxn.size === 0) this.#open.delete(txn)
+      for (const name of names) {
+        const others = this.#open.get(name)
+        if (others?.delete(open) === true && others.size === 0) this.#open.delete(name)
+      }
       done(result)
     }
     const attempt = (wokenFor: Uint8Array | undefined): void => {
@@ -73,13 +76,14 @@ export class LockRequests {
    * for nobody; those with the scheduler are in front of it. Who wants a lock after all asks again.
    */
   giveUp(startTs: Ts, keys: readonly Uint8Array[]): void {
-    const ofTxn = this.#open.get(String(startTs))
-    if (ofTxn === undefined) return
-    const given = new Set(keys.map(textKey))
-    for (const open of ofTxn) {
-      if (!open.request.keys.some(({ key }) => given.has(textKey(key)))) continue
-      open.untilMs = 0
-      if (open.waiter !== undefined && this.#waits.cancel(open.waiter)) open.waiter.resume('late')
+    if (this.#open.size === 0) return
+    for (const name of keys.map(key => nameOf(startTs, key))) {
+      const given = this.#open.get(name) ?? []
+      this.#open.delete(name)
+      for (const open of given) {
+        open.untilMs = 0
+        if (open.waiter !== undefined && this.#waits.cancel(open.waiter)) open.waiter.resume('late')
+      }
     }
   }
 

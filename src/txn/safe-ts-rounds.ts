@@ -1,6 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
-import { haveMajority } from '../common/region.js'
+import { haveMajority, peerOnStore } from '../common/region.js'
 import type { PeerRef, Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
 import { sampleOf } from '../mvcc/lock-index.js'
@@ -46,8 +46,6 @@ interface Told {
   /** Stores that have heard of a newer term, or have no replica. */
   doubts: Set<StoreId> | undefined
 }
-
-const isAmong = (peers: readonly PeerRef[], storeId: StoreId): boolean => peers.some(peer => peer.storeId === storeId)
 
 interface Measured {
   readonly led: LedRegion
@@ -111,7 +109,7 @@ export class SafeTsRounds implements RegionObserver {
   onMembers({ regionId, peers }: Region): void {
     const told = this.#told.get(regionId)
     if (told === undefined) return
-    this.#tell(told.peers.filter(({ storeId }) => !isAmong(peers, storeId)), this.#closed(told.change))
+    this.#tell(told.peers.filter(({ storeId }) => peerOnStore({ peers }, storeId) === undefined), this.#closed(told.change))
     told.peers = peers
     this.#tell(peers, told.change)
   }
@@ -195,7 +193,7 @@ export class SafeTsRounds implements RegionObserver {
       stream.isNew = false
       stream.changes.clear()
       for (const { led, change } of this.#told.values()) {
-        if (isAmong(led.region.peers, storeId)) stream.changes.set(change.regionId, change)
+        if (peerOnStore(led.region, storeId) !== undefined) stream.changes.set(change.regionId, change)
       }
     }
     const changes = stream.changes.size <= changesMax ? [...stream.changes.values()] : [...stream.changes.values()].slice(0, changesMax)
@@ -209,7 +207,7 @@ export class SafeTsRounds implements RegionObserver {
   /** It is asked again with each round: its replica may only be on its way. */
   #doubt(storeId: StoreId, regionId: RegionId): void {
     const told = this.#told.get(regionId)
-    if (told === undefined || !isAmong(told.peers, storeId)) return
+    if (told === undefined || peerOnStore(told, storeId) === undefined) return
     told.doubts ??= new Set()
     told.doubts.add(storeId)
     this.#streams.get(storeId)?.changes.set(regionId, told.change)

@@ -51,7 +51,7 @@ t.test('who asks to wait for seven weeks has given its place back within half a 
   const waits = new LockWaits(env)
   const reports = { begin: () => {}, end: () => {} } as unknown as WaitReports
   const locked = { kind: 'Locked', lock: { key: utf8('row'), lockVersion: ts(1n) } } as KeyError
-  const request = { context: { regionId: regionId(1) }, startTs: ts(2n), waitMs: 2 ** 32 - 1 } as unknown as Requests['KvPessimisticLock']
+  const request = { context: { regionId: regionId(1) }, startTs: ts(2n), keys: [], waitMs: 2 ** 32 - 1 } as unknown as Requests['KvPessimisticLock']
   const answers: unknown[] = []
   new LockRequests(env, waits, reports).run(request, done => { done(ok(err([locked]))) }, result => { answers.push(result) })
   t.equal(waits.count, 1)
