@@ -1,5 +1,5 @@
 /**
- * Little-endian u32 without a DataView, which costs more than all else where there are few of them: the bytes of a short array have to
+ * Little-endian numbers without a DataView of their own, which costs more than all else where there are few of them: the bytes of a short array have to
  * leave V8's own heap for it.
  */
 export function writeU32(target: Uint8Array, at: number, value: number): number {
@@ -31,3 +31,17 @@ export function writeBigU32(target: Uint8Array, at: number, value: number): numb
 
 export const readBigU32 = (source: Uint8Array, at: number): number =>
   ((source[at]! << 24) | (source[at + 1]! << 16) | (source[at + 2]! << 8) | source[at + 3]!) >>> 0
+
+const float = new DataView(new ArrayBuffer(8))
+
+/** Little-endian. @returns the position behind it */
+export function writeF64(target: Uint8Array, at: number, value: number): number {
+  float.setFloat64(0, value, true)
+  return writeU32(target, writeU32(target, at, float.getUint32(0, true)), float.getUint32(4, true))
+}
+
+export function readF64(source: Uint8Array, at: number): number {
+  float.setUint32(0, readU32(source, at), true)
+  float.setUint32(4, readU32(source, at + 4), true)
+  return float.getFloat64(0, true)
+}

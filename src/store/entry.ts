@@ -4,6 +4,7 @@ import { StorageError } from '../common/errors.js'
 import { peerId, regionId } from '../common/ids.js'
 import { readPeer, writePeer } from '../common/region-codec.js'
 import type { Epoch, PeerRef } from '../common/region.js'
+import { readF64, readU32, writeF64, writeU32 } from '../common/u32.js'
 import { BatchOp } from '../engine/api.js'
 import { EntryType } from '../raft/types.js'
 import type { Entry } from '../raft/types.js'
@@ -35,22 +36,18 @@ export interface EntryHeader {
 
 /** Writes the header over the first bytes of `target`. */
 export function writeEntryHeader(target: Uint8Array, header: EntryHeader): void {
-  const view = new DataView(target.buffer, target.byteOffset, target.length)
-  view.setUint8(0, header.kind)
-  view.setUint8(1, header.flags)
-  view.setUint16(2, header.requests, true)
-  view.setUint32(4, header.epoch.confVer, true)
-  view.setUint32(8, header.epoch.version, true)
-  view.setFloat64(12, header.wallMs, true)
+  writeU32(target, 0, header.kind | header.flags << 8 | header.requests << 16)
+  writeU32(target, 4, header.epoch.confVer)
+  writeU32(target, 8, header.epoch.version)
+  writeF64(target, 12, header.wallMs)
 }
 
 /** @throws StorageError('corruption') */
 export function readEntryHeader(data: Uint8Array): EntryHeader {
   if (data.length < entryHeaderBytes) throw new StorageError('corruption', 'raft entry shorter than its header')
-  const view = new DataView(data.buffer, data.byteOffset, data.length)
   return {
-    kind: view.getUint8(0), flags: view.getUint8(1), requests: view.getUint16(2, true),
-    epoch: { confVer: view.getUint32(4, true), version: view.getUint32(8, true) }, wallMs: view.getFloat64(12, true),
+    kind: data[0]!, flags: data[1]!, requests: readU32(data, 0) >>> 16,
+    epoch: { confVer: readU32(data, 4), version: readU32(data, 8) }, wallMs: readF64(data, 12),
   }
 }
 
@@ -64,11 +61,10 @@ export type RequestKind = 'plain' | 'ranges' | 'conditional'
 export function requestKind(records: Uint8Array): RequestKind {
   let at = 0
   let kind: RequestKind = 'plain'
-  const view = new DataView(records.buffer, records.byteOffset, records.length)
   while (at < records.length) {
     if (records[at]! > BatchOp.DeleteRange) return 'conditional'
     if (records[at] === BatchOp.DeleteRange) kind = 'ranges'
-    at += 12 + view.getUint32(at + 4, true) + view.getUint32(at + 8, true)
+    at += 12 + readU32(records, at + 4) + readU32(records, at + 8)
   }
   return kind
 }

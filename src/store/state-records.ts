@@ -6,6 +6,7 @@ import type { LogIndex, PeerId, RegionId, Term, Ts } from '../common/ids.js'
 import { readRegion, writeRegion } from '../common/region-codec.js'
 import type { Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
+import { writeBigU32, writeF64 } from '../common/u32.js'
 import { noMerges, readMergeFacts, writeMergeFacts } from './merge-records.js'
 import type { MergeFacts } from './merge-records.js'
 
@@ -73,10 +74,9 @@ const mergePrefix = 3
 
 function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {
   const key = new Uint8Array(10)
-  const view = new DataView(key.buffer)
   key[0] = prefix
-  view.setUint32(1, Math.floor(id / 2 ** 32))
-  view.setUint32(5, id % 2 ** 32)
+  writeBigU32(key, 1, Math.floor(id / 2 ** 32))
+  writeBigU32(key, 5, id % 2 ** 32)
   key[9] = kind
   return key
 }
@@ -99,9 +99,7 @@ export function decodeRaftKey(key: Uint8Array): { readonly regionId: RegionId; r
 
 export function encodeApplyState(state: ApplyState): Uint8Array {
   const bytes = new Uint8Array(16)
-  const view = new DataView(bytes.buffer)
-  view.setFloat64(0, state.index, true)
-  view.setFloat64(8, state.term, true)
+  writeF64(bytes, writeF64(bytes, 0, state.index), state.term)
   return bytes
 }
 
