@@ -63,6 +63,7 @@ const sentences: Readonly<Record<string, string>> = {
   process_resident_memory_bytes: 'Resident memory of this process.',
   process_uptime_seconds: 'Seconds since this process started.',
   raft_appends_refused_disk_full_total: 'Messages with entries that were not taken because the disk here is nearly full.',
+  raft_elections_waiting: 'Replicas without a leader that wait for their turn to campaign. If it stays, look for stores that are down.',
   raft_elections_total: 'Elections of regions that were won here.',
   raft_log_appends_total: 'Appends to the raft log, each for all regions of a turn.',
   raft_log_disk_bytes: 'Bytes of the raft log on disk.',

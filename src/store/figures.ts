@@ -50,7 +50,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     raft_messages_received_total: counters.messagesIn,
     raft_messages_refused_total: counters.messagesRefused, store_parked_votes: lifecycle.parkedCount,
     raft_messages_sent_total: counters.messagesOut, region_splits_total: counters.splits, region_merges_total: counters.merges,
-    raft_elections_total: counters.elections, snapshots_sent_total: counters.snapshotsSent,
+    raft_elections_waiting: shared.elections.waiting, raft_elections_total: counters.elections, snapshots_sent_total: counters.snapshotsSent,
     snapshots_received_total: counters.snapshotsReceived, snapshots_failed_total: counters.snapshotsFailed,
     store_entries_applied_total: applier.entriesApplied, store_regions: peers.size, store_leaders: countOf(peers, peer => peer.isLeader),
     store_regions_salvaged_total: counters.salvaged,

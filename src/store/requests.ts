@@ -35,7 +35,10 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
   if (context.peerId !== 0 && context.peerId !== peer.peerId) {
     return err({ kind: 'MismatchPeerId', requestPeerId: context.peerId, storePeerId: peer.peerId })
   }
-  if (mustLead && !peer.isLeader) return err(peer.notLeader())
+  if (mustLead && !peer.isLeader) {
+    shared.elections.askedFor(peer)
+    return err(peer.notLeader())
+  }
   // A raft snapshot that is being written has no whole rows yet.
   if (region === undefined || peer.isInstalling) return err({ kind: 'RegionNotInitialized', regionId: context.regionId })
   if (extras !== undefined && extras.term !== 0 && extras.term !== peer.node.term) return err({ kind: 'StaleCommand' })

@@ -10,6 +10,7 @@ import type { Feature } from '../wire/features.js'
 import type { StoreConfig, StoreDependencies } from './api.js'
 import { Applier } from './applier.js'
 import type { ChildFate } from './applier.js'
+import { Elections } from './elections.js'
 import type { Peer } from './peer.js'
 import { LatencyWatch } from './latency-watch.js'
 import { Observers } from './observers.js'
@@ -75,6 +76,7 @@ export class StoreShared {
   readonly grown = new Set<Peer>()
   /** Peers that are gone, whose rows are being deleted: their ranges stay taken until then. */
   readonly leaving = new Set<RegionId>()
+  readonly elections = new Elections()
   readonly table = new RegionTable()
   readonly observers = new Observers(this)
   readonly ledger = new WriteLedger()

@@ -13,7 +13,6 @@ import { storeConfigMistakes, storeLimits } from './config.js'
 import { DiskWatch } from './disk-watch.js'
 import { ExpirySweeper } from './expiry-sweeper.js'
 import { peerInfo, storeFigures, storeStats } from './figures.js'
-import { pendingPeersOf } from './followers.js'
 import { HandOver } from './hand-over.js'
 import { Hibernation } from './hibernation.js'
 import { watchForHungDisk } from './hung-disk.js'
@@ -27,6 +26,7 @@ import { Merges } from './merges.js'
 import { Operators } from './operators.js'
 import { Peer } from './peer.js'
 import type { PeerContext } from './peer.js'
+import { PeerTicks } from './peer-ticks.js'
 import { Quarantine } from './quarantine.js'
 import { Recovery, writeFirstRegion } from './recovery.js'
 import { RegionBeats } from './region-beats.js'
@@ -69,6 +69,7 @@ class Store implements StoreApi {
   readonly #sender: SnapshotSender
   readonly #receiver: SnapshotReceiver
   readonly #installer: SnapshotInstaller
+  readonly #ticks: PeerTicks
   readonly #logGc: LogGc
   readonly #sweeper: ExpirySweeper | undefined
   readonly #versions: VersionCollector | undefined
@@ -127,6 +128,10 @@ class Store implements StoreApi {
     })
     this.checks = new CheckPoints(shared, this.#turn)
     this.salvage = new Salvage({ shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer })
+    this.#ticks = new PeerTicks({
+      shared, turn: this.#turn, hibernation: this.#hibernation, quarantine: this.#quarantine, beats: this.#beats,
+      lifecycle: this.#lifecycle,
+    })
     this.#logGc = new LogGc(shared)
     const ofSweeper = { markDirty: (peer: Peer) => { this.#turn.markDirty(peer) }, isBusy: () => this.isBusy }
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
@@ -226,36 +231,8 @@ class Store implements StoreApi {
     if (this.#shared.ledger.count > 0 || this.#pressure.refusal !== undefined || this.#turn.pump.pendingBytes > 0) {
       this.#pressure.look(this.#turn.pump.pendingBytes, this.#shared.engine.stats())
     }
-    const now = this.#shared.env.clock.monotonicMs()
-    this.#shared.timetable.next(peer => { this.#look(peer, now) })
+    this.#ticks.next()
     return this.#pressure.refusal !== undefined
-  }
-
-  #look(peer: Peer, now: number): void {
-    this.#shared.counters.regionTicks++
-    peer.tick(now)
-    if (peer.isLeader) this.#hibernation.look(peer, now)
-    if (peer.isStuck) this.#quarantine.treat(peer)
-    // A replica has caught up: PD's next step waits for that.
-    if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) this.#beats.changed(peer)
-    if (now - peer.lastPatrolMs >= storeLimits.patrolMs) this.#patrolPeer(peer, now)
-    if (peer.hasWork) this.#turn.markDirty(peer)
-  }
-
-  /** Nothing waits for ever, and whoever hears of no leader for long asks PD whether it is still a member. */
-  #patrolPeer(peer: Peer, now: number): void {
-    const { deps, timetable } = this.#shared
-    peer.lastPatrolMs = now
-    peer.pending.timeOut('not applied in time', this.#turn.answers, now - storeLimits.requestTimeoutMs)
-    peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
-    if (!peer.driver.rounds.isEmpty) this.#turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
-    else if (!peer.awaiting.isEmpty) this.#turn.refuseReads(peer, now - storeLimits.replicaWaitMsMax)
-    if (this.#turn.answers.length > 0) this.#turn.schedule()
-    if (!peer.isStale) return
-    peer.heardTick = timetable.ticks.now
-    deps.pd.getRegionById(peer.regionId, region => {
-      this.#shared.guarded(() => { this.#lifecycle.onVerdict(peer, region) })
-    })
   }
 
   #patrol(): void {

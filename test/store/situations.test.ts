@@ -303,3 +303,24 @@ t.test('only a demoted leader knows that the joint configuration was left, and i
   t.ok(stores.world.until(() => isLedAs(stores, ({ peers }) => !isJoint(peers)), 10_000))
   t.end()
 })
+
+t.test('a store with 2,000 sleeping leaders dies: elections come in bounded waves, hardly one twice, and the leaders are spread', t => {
+  const stores = new Stores(3)
+  for (const prefix of 'abcdefghij') {
+    stores.on(1).store!.splitRegion(stores.context(stores.region()), names(prefix, 200).map(utf8), () => {})
+    stores.world.runFor(200)
+  }
+  stores.sleep()
+  const campaigns = new Map<number, number>()
+  stores.onSend = ({ from, to, message }) => {
+    const tick = Math.floor(stores.world.nowMs / 100)
+    if (message.type === MessageType.PreVote && from.storeId === 2 && to.storeId === 3) campaigns.set(tick, (campaigns.get(tick) ?? 0) + 1)
+  }
+  stores.kill(stores.on(1))
+  stores.world.runFor(3_000)
+  const led = [2, 3].map(store => stores.on(store).store!.stats().leaderCount)
+  t.equal(led[0]! + led[1]!, 2_001)
+  t.ok(Math.min(...led) > 800, led.join())
+  t.ok(Math.max(...campaigns.values()) <= 256, [...campaigns.values()].join())
+  t.end()
+})
