@@ -83,8 +83,8 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
   const other = from.id !== raft.id
   if (maybeCommit(raft)) {
     releasePendingReads(raft)
-    broadcastAppend(raft)
-  } else if (other && from.canBumpCommit(raft.log.committed)) {
+    if (!raft.defersCommits) broadcastAppend(raft)
+  } else if (other && !raft.defersCommits && from.canBumpCommit(raft.log.committed)) {
     sendAppend(raft, from)
   }
   if (!other) return

@@ -82,6 +82,8 @@ export class Raft {
   heartbeatSince: number
   /** As configured, unless the owner of a quiet leader asks for fewer. */
   heartbeatTicks: number
+  /** See RawNode.deferCommits. */
+  defersCommits = false
   randomizedElectionTicks = 0
   /** Strict guard only: (pre-)votes are refused before this tick. */
   guardUntil = 0

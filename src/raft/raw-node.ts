@@ -222,6 +222,12 @@ export class RawNode {
     this.#raft.heartbeatTicks = ticks
   }
 
+  /**
+   * For who expects more entries soon: followers hear of a commit with the next append or heartbeat, not by a message of its own
+   * (raft-rs: skip_bcast_commit).
+   */
+  deferCommits(isDeferred: boolean): void { this.#raft.defersCommits = isDeferred }
+
   status(): Status { return statusOf(this.#raft) }
 
   /** Cheap; allocates nothing. */

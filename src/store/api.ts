@@ -187,6 +187,8 @@ export interface RegionView {
   ended(readTs?: Ts): ServerError | undefined
   /** A client's read is answered with so many bytes: for the heat map. */
   countRead(bytes: number): void
+  /** `visibleIndex`, for a follower that will wait for it: followers hear of commits at once from now on. */
+  indexForReplica(): LogIndex
   readonly region: Region
   /** The reader has everything up to this entry; perhaps some more. */
   readonly visibleIndex: LogIndex

@@ -34,6 +34,7 @@ export class LoadSplits {
     for (const peer of this.#shared.asked) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
       const key = peer.load?.endSecond(splitRequestsMin, splitDetectSeconds)
+      peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming === true)
       if (key !== undefined) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {
         peer.load = undefined

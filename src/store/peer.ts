@@ -380,9 +380,8 @@ export class Peer {
     return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
   }
 
-  #propose(
-    run: () => 'ok' | 'dropped' | 'refused', writes: readonly QueuedWrite[], admin: AdminDone | undefined,
-  ): boolean {
+  #propose(run: () => 'ok' | 'dropped' | 'refused', writes: readonly QueuedWrite[], admin: AdminDone | undefined): boolean {
+    if (writes.length === 0) this.node.deferCommits(false)
     const before = this.node.lastIndex
     if (run() !== 'ok' || this.node.lastIndex !== before + 1) return false
     const proposedAtMs = this.driver.now()

@@ -8,6 +8,8 @@ const samplesMax = 20
 const imbalanceMax = 0.25
 /** The flow is the average of so many seconds. */
 const flowSeconds = 5
+/** A second. */
+const streamWritesMin = 20
 
 /**
  * What is asked of one region that is led here: how often, and where. A region that is asked too much for long is cut where about half of
@@ -20,6 +22,7 @@ export class RegionLoad {
   perSecond = 0
   /** How many seconds in a row there were too many. */
   #hotSeconds = 0
+  #replicaReadSeconds = 0
   #sampled: Uint8Array[] = []
   readonly #keys: Uint8Array[] = []
   /** Since the region was first asked, and as that was at the end of each of the last seconds. */
@@ -48,6 +51,7 @@ export class RegionLoad {
   endSecond(hotMin: number, secondsMin: number): Uint8Array | undefined {
     this.perSecond = this.#requests
     this.#requests = 0
+    if (this.#replicaReadSeconds > 0) this.#replicaReadSeconds--
     const sampled = this.#sampled
     this.#sampled = []
     if (this.perSecond < hotMin) {
@@ -70,6 +74,11 @@ export class RegionLoad {
     this.flow = { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
   }
 
+  /** A follower has asked which entry it needs for a read. */
+  onReplicaRead(): void { this.#replicaReadSeconds = flowSeconds }
+
+  /** The next write comes within milliseconds, and no follower waits to hear of a commit. */
+  get isStreaming(): boolean { return Math.min(this.flow.writes, this.perSecond) >= streamWritesMin && this.#replicaReadSeconds === 0 }
   get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }
 }
 

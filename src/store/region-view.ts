@@ -39,6 +39,12 @@ export class PeerView implements RegionView {
   get reader(): EngineReader { return this.#source.reader }
   get visibleIndex(): LogIndex { return this.#peer.state!.visibleIndex }
 
+  indexForReplica(): LogIndex {
+    this.#peer.load?.onReplicaRead()
+    this.#peer.node.deferCommits(false)
+    return this.visibleIndex
+  }
+
   pin(wish: PinWish): Result<Pin, ServerError> {
     const { pins } = this.#source.shared
     return pins.take(this.region, this.visibleIndex, this.#timeoutMs === 0 ? wish : { forMs: this.#timeoutMs, ...wish })

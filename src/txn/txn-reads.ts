@@ -108,7 +108,7 @@ export class TxnReads {
       if (!viewed.ok) return respond(viewed)
       const blocked = reads.map((read, at) => ({ at, errors: this.#blockedFor(read, viewed.value.region) }))
         .filter(({ errors }) => errors.length > 0)
-      respond(ok({ index: viewed.value.visibleIndex, blocked }))
+      respond(ok({ index: viewed.value.indexForReplica(), blocked }))
     })
   }
 

@@ -145,7 +145,8 @@ export class FakeStore implements RegionStore {
     const pin = (): never => { throw new Error('nobody asks for one') }
     if (!region.ok) return done(region)
     done(ok({
-      reader, pin, ended: () => this.ended, region: region.value, term: term(1), visibleIndex: logIndex(1), nowMs, failed: this.#failed, countRead: () => {},
+      reader, pin, ended: () => this.ended, region: region.value, term: term(1), visibleIndex: logIndex(1),
+      indexForReplica: () => logIndex(1), nowMs, failed: this.#failed, countRead: () => {},
     }))
   }
 

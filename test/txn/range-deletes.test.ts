@@ -85,6 +85,7 @@ class SlowDisk {
   #cold(view: RegionView): RegionView {
     const reader = { tryGet: () => 'cold', tryScan: () => 'cold' } as unknown as EngineReader
     return {
+      indexForReplica: () => view.indexForReplica(),
       region: view.region, term: view.term, visibleIndex: view.visibleIndex, nowMs: view.nowMs, reader,
       ended: at => view.ended(at), failed: (...failure) => view.failed(...failure), countRead: () => {},
       pin: wish => {

@@ -31,6 +31,7 @@ function viewOf(engine: Engine, pins = new Pins({ env: new FakeEnv(), engine }))
   const failures: StorageError[] = []
   const region = { regionId: regionId(1), startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] }
   return { failures, view: {
+    indexForReplica: () => logIndex(9),
     reader: engine, region, term: term(1), visibleIndex: logIndex(9), nowMs: 0,
     pin: wish => pins.take(region, logIndex(9), wish), countRead: () => {}, ended: readTs => pins.endedSince(0, region, readTs),
     failed: (_, error) => {
