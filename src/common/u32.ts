@@ -1,6 +1,6 @@
 /**
- * Little-endian numbers without a DataView of their own, which costs more than all else where there are few of them: the bytes of a short array have to
- * leave V8's own heap for it.
+ * Little-endian numbers without a DataView of their own, which costs more than all else where there are few of them: the bytes of a
+ * short array have to leave V8's own heap for it.
  */
 export function writeU32(target: Uint8Array, at: number, value: number): number {
   target[at] = value
