@@ -2,6 +2,9 @@ import t from 'tap'
 import { runLoad, type LoadTarget } from '../../bench/load.js'
 import { figuresOf } from '../../bench/figures.js'
 import type { Operation } from '../../bench/workloads.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const next = (): Operation => ({ kind: 'get', key: 'k' })
 const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))

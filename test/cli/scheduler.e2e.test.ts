@@ -2,8 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { karst } from './kit.js'
 import type { Run } from './kit.js'
+
+useSteadyClock()
 
 t.setTimeout(1_200_000)
 

@@ -5,7 +5,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import { wordsOf } from '../../src/cli/kv-txn.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { karst } from './kit.js'
+
+useSteadyClock()
 
 const cluster = await startCluster()
 t.teardown(() => cluster.close())

@@ -1,5 +1,4 @@
 /** Transactions whose writes go to the stores before they are committed. */
-import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import type { Row } from '../../src/common/rows.js'
 import { InvalidArgumentError } from '../../src/client/errors.js'
@@ -8,9 +7,9 @@ import type { LargeTransaction } from '../../src/client/txn/large-transaction.js
 import { seededRandom } from '../raft/random.js'
 import { TxnWorld } from './txn-kit.js'
 
-t.setTimeout(300_000)
 const world = await TxnWorld.start()
-t.teardown(() => world.close())
+const { cluster } = world
+const { test } = cluster
 const client = world.client()
 /** Many flushes of a few rows each. */
 const flushBytes = 2_000
@@ -23,7 +22,7 @@ async function load(txn: LargeTransaction, prefix: string, rows: number, value =
   for (let at = 0; at < rows; at++) await txn.put(name(prefix, at), value + at)
 }
 
-t.test('all of it is seen at once, and nothing before, over regions that are cut meanwhile', async t => {
+test('all of it is seen at once, and nothing before, over regions that are cut meanwhile', async t => {
   const txn = client.beginLarge({ flushBytes })
   await load(txn, 'all', 200)
   await world.split(name('all', 77))
@@ -35,7 +34,7 @@ t.test('all of it is seen at once, and nothing before, over regions that are cut
   await t.rejects(txn.put('all/x', 'late'), new TxnEndedError('committed'))
 })
 
-t.test('it reads what it has written, sent or not, over the snapshot of its beginning: like a plain map', async t => {
+test('it reads what it has written, sent or not, over the snapshot of its beginning: like a plain map', async t => {
   const random = seededRandom(7)
   const model = new Map<string, string>()
   await client.transact(txn => {
@@ -68,7 +67,7 @@ t.test('it reads what it has written, sent or not, over the snapshot of its begi
   t.same(await rowsOf('map'), sorted())
 })
 
-t.test('the same keys in every flush, deleted and written again, while requests come twice and regions are cut and moved', async t => {
+test('the same keys in every flush, deleted and written again, while requests come twice and regions are cut and moved', async t => {
   const restless = world.client(name => name === 'KvFlush' ? 'twice' : 'served')
   const txn = restless.beginLarge({ flushBytes })
   const keys = Array.from({ length: 60 }, (_, at) => name('same', at))
@@ -92,7 +91,7 @@ t.test('the same keys in every flush, deleted and written again, while requests 
   t.same((await client.snapshot().batchGet(keys)).map(text), keys.map(key => model.get(key)))
 })
 
-t.test('rolled back nothing of it was there, and its keys are free', async t => {
+test('rolled back nothing of it was there, and its keys are free', async t => {
   const txn = client.beginLarge({ flushBytes })
   await load(txn, 'back', 200)
   await txn.rollback()
@@ -102,7 +101,7 @@ t.test('rolled back nothing of it was there, and its keys are free', async t => 
   await t.rejects(txn.commit(), new TxnEndedError('rolled back'))
 })
 
-t.test('what somebody else has changed since ends it', async t => {
+test('what somebody else has changed since ends it', async t => {
   const txn = client.beginLarge({ flushBytes })
   await txn.get('race/0000')
   await client.transact(other => { other.put(name('race', 50), 'faster') })
@@ -111,7 +110,7 @@ t.test('what somebody else has changed since ends it', async t => {
   t.notOk(txn.isOpen)
 })
 
-t.test('a client that goes away in the middle leaves all or nothing', async t => {
+test('a client that goes away in the middle leaves all or nothing', async t => {
   const other = world.client()
   const txn = other.beginLarge({ flushBytes, lockTtlMs: 1_000 })
   await load(txn, 'gone', 200)
@@ -121,7 +120,7 @@ t.test('a client that goes away in the middle leaves all or nothing', async t =>
   t.same(await rowsOf('gone'), [`${name('gone', 9)}=free`])
 })
 
-t.test('nothing written is nothing to commit; nonsense is refused', async t => {
+test('nothing written is nothing to commit; nonsense is refused', async t => {
   t.equal(await client.beginLarge().commit(), 0n)
   t.throws(() => client.beginLarge({ flushBytes: 0 }), InvalidArgumentError)
   t.throws(() => client.beginLarge({ lockTtlMs: 10 }), InvalidArgumentError)

@@ -8,6 +8,9 @@ import { toTxnKey } from '../../src/client/txn/keys.js'
 import { tsZero } from '../../src/common/ts-codec.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const lifeMs = 1_500
 const cluster = await startCluster({

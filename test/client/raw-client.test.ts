@@ -1,8 +1,8 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
 import { userKeyOf } from '../../src/rawkv/codec.js'
 import type { Requests } from '../../src/wire/messages.js'
+import { fc } from '../fast-check.js'
 import { FakeCluster, boundary, failure, makeRegion } from './kit.js'
 
 const four = () => new FakeCluster([

@@ -11,6 +11,9 @@ import { noExtras } from '../../src/wire/context.js'
 import { runTxnCheck } from '../../src/verify/txn-run.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { GrpcClient } from '../gateway/grpc-client.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({ storeConfig: { 'server.grpc-addr': anyPort } })

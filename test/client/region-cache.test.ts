@@ -1,10 +1,10 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { compareBytes, emptyBytes } from '../../src/common/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import { epochIsStale, regionContains, regionsOverlap, sameEpoch } from '../../src/common/region.js'
 import type { Region } from '../../src/common/region.js'
 import { RegionCache, Route } from '../../src/client/region-cache.js'
+import { fc } from '../fast-check.js'
 import { makeRegion } from './kit.js'
 
 t.test('the nearest replica: the leader among equals, else each in turn; learners too, and nobody who is suspect', async t => {

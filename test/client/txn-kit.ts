@@ -1,14 +1,14 @@
 import { KarstClient } from '../../src/client/client.js'
 import { utf8 } from '../../src/common/bytes.js'
+import type { Env } from '../../src/common/env.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster, ClusterOptions } from '../../src/server/cluster.js'
 import type { Connection } from '../../src/server/connection.js'
 import { noLog } from '../../src/server/logging.js'
 import type { LogSink } from '../../src/server/logging.js'
-import { openNodeEnv } from '../../src/server/node-env.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../src/transport/api.js'
 import type { RequestContext, RpcName, Requests } from '../../src/wire/messages.js'
+import { SimCluster } from './sim-cluster.js'
+import type { SimClusterOptions } from './sim-cluster.js'
 
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
@@ -18,11 +18,10 @@ export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
-export const pause = (ms: number): Promise<void> => new Promise(resolve => { setTimeout(resolve, ms) })
 export const engineKey = (key: string): Uint8Array => engineKeyOf(utf8(`x\0\0\0${key}`))
 
 class MeddlingChannel implements RpcChannel {
-  constructor(readonly inner: RpcChannel, readonly meddle: Meddle) {}
+  constructor(readonly env: Env, readonly inner: RpcChannel, readonly meddle: Meddle) {}
   get address(): string { return this.inner.address }
   get isConnected(): boolean { return this.inner.isConnected }
   /** It is shared. */
@@ -39,37 +38,35 @@ class MeddlingChannel implements RpcChannel {
     }
     if (fate === 'mute' || fate === 'deaf') {
       if (fate === 'mute') this.inner.send(name, request, { timeoutMs: options.timeoutMs }, () => undefined)
-      const timer = setTimeout(() => { fail('Timeout') }, options.timeoutMs)
+      const timer = this.env.setTimer(options.timeoutMs, () => { fail('Timeout') })
       const onAbort = (): void => {
-        clearTimeout(timer)
-        setImmediate(() => { fail('Aborted') })
+        timer.cancel()
+        this.env.defer(() => { fail('Aborted') })
       }
       if (options.signal?.aborted) onAbort()
       else options.signal?.addEventListener('abort', onAbort, { once: true })
     } else if (fate === 'lost') this.inner.send(name, request, options, () => { fail('ConnectionLost') })
-    else if (fate === 'broken') setImmediate(() => { fail('ConnectionLost') })
+    else if (fate === 'broken') this.env.defer(() => { fail('ConnectionLost') })
     else {
       this.inner.send(name, request, options, done)
-      if (fate === 'twice') setTimeout(() => { this.inner.send(name, request, { timeoutMs: 2_000 }, () => undefined) }, copyAfterMs)
+      if (fate === 'twice') this.env.setTimer(copyAfterMs, () => { this.inner.send(name, request, { timeoutMs: 2_000 }, () => undefined) })
     }
   }
 }
 
-/** A cluster whose regions can be moved about, and clients whose network can be meddled with. */
+/** A simulated cluster whose regions can be moved about, and clients whose network can be meddled with. */
 export class TxnWorld {
-  readonly #control: Connection
-  readonly #clients: KarstClient[] = []
+  readonly #control: Omit<Connection, 'close'>
 
-  constructor(readonly cluster: Cluster) { this.#control = cluster.connection() }
+  constructor(readonly cluster: SimCluster) { this.#control = cluster.connection() }
 
-  static async start(options?: ClusterOptions): Promise<TxnWorld> { return new TxnWorld(await startCluster(options)) }
+  static async start(options?: SimClusterOptions): Promise<TxnWorld> { return new TxnWorld(await SimCluster.start(options)) }
 
   client(meddle: Meddle = () => 'served', log: LogSink = noLog): KarstClient {
-    const node = openNodeEnv({ name: 'client', log })
-    const { pd, channel } = this.cluster.connection()
-    const client = new KarstClient({ env: node.env, pd, openChannel: address => new MeddlingChannel(channel(address), meddle) })
-    this.#clients.push(client)
-    return client
+    const env = this.cluster.machine()
+    env.log = (level, event, fields) => { log(env.name, level, event, fields) }
+    const { pd, channel } = this.cluster.connection(env)
+    return new KarstClient({ env, pd, openChannel: address => new MeddlingChannel(env, channel(address), meddle) })
   }
 
   async split(key: string): Promise<void> {
@@ -87,7 +84,7 @@ export class TxnWorld {
         const wish = { kind: 'mergeRegion', regionId: source.regionId, epoch: source.epoch, target: target.regionId } as const
         await pd.addOperator(wish).catch((error: unknown) => { refusal = error })
       }
-      await pause(100)
+      await this.cluster.pause(100)
     }
     throw new Error('no merge', { cause: refusal })
   }
@@ -113,13 +110,8 @@ export class TxnWorld {
         const answer = await this.#control.channel(address).call(name, request(context), { timeoutMs: 2_000 })
         if (answer.answered && answer.result.ok) return
       }
-      await pause(50)
+      await this.cluster.pause(50)
     }
     throw new Error(`${name} was not answered`)
-  }
-
-  async close(): Promise<void> {
-    for (const client of this.#clients) client.close()
-    await this.cluster.close()
   }
 }

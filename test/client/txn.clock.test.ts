@@ -1,42 +1,36 @@
 /** Locks live by PD's timestamps. Its wall clock may jump: they still end in time, and not before. */
 import assert from 'node:assert/strict'
-import t from 'tap'
 import { put } from '../txn/stores.js'
 import { TestClient } from '../txn/test-client.js'
 import { TxnWorld } from './txn-kit.js'
 
-t.setTimeout(300_000)
 const world = await TxnWorld.start()
-t.teardown(() => world.close())
+const { cluster } = world
+const { test } = cluster
 const hourMs = 3_600_000
 const ttlMs = 1_000
 
-// A node keeps the clock that it finds at its start: PD alone gets this one.
 let skewMs = 0
-const { now } = Date
-await world.cluster.stopPd(0)
-Date.now = () => now() + skewMs
-await world.cluster.startPd(0)
-Date.now = now
 
 const client = world.client()
-const wire = new TestClient(world.cluster)
+const wire = new TestClient(cluster)
 
 /** An async commit that lacks a key: no reader can pass it. @returns ms from its beginning until one has its answer */
 async function orphanLifeMs(name: string, jumpMs: number): Promise<number> {
   for (;;) {
-    const begunMs = performance.now()
+    const begunMs = cluster.nowMs
     const startTs = await wire.now()
     const [first, missing] = [put(`${name} ${startTs}`, 'never'), put('missing', '')]
     const { minCommitTs } = await wire.prewrite(startTs, [first], { lockTtl: BigInt(ttlMs), secondaries: [missing.key] })
     if (minCommitTs === 0n) continue
+    cluster.jumpPdClocks(jumpMs - skewMs)
     skewMs = jumpMs
     assert.equal(await client.snapshot().get(`${name} ${startTs}`, { timeoutMs: 30_000 }), undefined)
-    return performance.now() - begunMs
+    return cluster.nowMs - begunMs
   }
 }
 
-t.test('an orphan is gone within a second of its time to live', async t => {
+test('an orphan is gone within a second of its time to live', async t => {
   for (const [name, jumpMs] of [['right', 0], ['an hour back', -hourMs], ['an hour ahead', hourMs]] as const) {
     const lives = [await orphanLifeMs(name, jumpMs), await orphanLifeMs(name, jumpMs), await orphanLifeMs(name, jumpMs)]
     const [shortestMs = 0, medianMs = 0] = lives.sort((left, right) => left - right)

@@ -1,18 +1,17 @@
 /** Clients that die, networks that lose and double, regions that move: all of a transaction or nothing, and nobody is told otherwise. */
-import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { KarstError } from '../../src/client/errors.js'
 import { CommitUndeterminedError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
-import { pause, TxnWorld } from './txn-kit.js'
+import { TxnWorld } from './txn-kit.js'
 import type { Fate } from './txn-kit.js'
 
-t.setTimeout(300_000)
 const world = await TxnWorld.start()
-t.teardown(() => world.close())
+const { cluster } = world
+const { test, pause } = cluster
 // Each pair of keys of the tests below lies on both sides.
-await world.split('n')
+await cluster.run(() => world.split('n'))
 const healthy = world.client()
 const text = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 
@@ -35,7 +34,7 @@ async function dies({ options, step, last, isAborted }: Death, keys: readonly st
     requests++
     if (requests < step) return 'served'
     // A moment later: it may still arrive.
-    if (isAborted) setTimeout(() => { stop.abort() }, 20)
+    if (isAborted) cluster.after(20, () => { stop.abort() })
     return requests === step ? last : 'deaf'
   })
   await client.snapshot().batchGet(keys)
@@ -64,7 +63,7 @@ const modes: readonly (readonly [string, TxnOptions, readonly string[]])[] = [
 const stepsMax = 7
 
 for (const [mode, options, pair] of modes) {
-  t.test(`a client that dies or gives up between any two steps leaves all or nothing: ${mode}`, async t => {
+  test(`a client that dies or gives up between any two steps leaves all or nothing: ${mode}`, async t => {
     const deaths = Array.from({ length: stepsMax }, (_, at) => (['mute', 'deaf'] as const).flatMap(last => [false, true].map(isAborted =>
       ({ mode, options, step: at + 1, last, isAborted })))).flat()
     // Nothing happens to this one.
@@ -117,7 +116,7 @@ async function transfers(client: KarstClient, who: string, count: number, option
   return done
 }
 
-t.test('bank: the total never moves, and what is told is what was done, while answers get lost and regions move', async t => {
+test('bank: the total never moves, and what is told is what was done, while answers get lost and regions move', async t => {
   await healthy.transact(txn => { for (const key of accounts) txn.put(key, String(opening)) })
   let dice = 7
   const fates: readonly Fate[] = ['lost', 'broken', 'twice', 'twice']
@@ -151,7 +150,7 @@ t.test('bank: the total never moves, and what is told is what was done, while an
   await Promise.all([mover, reader])
 })
 
-t.test('a commit in one phase whose answer is lost, and whose region is cut before it is repeated, is told as it stands', async t => {
+test('a commit in one phase whose answer is lost, and whose region is cut before it is repeated, is told as it stands', async t => {
   const keys = ['cut/a', 'cut/z']
   let isArmed = false
   let cut: Promise<void> | undefined
@@ -177,7 +176,7 @@ t.test('a commit in one phase whose answer is lost, and whose region is cut befo
   t.same(await seenAt(commitTs - 1n), ['before', 'before'], 'not a moment before')
 })
 
-t.test('a lock stays ours while its owner lives, and a forgotten one ends', async t => {
+test('a lock stays ours while its owner lives, and a forgotten one ends', async t => {
   const warnings: string[] = []
   const client = world.client(undefined, (_, level, event) => { if (level === 'warn') warnings.push(event) })
   const owner = client.begin({ pessimistic: true, lockTtlMs: 1_000, idleMs: 4_000 })
@@ -192,7 +191,7 @@ t.test('a lock stays ours while its owner lives, and a forgotten one ends', asyn
   await visitor.rollback()
 })
 
-t.test('who was silent for too long has lost its locks, and is told so', async t => {
+test('who was silent for too long has lost its locks, and is told so', async t => {
   let isAway = false
   const client = world.client(() => isAway ? 'deaf' : 'served')
   const owner = client.begin({ pessimistic: true, lockTtlMs: 1_000 })
@@ -208,7 +207,7 @@ t.test('who was silent for too long has lost its locks, and is told so', async t
   t.equal(text(await healthy.snapshot().get('taken over')), 'theirs')
 })
 
-t.test('a client that is closed gives its locks back', async t => {
+test('a client that is closed gives its locks back', async t => {
   const client = world.client()
   await client.begin({ pessimistic: true }).getForUpdate('left behind')
   client.close()

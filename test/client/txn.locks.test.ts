@@ -1,17 +1,14 @@
 /** Pessimistic locks: they protect for as long as their owner lives and wants them, and not a moment longer. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import t from 'tap'
 import { CommitUndeterminedError, DeadlockError, LockTimeoutError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
-import { pause, TxnWorld } from './txn-kit.js'
+import { TxnWorld } from './txn-kit.js'
 import type { Fate } from './txn-kit.js'
 
-t.setTimeout(300_000)
 const world = await TxnWorld.start()
-t.teardown(() => world.close())
-await world.split('n')
+const { cluster } = world
+const { test, pause } = cluster
+await cluster.run(() => world.split('n'))
 const client = world.client()
 const text = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 const begin = (options: TxnOptions = {}): Transaction => client.begin({ pessimistic: true, ...options })
@@ -24,7 +21,7 @@ async function isHeld(key: string, waitMs: number): Promise<boolean> {
   return error !== undefined
 }
 
-t.test('a key that was asked for in vain is nobody\'s concern: the lock that was got keeps the transaction, and falls with its client', async t => {
+test('a key that was asked for in vain is nobody\'s concern: the lock that was got keeps the transaction, and falls with its client', async t => {
   await Promise.all([true, false].map(async isAlive => {
     const [wanted, got] = [`vain/${isAlive}`, `got/${isAlive}`]
     const holder = begin()
@@ -44,7 +41,7 @@ t.test('a key that was asked for in vain is nobody\'s concern: the lock that was
   }))
 })
 
-t.test('a lock stays where its key goes: regions are cut, and led by others', async t => {
+test('a lock stays where its key goes: regions are cut, and led by others', async t => {
   const owner = begin()
   await owner.getForUpdate('moved')
   for (const step of [() => Promise.resolve(), () => world.split('moved'), () => world.moveLeader('moved'), () => world.moveLeader('moved')]) {
@@ -59,7 +56,7 @@ t.test('a lock stays where its key goes: regions are cut, and led by others', as
   await heir.rollback()
 })
 
-t.test('locks live as long as their owner, however late they were taken and however long others of them took', async t => {
+test('locks live as long as their owner, however late they were taken and however long others of them took', async t => {
   const late = async (): Promise<void> => {
     const txn = begin({ lockTtlMs: 2_000 })
     await txn.get('late')
@@ -85,7 +82,7 @@ t.test('locks live as long as their owner, however late they were taken and howe
   await Promise.all([late(), many()])
 })
 
-t.test('who waits keeps what he has, and waits as long as he said, among many who are faster', async t => {
+test('who waits keeps what he has, and waits as long as he said, among many who are faster', async t => {
   let isOver = false
   const writers = Array.from({ length: 50 }, async (_, at) => {
     for (let value = 0; !isOver; value++) await client.transact(txn => { txn.put(at % 2 === 0 ? 'hot/1' : 'hot/2', `${value}`) })
@@ -94,9 +91,9 @@ t.test('who waits keeps what he has, and waits as long as he said, among many wh
   await holder.getForUpdate('long')
   const txn = begin({ lockTtlMs: 2_000 })
   await txn.getForUpdate('kept meanwhile')
-  const beganMs = performance.now()
+  const beganMs = cluster.nowMs
   const waits = t.rejects(txn.lock(['hot/1', 'hot/2', 'long'], { waitMs: 4_000, timeoutMs: 60_000 }), LockTimeoutError)
-    .then(() => performance.now() - beganMs)
+    .then(() => cluster.nowMs - beganMs)
   t.ok(await isHeld('kept meanwhile', 3_500))
   const tookMs = await waits
   t.ok(tookMs > 3_900 && tookMs < 20_000, `${tookMs} ms`)
@@ -107,7 +104,7 @@ t.test('who waits keeps what he has, and waits as long as he said, among many wh
   await Promise.all(writers)
 })
 
-t.test('who waits for two at a time may be in two circles: each ends at once, and with it the others go on', async t => {
+test('who waits for two at a time may be in two circles: each ends at once, and with it the others go on', async t => {
   for (const order of [[0, 1], [1, 0]]) {
     const [first, second, third] = [begin(), begin(), begin()]
     const others = [second, third]
@@ -116,7 +113,7 @@ t.test('who waits for two at a time may be in two circles: each ends at once, an
     await third.getForUpdate('z side')
     const ends: unknown[] = []
     const run = async (txn: Transaction, keys: readonly string[]): Promise<void> => {
-      const beganMs = performance.now()
+      const beganMs = cluster.nowMs
       try {
         await txn.lock(keys)
         await txn.commit()
@@ -125,7 +122,7 @@ t.test('who waits for two at a time may be in two circles: each ends at once, an
         ends.push(error)
         t.type(error, DeadlockError)
         t.ok((error as DeadlockError).circle.length >= 2)
-        t.comment(`told after ${Math.round(performance.now() - beganMs)} ms`)
+        t.comment(`told after ${Math.round(cluster.nowMs - beganMs)} ms`)
       }
     }
     const runs = [run(first, ['a side', 'z side'])]
@@ -139,7 +136,7 @@ t.test('who waits for two at a time may be in two circles: each ends at once, an
   }
 })
 
-t.test('who gives up waiting has no lock, also when its turn comes later', async t => {
+test('who gives up waiting has no lock, also when its turn comes later', async t => {
   const holder = begin()
   await holder.getForUpdate('given up')
   const impatient = begin()
@@ -153,7 +150,7 @@ t.test('who gives up waiting has no lock, also when its turn comes later', async
   await impatient.rollback()
 })
 
-t.test('a lock that was asked for again is not given back by what is left of the first attempt', async t => {
+test('a lock that was asked for again is not given back by what is left of the first attempt', async t => {
   const meddle = (name: string): Fate => name === 'KvPessimisticRollback' ? 'twice' : 'served'
   const holder = begin()
   await holder.getForUpdate('again')
@@ -166,7 +163,7 @@ t.test('a lock that was asked for again is not given back by what is left of the
   await txn.rollback()
 })
 
-t.test('a lock that nobody waited for is the transaction\'s all the same: it ends with it', async t => {
+test('a lock that nobody waited for is the transaction\'s all the same: it ends with it', async t => {
   const holder = begin()
   await holder.getForUpdate('busy')
   // Both at once; the first one that fails ends the transaction while the other one is under way.
@@ -189,14 +186,14 @@ t.test('a lock that nobody waited for is the transaction\'s all the same: it end
   for (const key of ['first', 'slow', 'busy', 'forgotten']) t.notOk(await isHeld(key, 5_000), key)
 })
 
-t.test('after a storm of clients that are cut off, give up and crowd each other out nothing is left', async t => {
+test('after a storm of clients that are cut off, give up and crowd each other out nothing is left', async t => {
   const keys = ['storm/a', 'storm/b', 'zstorm/c']
   let dice = 3
   const below = (bound: number): number => (dice = (dice * 48_271) % 2_147_483_647) % bound
   const cut = world.client(() => below(100) < 5 ? 'lost' : 'served')
   await Promise.all(Array.from({ length: 300 }, async (_, at) => {
     await pause(below(1_000))
-    const signal = AbortSignal.timeout(50 + below(1_000))
+    const signal = cluster.timeout(50 + below(1_000))
     await (at % 3 === 0 ? cut : client).transact(async txn => {
       for (const key of at % 2 === 0 ? keys : keys.toReversed()) await txn.getForUpdate(key)
       txn.put(keys[at % 3]!, 'x')
@@ -205,7 +202,7 @@ t.test('after a storm of clients that are cut off, give up and crowd each other 
   for (const key of keys) t.notOk(await isHeld(key, 5_000), key)
 })
 
-t.test('a commit that is aborted with its outcome open is brought to an end by its own client', async t => {
+test('a commit that is aborted with its outcome open is brought to an end by its own client', async t => {
   const ways = [['KvPrewrite', 'mute', true], ['KvPrewrite', 'deaf', true], ['KvCommit', 'mute', false], ['KvCommit', 'deaf', false]] as const
   for (const [at, [request, fate, asyncCommit]] of ways.entries()) {
     const keys = [`aborted/${at}`, `zaborted/${at}`]
@@ -214,7 +211,7 @@ t.test('a commit that is aborted with its outcome open is brought to an end by i
     const txn = world.client(name => {
       if (name !== request || isStruck) return 'served'
       isStruck = true
-      setTimeout(() => { abort.abort() }, 50)
+      cluster.after(50, () => { abort.abort() })
       return fate
     }).begin({ pessimistic: true, asyncCommit })
     await txn.lock(keys)
@@ -227,7 +224,7 @@ t.test('a commit that is aborted with its outcome open is brought to an end by i
   }
 })
 
-t.test('the priority of a transaction goes with its reads, locks and commit', async t => {
+test('the priority of a transaction goes with its reads, locks and commit', async t => {
   const sent = new Set<string>()
   await world.client((name, { extras }) => {
     sent.add(`${name} ${extras?.priority}`)
@@ -241,7 +238,7 @@ t.test('the priority of a transaction goes with its reads, locks and commit', as
   t.throws(() => begin({ priority: 'urgent' as 'high' }), /priority is low, normal or high/)
 })
 
-t.test('a wait for a lock may be longer than the time-out that operations have by default', async t => {
+test('a wait for a lock may be longer than the time-out that operations have by default', async t => {
   const holder = begin()
   await holder.getForUpdate('long wait')
   const waiter = begin({ timeoutMs: 200 })
@@ -252,17 +249,3 @@ t.test('a wait for a lock may be longer than the time-out that operations have b
   await t.rejects(waiter.lock(['long wait'], { waitMs: Number.NaN }), /waitMs/)
   await waiter.rollback()
 })
-
-t.test('a process that ends with open transactions is not kept from it, and gives back what it can', async t => {
-  const library = new URL('../../src/index.js', import.meta.url).href
-  const program = (end: string): string => `
-    import { connect } from ${JSON.stringify(library)}
-    const client = await connect({ pd: ${JSON.stringify(world.cluster.pdAddresses[0])} })
-    await client.begin({ pessimistic: true }).getForUpdate('left open')
-    ${end}`
-  const child = spawn(process.execPath, ['--input-type=module', '-e', program('client.close()')], { stdio: 'inherit' })
-  t.same(await once(child, 'exit'), [0, null])
-  t.notOk(await isHeld('left open', 5_000))
-})
-
-

@@ -7,12 +7,12 @@ import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
 import { TxnWorld } from './txn-kit.js'
 
-t.setTimeout(300_000)
 const world = await TxnWorld.start()
-t.teardown(() => world.close())
-await world.split('n')
+const { cluster } = world
+const { test } = cluster
+await cluster.run(() => world.split('n'))
 const client = world.client()
-const wire = new TestClient(world.cluster)
+const wire = new TestClient(cluster)
 const lockTtl = 1_000n
 
 /** A transaction on two keys of two regions. */
@@ -100,7 +100,7 @@ async function untilGranted(name: string): Promise<void> {
 }
 
 for (const first of ['reader', 'writer', 'locker'] as const) {
-  t.test(`the first one to come is a ${first}`, async t => {
+  test(`the first one to come is a ${first}`, async t => {
     for (const name of ['a', 'z']) await untilGranted(name)
     await Promise.all(deaths.map(async ([death, value, happens]) => {
       const name = `${death}, ${first}`

@@ -1,16 +1,15 @@
 /** Transactions and what PD does meanwhile: its leader changes, and old versions are let go. */
-import t from 'tap'
 import { TooOldError } from '../../src/client/errors.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
-import { pause, TxnWorld } from './txn-kit.js'
+import { TxnWorld } from './txn-kit.js'
 
-t.setTimeout(300_000)
-const world = await TxnWorld.start({ pd: 3, storeConfig: { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' } })
-t.teardown(() => world.close())
+const world = await TxnWorld.start({ members: 3, store: { storeHeartbeatMs: 200 } })
+const { cluster } = world
+const { test, pause } = cluster
 const accounts = ['a', 'b', 'c', 'd', 'e']
 const numberOf = (value: Uint8Array | undefined): number => Number(value && fromUtf8(value))
 
-t.test('money moves between five hot accounts; none is lost or made', async t => {
+test('money moves between five hot accounts; none is lost or made', async t => {
   const client = world.client()
   await client.transact(txn => { for (const name of accounts) txn.put(name, '100') })
   let isOver = false
@@ -34,9 +33,9 @@ t.test('money moves between five hot accounts; none is lost or made', async t =>
   for (let member = 0; member < 3; member++) {
     await pause(500)
     const before = done
-    await world.cluster.stopPd(member)
+    await cluster.stopPd(member)
     while (done < before + 20) await pause(20)
-    await world.cluster.startPd(member)
+    cluster.startPd(member)
   }
   isOver = true
   await Promise.all(movers)
@@ -45,7 +44,7 @@ t.test('money moves between five hot accounts; none is lost or made', async t =>
   t.equal(moments, bodies, 'on a snapshot of its own each time')
 })
 
-t.test('what may have been committed is not run again', async t => {
+test('what may have been committed is not run again', async t => {
   let bodies = 0
   const client = world.client(name => name === 'KvPrewrite' ? 'mute' : 'served')
   await t.rejects(client.transact(txn => {
@@ -55,7 +54,7 @@ t.test('what may have been committed is not run again', async t => {
   t.equal(bodies, 1)
 })
 
-t.test('a slow scan whose versions may go meanwhile ends in words, not with fewer rows', async t => {
+test('a slow scan whose versions may go meanwhile ends in words, not with fewer rows', async t => {
   const client = world.client()
   const keys = Array.from({ length: 30 }, (_, at) => `slow/${at}`)
   await client.transact(txn => { for (const key of keys) txn.put(key, 'old') })

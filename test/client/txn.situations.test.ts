@@ -1,5 +1,4 @@
 /** Situations that have gone wrong in databases of this kind, each with what is right. */
-import t from 'tap'
 import { TimeoutError } from '../../src/client/errors.js'
 import { LockTimeoutError } from '../../src/client/txn/errors.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
@@ -7,20 +6,20 @@ import type { Ts } from '../../src/common/ids.js'
 import type { Row } from '../../src/common/rows.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
-import { pause, TxnWorld } from './txn-kit.js'
+import { TxnWorld } from './txn-kit.js'
 
-t.setTimeout(300_000)
 const world = await TxnWorld.start()
-t.teardown(() => world.close())
-await world.split('n')
+const { cluster } = world
+const { test, pause } = cluster
+await cluster.run(() => world.split('n'))
 const client = world.client()
 /** Where another one is meddled with. */
 const healthy = client
-const wire = new TestClient(world.cluster)
+const wire = new TestClient(cluster)
 const text = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 const texts = (rows: readonly Row[]): string[] => rows.map(({ key, value }) => `${fromUtf8(key)}=${fromUtf8(value)}`)
 
-t.test('commits under way on one key of many hide none of the others, whichever way one reads', async t => {
+test('commits under way on one key of many hide none of the others, whichever way one reads', async t => {
   const keys = Array.from({ length: 60 }, (_, at) => `${at < 30 ? 'm' : 'o'}any/${String(at).padStart(2, '0')}`)
   await client.transact(txn => { for (const key of keys) txn.put(key, '0') })
   let isOver = false
@@ -42,7 +41,7 @@ t.test('commits under way on one key of many hide none of the others, whichever 
   await writer
 })
 
-t.test('locks of a dead client on many keys cost one wait, not one each, and no reader notices', async t => {
+test('locks of a dead client on many keys cost one wait, not one each, and no reader notices', async t => {
   const keys = Array.from({ length: 200 }, (_, at) => `${at % 2 === 0 ? 'e' : 'q'}state/${at}`)
   let isDead = false
   const owner = world.client(() => isDead ? 'deaf' : 'served').begin({ pessimistic: true, lockTtlMs: 1_000 })
@@ -51,14 +50,14 @@ t.test('locks of a dead client on many keys cost one wait, not one each, and no 
   t.equal((await client.snapshot().batchGet(keys, { timeoutMs: 60_000 })).length, keys.length)
   const heir = client.begin({ pessimistic: true })
   // Fifty waits of a second would not fit.
-  const deadline = AbortSignal.timeout(45_000)
+  const deadline = cluster.timeout(45_000)
   for (const key of keys.slice(0, 50)) await heir.getForUpdate(key, { signal: deadline, timeoutMs: 45_000 })
   await heir.lock(keys, { signal: deadline, timeoutMs: 45_000 })
   t.pass('they are his')
   await heir.rollback()
 })
 
-t.test('a wait ends when it should, however often the row changes hands', async t => {
+test('a wait ends when it should, however often the row changes hands', async t => {
   let isOver = false
   const writers = Array.from({ length: 5 }, async () => {
     while (!isOver) {
@@ -83,7 +82,7 @@ t.test('a wait ends when it should, however often the row changes hands', async 
   await Promise.all(writers)
 })
 
-t.test('a commit that was repeated after others had ended it is told as they ended it, whatever has become of its keys', async t => {
+test('a commit that was repeated after others had ended it is told as they ended it, whatever has become of its keys', async t => {
   await Promise.all(['free', 'locked', 'changed'].map(async fate => {
     const keys = [`ended/${fate}`, `told/${fate}`]
     let prewrites = 0
@@ -111,7 +110,7 @@ t.test('a commit that was repeated after others had ended it is told as they end
   }))
 })
 
-t.test('a client that sleeps between its two phases, while another takes over, hears that its locks are gone', async t => {
+test('a client that sleeps between its two phases, while another takes over, hears that its locks are gone', async t => {
   let state: 'awake' | 'asleep' | 'up again' = 'awake'
   const client = world.client(name => {
     if (name === 'KvCommit' && state === 'awake') state = 'asleep'
@@ -127,7 +126,7 @@ t.test('a client that sleeps between its two phases, while another takes over, h
   t.same((await healthy.snapshot().batchGet(['asleep', 'zzz'])).map(text), ['theirs', undefined])
 })
 
-t.test('a conflict is certain, whatever other regions say or do not say, and when the client gives up meanwhile', async t => {
+test('a conflict is certain, whatever other regions say or do not say, and when the client gives up meanwhile', async t => {
   for (const options of [{ onePc: false }, { asyncCommit: false }]) {
     const stop = new AbortController()
     let prewrites = 0
@@ -146,7 +145,7 @@ t.test('a conflict is certain, whatever other regions say or do not say, and whe
   }
 })
 
-t.test('whoever waited for a row decides on what was committed meanwhile', async t => {
+test('whoever waited for a row decides on what was committed meanwhile', async t => {
   await healthy.transact(txn => { txn.put('sum', '1') })
   const startTs = await wire.now()
   t.same((await wire.prewrite(startTs, [put('sum', '11')])).errors, [])
@@ -159,15 +158,15 @@ t.test('whoever waited for a row decides on what was committed meanwhile', async
   t.equal(text(await healthy.snapshot().get('sum')), '111')
 })
 
-t.test('readers pass a transaction that takes long, the younger one and then the older one; it commits above both', async t => {
+test('readers pass a transaction that takes long, the younger one and then the older one; it commits above both', async t => {
   const names = ['long/a', 'qlong/z']
   await healthy.transact(txn => { for (const name of names) txn.put(name, 'before') })
   const startTs = await wire.now()
   for (const name of names) t.same((await wire.prewrite(startTs, [put(name, 'after')], { primary: key(names[0]!), lockTtl: 60_000n })).errors, [])
   const [older, early, younger] = [await wire.now(), await wire.now(), await wire.now()]
-  const beganMs = performance.now()
+  const beganMs = cluster.nowMs
   for (const ts of [younger, older]) t.same((await healthy.snapshot(ts).batchGet(names)).map(text), ['before', 'before'])
-  t.ok(performance.now() - beganMs < 10_000, 'long before its locks expire')
+  t.ok(cluster.nowMs - beganMs < 10_000, 'long before its locks expire')
   const commit = async (commitTs: Ts, name = names[0]!): Promise<unknown> =>
     (await wire.ask('KvCommit', key(name), { keys: [key(name)], startTs, commitTs })).errors
   t.match(await commit(early), [{ kind: 'CommitTsExpired', attemptedCommitTs: early }])
@@ -177,7 +176,7 @@ t.test('readers pass a transaction that takes long, the younger one and then the
   t.same((await healthy.snapshot().batchGet(names)).map(text), ['after', 'after'])
 })
 
-t.test('who reads in the future is refused, and nobody else is sent there', async t => {
+test('who reads in the future is refused, and nobody else is sent there', async t => {
   const now = await wire.now()
   for (const ahead of [now + (3_600_000n << 18n), 2n ** 63n]) {
     await t.rejects(healthy.snapshot(ahead).get('future'), { code: 'InvalidArgument' })
@@ -188,7 +187,7 @@ t.test('who reads in the future is refused, and nobody else is sent there', asyn
   t.ok(await txn.commit() - now < 60_000n << 18n)
 })
 
-t.test('a commit that fails on a hundred keys in three regions tells one of them, and that it may be run again', async t => {
+test('a commit that fails on a hundred keys in three regions tells one of them, and that it may be run again', async t => {
   await world.split('u')
   const keys = Array.from({ length: 99 }, (_, at) => `${['g', 'p', 'v'][at % 3]!}row/${at}`)
   const txn = healthy.begin()
@@ -207,7 +206,7 @@ t.test('a commit that fails on a hundred keys in three regions tells one of them
   t.match((error as Error).message, /^"grow\/\d+" was changed at \d+; this transaction began at \d+: run it again$/)
 })
 
-t.test('a commit that holds a part of its keys does not wait for who may wait for it', async t => {
+test('a commit that holds a part of its keys does not wait for who may wait for it', async t => {
   for (const options of [{}, { asyncCommit: false }]) {
     const holder = client.begin({ pessimistic: true })
     await holder.getForUpdate('z side')
@@ -222,7 +221,7 @@ t.test('a commit that holds a part of its keys does not wait for who may wait fo
   }
 })
 
-t.test('a plain read of a pessimistic transaction protects nothing, and yet no update is lost to it', async t => {
+test('a plain read of a pessimistic transaction protects nothing, and yet no update is lost to it', async t => {
   await client.transact(txn => { txn.put('stale', '0') })
   const txn = client.begin({ pessimistic: true })
   await txn.getForUpdate('something else')
@@ -233,7 +232,7 @@ t.test('a plain read of a pessimistic transaction protects nothing, and yet no u
   t.equal(text(await client.snapshot().get('stale')), '2')
 })
 
-t.test('what is too large is refused where it is written, and the rest can be committed', async t => {
+test('what is too large is refused where it is written, and the rest can be committed', async t => {
   await client.transact(txn => {
     txn.put('small', '1')
     t.throws(() => { txn.put('large', new Uint8Array(9 << 20)) }, { code: 'LimitExceeded', message: /^entryBytesMax: 94371\d\d, at most \d+, .* "large"$/ })
@@ -242,7 +241,7 @@ t.test('what is too large is refused where it is written, and the rest can be co
   t.equal(text(await client.snapshot().get('small')), '1')
 })
 
-t.test('the buffer of a transaction equals a model, over the border of regions', async t => {
+test('the buffer of a transaction equals a model, over the border of regions', async t => {
   const names = Array.from({ length: 12 }, (_, at) => `${at < 6 ? 'mz' : 'na'}/${at}`)
   let dice = 11
   const below = (bound: number): number => (dice = (dice * 48_271) % 2_147_483_647) % bound

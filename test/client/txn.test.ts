@@ -1,19 +1,18 @@
 /** The transactional client on a cluster: what one transaction sees, and what two do to each other. */
-import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import { DeadlockError, KeyExistsError, LockTimeoutError, TxnEndedError, WriteConflictError } from '../../src/client/txn/errors.js'
 import type { Row } from '../../src/common/rows.js'
-import { startCluster } from '../../src/server/cluster.js'
+import { SimCluster } from './sim-cluster.js'
 
-const cluster = await startCluster()
-t.teardown(() => cluster.close())
-const client = cluster.client()
+const cluster = await SimCluster.start()
+const { test } = cluster
+const { client } = cluster.connection()
 const text = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 const texts = (rows: readonly Row[]): string[] => rows.map(({ key, value }) => `${fromUtf8(key)}=${fromUtf8(value)}`)
 const read = async (key: string): Promise<string | undefined> => text(await client.snapshot().get(key))
 
 for (const options of [{}, { onePc: false }, { onePc: false, asyncCommit: false }, { pessimistic: true }, { causal: true }]) {
-  t.test(`all writes come at once, and only they: ${JSON.stringify(options)}`, async t => {
+  test(`all writes come at once, and only they: ${JSON.stringify(options)}`, async t => {
     const name = (key: string): string => `${JSON.stringify(options)}/${key}`
     const txn = client.begin(options)
     t.equal(await txn.get(name('a')), undefined)
@@ -34,7 +33,7 @@ for (const options of [{}, { onePc: false }, { onePc: false, asyncCommit: false 
   })
 }
 
-t.test('who wrote first wins, and the other is told to run again', async t => {
+test('who wrote first wins, and the other is told to run again', async t => {
   const [first, second] = [client.begin(), client.begin()]
   await first.get('row')
   await second.get('row')
@@ -48,7 +47,7 @@ t.test('who wrote first wins, and the other is told to run again', async t => {
   t.equal(await read('row'), 'first')
 })
 
-t.test('write skew: two that read what the other writes both commit, unless they lock it', async t => {
+test('write skew: two that read what the other writes both commit, unless they lock it', async t => {
   const both = async (isGuarded: boolean): Promise<unknown[]> => {
     const txns = [client.begin(), client.begin()] as const
     for (const txn of txns) for (const key of ['left', 'right']) await (isGuarded ? txn.getForUpdate(key) : txn.get(key))
@@ -60,7 +59,7 @@ t.test('write skew: two that read what the other writes both commit, unless they
   t.ok((await both(true)).includes('rejected'))
 })
 
-t.test('insert, delete and put again', async t => {
+test('insert, delete and put again', async t => {
   await client.transact(txn => { txn.insert('once', '1') })
   await t.rejects(client.transact(txn => { txn.insert('once', '2') }), KeyExistsError)
   await client.transact(txn => {
@@ -83,7 +82,7 @@ t.test('insert, delete and put again', async t => {
   t.equal(await read('never'), undefined)
 })
 
-t.test('scans lay own writes over the snapshot, both ways, and count what is seen', async t => {
+test('scans lay own writes over the snapshot, both ways, and count what is seen', async t => {
   const all = Array.from({ length: 30 }, (_, at) => `scan/${String(at).padStart(2, '0')}`)
   await client.transact(txn => { for (const key of all) txn.put(key, 'old') })
   await client.transact(async txn => {
@@ -109,7 +108,7 @@ t.test('scans lay own writes over the snapshot, both ways, and count what is see
   })
 })
 
-t.test('pessimistic: who asks for the row waits, reads the latest, and nothing is lost', async t => {
+test('pessimistic: who asks for the row waits, reads the latest, and nothing is lost', async t => {
   const add = (): Promise<void> => client.transact(async txn => {
     const value = Number(text(await txn.getForUpdate('counter')) ?? 0)
     t.equal(Number(text(await txn.get('counter')) ?? 0), value, 'a locked key is read as it was locked')
@@ -119,7 +118,7 @@ t.test('pessimistic: who asks for the row waits, reads the latest, and nothing i
   t.equal(await read('counter'), '20')
 })
 
-t.test('optimistic: who was overtaken has his turn next, so that nobody starves on a hot key', async t => {
+test('optimistic: who was overtaken has his turn next, so that nobody starves on a hot key', async t => {
   const attempts: number[] = []
   await Promise.all(Array.from({ length: 20 }, () => client.transact(async txn => {
     const values = (await txn.batchGet(['hot/a', 'hot/b'])).map(value => Number(text(value) ?? 0))
@@ -132,7 +131,7 @@ t.test('optimistic: who was overtaken has his turn next, so that nobody starves 
   t.ok(Math.max(...attempts) <= 2, `attempts: ${attempts.join()}`)
 })
 
-t.test('a lock that is held: no wait, a short wait, and the transaction goes on', async t => {
+test('a lock that is held: no wait, a short wait, and the transaction goes on', async t => {
   const [holder, other] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
   await holder.getForUpdate('held')
   await t.rejects(other.getForUpdate('held', { waitMs: 0 }), LockTimeoutError)
@@ -148,7 +147,7 @@ t.test('a lock that is held: no wait, a short wait, and the transaction goes on'
   t.equal(await read('free'), 'x')
 })
 
-t.test('a circle of waiting ends in one error with its keys, and transact runs the victim again', async t => {
+test('a circle of waiting ends in one error with its keys, and transact runs the victim again', async t => {
   const [left, right] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
   await left.getForUpdate('circle/l')
   await right.getForUpdate('circle/r')
@@ -169,7 +168,7 @@ t.test('a circle of waiting ends in one error with its keys, and transact runs t
   t.ok(told.every(attempts => attempts >= 1))
 })
 
-t.test('whatever the body throws rolls back', async t => {
+test('whatever the body throws rolls back', async t => {
   await t.rejects(client.transact(async txn => {
     await txn.getForUpdate('thrown')
     txn.put('thrown', 'x')

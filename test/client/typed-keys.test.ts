@@ -1,6 +1,5 @@
 /** Typed keys: elements in, bytes whose order is that of the elements, and elements back. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
 import t from 'tap'
 import type { RawClient } from '../../src/client/raw-client.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
@@ -8,6 +7,7 @@ import { bigInteger, boolean, bytes, double, integer, text } from '../../src/cli
 import type { KeyElement } from '../../src/client/key-elements.js'
 import { rawKeys, txnKeys } from '../../src/client/typed-keys.js'
 import { compareBytes, toHex, utf8 } from '../../src/common/bytes.js'
+import { fc } from '../fast-check.js'
 
 const encoded = <T>(element: KeyElement<T>, value: T): string => {
   const into: number[] = []

@@ -1,17 +1,15 @@
 /** A watch beside what others do to its regions and to the keys next to it. */
-import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
-import { pause, TxnWorld } from './txn-kit.js'
+import { TxnWorld } from './txn-kit.js'
 
-const world = await TxnWorld.start({
-  storeConfig: { 'raftstore.pd-heartbeat-tick-interval': '500ms' },
-})
-t.teardown(() => world.close())
+const world = await TxnWorld.start({ store: { regionHeartbeatMs: 500 } })
+const { cluster } = world
+const { test, pause } = cluster
 
-t.test('a part of a region is watched, with locks just outside of it, while it is cut, merged, led by others, and restarted', async t => {
+test('a part of a region is watched, with locks just outside of it, while it is cut, merged, led by others, and restarted', async t => {
   const client = world.client()
   let heldUntilMs = 0
-  const slow = world.client(name => name === 'KvCommit' && Date.now() < heldUntilMs ? 'broken' : 'served')
+  const slow = world.client(name => name === 'KvCommit' && cluster.nowMs < heldUntilMs ? 'broken' : 'served')
   const watch = client.watch({ prefix: 'part/', from: await client.pd.tso(1) })
   const told: string[] = []
   const marks: bigint[] = []
@@ -28,7 +26,7 @@ t.test('a part of a region is watched, with locks just outside of it, while it i
   let held = 0
   const neighbour = async (): Promise<void> => {
     while (!isOver) {
-      heldUntilMs = Date.now() + 300
+      heldUntilMs = cluster.nowMs + 300
       const txn = slow.begin({ asyncCommit: false, onePc: false })
       // One stands before all that is watched, the other behind.
       for (const key of ['part.', 'part0']) txn.put(key, `${held}`)
@@ -51,14 +49,14 @@ t.test('a part of a region is watched, with locks just outside of it, while it i
   const events = [
     () => world.split('part/5'), () => world.moveLeader('part/1'), () => world.split('part/'), () => world.moveLeader('part/7'),
     () => world.split('part0'), () => world.merge('part0', 'part/7'), () => world.merge('part/1', 'part.'),
-    () => world.cluster.stopStore(0), () => world.cluster.startStore(0), () => world.moveLeader('part/7'),
-    () => world.cluster.stopStore(1), () => world.cluster.startStore(1),
+    () => cluster.stopStore(0), () => cluster.startStore(0), () => world.moveLeader('part/7'),
+    () => cluster.stopStore(1), () => cluster.startStore(1),
   ]
   for (const event of events) {
     await event()
     await pause(400)
   }
-  for (const untilMs = Date.now() + 60_000; (held <= 5 || written.length <= 50) && Date.now() < untilMs;) await pause(50)
+  for (const untilMs = cluster.nowMs + 60_000; (held <= 5 || written.length <= 50) && cluster.nowMs < untilMs;) await pause(50)
   isOver = true
   await Promise.all(work)
   await client.transact(txn => { txn.put('part/end', 'end') })

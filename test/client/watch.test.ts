@@ -1,16 +1,13 @@
-/** A watch as programs use it, against a cluster in this process. */
-import t from 'tap'
+/** A watch as programs use it, against a simulated cluster. */
 import { fromUtf8 } from '../../src/common/bytes.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Change, Watch } from '../../src/index.js'
-import { startCluster } from '../../src/server/cluster.js'
+import { SimCluster } from './sim-cluster.js'
 
-const cluster = await startCluster()
-t.teardown(() => cluster.close())
-await cluster.settled()
+const cluster = await SimCluster.start()
+const { test, pause } = cluster
 const { client, pd, channel } = cluster.connection()
 const textOf = ({ key, value }: Change): string => `${fromUtf8(key)}${value === undefined ? ' gone' : `=${fromUtf8(value)}`}`
-const pause = (ms: number): Promise<void> => new Promise(resolve => { setTimeout(resolve, ms) })
 
 async function take(watch: Watch, count: number): Promise<Change[]> {
   const found: Change[] = []
@@ -22,7 +19,7 @@ const put = async (...pairs: readonly (readonly [string, string])[]): Promise<vo
   await client.transact(txn => { for (const [key, value] of pairs) txn.put(key, value) })
 }
 
-t.test('changes come as they are committed, whole transactions at a time', async t => {
+test('changes come as they are committed, whole transactions at a time', async t => {
   const watch = client.watch({ prefix: 'user/' })
   const found = take(watch, 5)
   await pause(50)
@@ -38,14 +35,14 @@ t.test('changes come as they are committed, whole transactions at a time', async
   t.same((await take(client.watch({ key: 'user/1', from: 1n }), 2)).map(textOf), ['user/1=ann', 'user/1=eve'])
 })
 
-t.test('first what is there, then what changes', async t => {
+test('first what is there, then what changes', async t => {
   const found = take(client.watch({ prefix: 'user/', withState: true }), 3)
   await pause(100)
   await put(['user/9', 'new'])
   t.same((await found).map(textOf).map(text => text.slice(0, 10)), ['user/1=eve', 'user/3=vvv', 'user/9=new'])
 })
 
-t.test('a commit is in a watcher\'s hand within milliseconds', async t => {
+test('a commit is in a watcher\'s hand within milliseconds', async t => {
   const times: number[] = []
   const arrived = new Map<string, () => void>()
   const watching = (async () => {
@@ -59,16 +56,16 @@ t.test('a commit is in a watcher\'s hand within milliseconds', async t => {
     const value = count === 49 ? 'last' : `${count}`
     const seen = new Promise<void>(resolve => { arrived.set(value, resolve) })
     await put([`quick/${count % 7}`, value])
-    const startMs = performance.now()
+    const startMs = cluster.nowMs
     await seen
-    times.push(performance.now() - startMs)
+    times.push(cluster.nowMs - startMs)
   }
   await watching
   times.sort((left, right) => left - right)
   t.ok(times[25]! < 200, `median ${times[25]!.toFixed(1)} ms, slowest ${times[49]!.toFixed(1)} ms`)
 })
 
-t.test('through splits and changes of leader: every version once, in order', async t => {
+test('through splits and changes of leader: every version once, in order', async t => {
   const state = { isOver: false, moves: 0, splits: 0 }
   const found: Change[] = []
   const watch = client.watch({ prefix: 'w/' })
@@ -121,7 +118,7 @@ t.test('through splits and changes of leader: every version once, in order', asy
   t.ok(state.moves > 10 && written.length > 200, `${state.moves} moves, ${state.splits} splits, ${written.length} versions`)
 })
 
-t.test('raw keys cannot be watched, and options that make no sense are refused in words', async t => {
+test('raw keys cannot be watched, and options that make no sense are refused in words', async t => {
   t.throws(() => client.watch({ key: 'a', prefix: 'b' }), /a key, a prefix, or start and end/)
   t.throws(() => client.watch({ from: 1n, withState: true }), /begins now/)
   const route = (await pd.getRegion(encodeBytes(Buffer.from('r\0\0\0a'))))!
@@ -133,7 +130,7 @@ t.test('raw keys cannot be watched, and options that make no sense are refused i
   t.match(answer, { result: { ok: false, error: { kind: 'InvalidArgument', reason: /raw keys have no versions/ } } })
 })
 
-t.test('a watch that begins in the moment in which the last one of its keys ends hears what comes', async t => {
+test('a watch that begins in the moment in which the last one of its keys ends hears what comes', async t => {
   for (let ticks = 0; ticks < 8; ticks++) {
     const first = client.watch({ prefix: 'again/' })[Symbol.asyncIterator]()
     await Promise.all([first.next(), put(['again/key', 'first'])])
@@ -144,7 +141,7 @@ t.test('a watch that begins in the moment in which the last one of its keys ends
   }
 })
 
-t.test('changes may be asked for before the last ones came; a watch is gone through once', async t => {
+test('changes may be asked for before the last ones came; a watch is gone through once', async t => {
   const watch = client.watch({ prefix: 'eager/' })
   const changes = watch[Symbol.asyncIterator]()
   const asked = Promise.all([changes.next(), changes.next(), changes.next()])
@@ -154,13 +151,13 @@ t.test('changes may be asked for before the last ones came; a watch is gone thro
   t.throws(() => watch[Symbol.asyncIterator](), { code: 'InvalidArgument', message: /once/ })
 })
 
-t.test('what is no place to begin at is refused at once', async t => {
+test('what is no place to begin at is refused at once', async t => {
   for (const from of [null, {}, 5, '5', 1n << 64n, { commitTs: 5n }, { commitTs: 5n, key: {} }]) {
     t.throws(() => client.watch({ from: from as bigint }), { code: 'InvalidArgument' })
   }
 })
 
-t.test('a watch from long ago holds its versions at once, whoever watched before', async t => {
+test('a watch from long ago holds its versions at once, whoever watched before', async t => {
   const own = cluster.connection().client
   const from = await pd.tso(1)
   await put(['held/key', 'old'])

@@ -4,12 +4,15 @@ import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import type { Table} from './page-bytes.js';
+import { useSteadyClock } from '../steady-clock.js'
 import {
   body, concat, engineKey, frame, keysBlock, pairsBlock, plainKey, regionsBlock, routeBlock, routesBlock, rowsBlock, u32le,
   valuesBlock, wireKey,
 } from './page-bytes.js'
 import { contextOf, errorOf, hexOf, key, PageClient, repeated, text } from './page-client.js'
 import { clientHello, helloFrame, PageSocket, within } from './page-socket.js'
+
+useSteadyClock()
 
 const parts: { cluster?: Cluster; client?: PageClient } = {}
 const theCluster = (): Cluster => parts.cluster!

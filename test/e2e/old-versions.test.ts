@@ -7,6 +7,9 @@ import { TooOldError } from '../../src/client/errors.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { leakedValue } from '../../src/sim/cluster/version-book.js'
 import { temporaryFolder } from '../engine/helpers.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const valueBytes = 10_000
 const versions = 1_000

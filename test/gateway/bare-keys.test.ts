@@ -10,7 +10,10 @@ import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf } from '../../src/gateway/proto-codec.js'
 import type { Sent } from '../../src/gateway/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
+
+useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
 const bytes = (text: string): Buffer => Buffer.from(text)

@@ -1,5 +1,6 @@
 /** A cluster as a client of TiKV finds it: by PD's door, then by those of the stores. */
 import t from 'tap'
+import { useSteadyClock } from '../steady-clock.js'
 import { Health } from './health.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 import { key, OpenDoor } from './open-door.js'
@@ -11,6 +12,8 @@ import type { PDService, TsoRequest, TsoResponse } from '../../src/gateway/gener
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf } from '../../src/gateway/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
+
+useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({ stores: 1, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort, 'gc.life-time': '0ms' } })

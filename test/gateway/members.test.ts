@@ -3,7 +3,10 @@ import t from 'tap'
 import type { PDService } from '../../src/gateway/generated/pdpb.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { GrpcClient } from './grpc-client.js'
+
+useSteadyClock()
 
 t.test('each door tells of all, and leads to the pages of the leader', async t => {
   const cluster = await startCluster({ stores: 1, pd: 3, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })

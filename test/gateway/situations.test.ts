@@ -2,7 +2,10 @@
 import t from 'tap'
 import type { PrewriteResponse } from '../../src/gateway/generated/kvrpcpb.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { key, OpenDoor } from './open-door.js'
+
+useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
 t.setTimeout(300_000)

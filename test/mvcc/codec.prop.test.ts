@@ -1,5 +1,4 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { compareBytes, emptyBytes, fromHex, toHex } from '../../src/common/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
@@ -12,6 +11,7 @@ import type { Lock } from '../../src/mvcc/lock.js'
 import { bytesText, describeLock, describeWrite, parseBytes } from '../../src/mvcc/text.js'
 import { decodeWrite, encodeWrite, WriteType } from '../../src/mvcc/write.js'
 import type { Write } from '../../src/mvcc/write.js'
+import { fc } from '../fast-check.js'
 
 const u64 = fc.bigInt({ min: 0n, max: (1n << 64n) - 1n })
 const anyTs = u64.map(ts)

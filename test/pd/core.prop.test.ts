@@ -1,5 +1,4 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { equalBytes, utf8 } from '../../src/common/bytes.js'
 import { storeId } from '../../src/common/ids.js'
 import type { Region } from '../../src/common/region.js'
@@ -9,6 +8,7 @@ import type { PdCommand } from '../../src/pd/core/commands.js'
 import { IdAllocator } from '../../src/pd/core/id-allocator.js'
 import { keyBytes, keyText } from '../../src/pd/core/key-text.js'
 import { RegionTree } from '../../src/pd/core/region-tree.js'
+import { fc } from '../fast-check.js'
 import { Group, World, ask, dice } from './kit.js'
 import { beat, peer, region, store } from './samples.js'
 

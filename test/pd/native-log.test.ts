@@ -7,9 +7,12 @@ import type { RaftLog } from '../../src/engine/api.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { createPdNode } from '../../src/pd/pd-node.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { ask } from './kit.js'
 import { peer, region, store } from './samples.js'
 import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
+
+useSteadyClock()
 
 /** The real clock, and nothing of a network. */
 function realEnv(): Env {

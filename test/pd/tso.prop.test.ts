@@ -1,7 +1,7 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { logicalMax, TsoOracle } from '../../src/pd/core/tso.js'
 import type { TsoBatch, TsoNow } from '../../src/pd/core/tso.js'
+import { fc } from '../fast-check.js'
 import { Group, World, ask, dice, mustOk } from './kit.js'
 import type { Member } from './kit.js'
 

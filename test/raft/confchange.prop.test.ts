@@ -1,6 +1,5 @@
 // Laws of membership: one by one equals jointly, and what was restored is what was saved.
 import t from 'tap'
-import fc from 'fast-check'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { Changer, membershipHolds } from '../../src/raft/confchange/changer.js'
 import type { ChangeResult, Membership } from '../../src/raft/confchange/changer.js'
@@ -13,6 +12,7 @@ import { asNode } from '../../src/raft/numbers.js'
 import { ProgressTracker, describeTrackerConfig, emptyTrackerConfig } from '../../src/raft/tracker/tracker.js'
 import { EntryType } from '../../src/raft/types.js'
 import type { ConfState } from '../../src/raft/types.js'
+import { fc } from '../fast-check.js'
 import { describeMember } from './replay/confchange-cases.js'
 
 const limits = { maxInflightMessages: 10, maxInflightBytes: 0 }

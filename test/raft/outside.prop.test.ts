@@ -1,12 +1,12 @@
 // Messages from outside may be anything: no node ends by one, and none leaves a log behind from which it cannot start.
 import t from 'tap'
-import fc from 'fast-check'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { entry, localAppendThread, message } from '../../src/raft/message.js'
 import type { MessageFields } from '../../src/raft/message.js'
 import { RawNode } from '../../src/raft/raw-node.js'
 import { EntryType } from '../../src/raft/types.js'
 import type { Entry, RaftSnapshot } from '../../src/raft/types.js'
+import { fc } from '../fast-check.js'
 import { TestNode, confState, snapshotAt, type } from './node.js'
 
 const numbers = fc.oneof({ weight: 6, arbitrary: fc.nat(9) }, { weight: 1, arbitrary: fc.constantFrom(2 ** 31, 2 ** 40, 2 ** 52, 2 ** 53 - 2, 2 ** 53 - 1,

@@ -1,9 +1,9 @@
 // Laws of quorums: the quick way equals the naive way.
 import t from 'tap'
-import fc from 'fast-check'
 import { IdSet } from '../../src/raft/quorum/id-set.js'
 import { jointCommittedIndex, jointVoteResult } from '../../src/raft/quorum/joint.js'
 import { majorityCommittedIndex, majorityVoteResult } from '../../src/raft/quorum/majority.js'
+import { fc } from '../fast-check.js'
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 9 })
 const acked = fc.dictionary(fc.constantFrom(...'123456789'), fc.integer({ min: 1, max: 20 }))

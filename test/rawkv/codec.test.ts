@@ -1,5 +1,4 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { boundaryMistake } from '../../src/common/boundary.js'
 import { compareBytes, emptyBytes, equalBytes, toHex, utf8 } from '../../src/common/bytes.js'
 import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
@@ -9,6 +8,7 @@ import {
   userKeyOf, wireKey, wireKeyOf, wireKeyOfText,
 } from '../../src/rawkv/codec.js'
 import { checkBatch, checkEntry, checkKey, checkRange, checkRows, checkTtl } from '../../src/rawkv/limits.js'
+import { fc } from '../fast-check.js'
 
 const bytes = fc.uint8Array({ maxLength: 40 })
 const sign = (value: number): number => Math.sign(value)

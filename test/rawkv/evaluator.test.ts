@@ -1,5 +1,4 @@
 import t from 'tap'
-import fc from 'fast-check'
 import { equalBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
 import { liveValue, storedValue } from '../../src/rawkv/codec.js'
 import {
@@ -7,6 +6,7 @@ import {
 } from '../../src/rawkv/evaluator.js'
 import type { CasOperand } from '../../src/rawkv/evaluator.js'
 import { ApplyOp } from '../../src/store/api.js'
+import { fc } from '../fast-check.js'
 
 const key = utf8('k')
 

@@ -10,6 +10,9 @@ import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/server/connection.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { RegionRoute, RequestContext, RpcName, Requests, Responses } from '../../src/wire/messages.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 /** Elections are quick in tests, so that they are short; proportions are those of production. */
 const quick = {

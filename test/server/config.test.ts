@@ -1,4 +1,3 @@
-import fc from 'fast-check'
 import t from 'tap'
 import { describeSchema, loadConfig } from '../../src/server/config/load.js'
 import type { ConfigInput, ConfigMistake } from '../../src/server/config/load.js'
@@ -12,6 +11,7 @@ import { formatBytes, formatDuration, parseBytes, parseDurationMs } from '../../
 import { checkPdConfig, defaultPdConfig } from '../../src/pd/config.js'
 import { defaultStoreConfig, storeConfigMistakes } from '../../src/store/config.js'
 import { defaultBudgets } from '../../src/transport/limits.js'
+import { fc } from '../fast-check.js'
 
 const fileOf = (text: string): ConfigInput => ({ file: { path: 'karst.toml', toml: readToml(text) }, flags: {} })
 

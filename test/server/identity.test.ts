@@ -16,6 +16,9 @@ import { IdentityKeeper } from '../../src/server/identity.js'
 import { loopbackPorts } from '../../src/server/loopback-ports.js'
 import { openLogOnDisk, openStoreOnDisk } from '../../src/server/storage.js'
 import { StoreNode } from '../../src/server/store-node.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const quick = { 'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms' }
 

@@ -1,7 +1,6 @@
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
 import t from 'tap'
 import type { Test } from 'tap'
 import { Closers } from '../../src/server/closers.js'
@@ -10,6 +9,10 @@ import { createLog, formatLine } from '../../src/server/logging.js'
 import { loopbackPorts } from '../../src/server/loopback-ports.js'
 import { RealEnv } from '../../src/server/real-env.js'
 import { FileSpool, MemorySpool } from '../../src/server/spool.js'
+import { fc } from '../fast-check.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 function folder(t: Test): string {
   const path = mkdtempSync(join(tmpdir(), 'karst-parts-'))

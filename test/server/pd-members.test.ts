@@ -13,6 +13,9 @@ import { loopbackPorts } from '../../src/server/loopback-ports.js'
 import { PdProcess } from '../../src/server/pd-member.js'
 import { openLogOnDisk } from '../../src/server/storage.js'
 import { karst } from '../cli/kit.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 /** Members of PD as `karst pd` makes them, each on a folder of its own. */
 class Members {

@@ -11,6 +11,9 @@ import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/server/connection.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import type { RegionRoute } from '../../src/wire/messages.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 /** Proportions are those of production. */
 const quick = {

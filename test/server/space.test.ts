@@ -5,6 +5,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { startCluster } from '../../src/index.js'
 import { waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const settings = {
   'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms',

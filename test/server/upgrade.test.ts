@@ -10,6 +10,9 @@ import { storeSchema, storeSettings } from '../../src/server/config/store-schema
 import { MemoryStoreDisk } from '../../src/server/storage.js'
 import { StoreNode } from '../../src/server/store-node.js'
 import { ownFeatures } from '../../src/wire/features.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const quick = {
   'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms',

@@ -1,11 +1,11 @@
 // The table of ranges: equal to a sorted list, and no slower per region when there are many.
 import t from 'tap'
-import fc from 'fast-check'
 import { compareBytes } from '../../src/common/bytes.js'
 import { regionId } from '../../src/common/ids.js'
 import { regionsOverlap } from '../../src/common/region.js'
 import type { Region } from '../../src/common/region.js'
 import { RegionTable } from '../../src/store/region-table.js'
+import { fc } from '../fast-check.js'
 
 const keyOf = (number: number): Uint8Array => Uint8Array.of(number >>> 16, number >>> 8, number)
 const range = (id: number, start: number, end: number): Region =>

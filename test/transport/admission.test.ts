@@ -6,8 +6,11 @@ import { Admission } from '../../src/transport/admission.js'
 import type { DoorLimits } from '../../src/transport/admission.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { context } from '../wire/samples.js'
 import { hello, patienceMs, realNode, secret, usedSockets } from './real.js'
+
+useSteadyClock()
 
 const limits: DoorLimits = { sockets: usedSockets(), connectionsMax: 50, connectionsPerAddressMax: 20, filesMax: Infinity }
 

@@ -12,10 +12,13 @@ import { openFiles } from '../../src/transport/ws-network-files.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import { messagesToServer } from '../../src/transport/ws-message.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { context } from '../wire/samples.js'
 import { helloFrame, requestFrame } from './frames.js'
 import { hello, patienceMs, realNode, secret, until, usedSockets, waitMs } from './real.js'
 import type { RealNode } from './real.js'
+
+useSteadyClock()
 
 const kib = 1 << 10
 const mib = 1 << 20

@@ -10,15 +10,17 @@ import { openChannel } from '../../src/transport/rpc-channel.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import type { RpcServer } from '../../src/transport/rpc-server.js'
+import { seed } from '../seed.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { Mutator, repair } from '../wire/fuzz.js'
 import { context } from '../wire/samples.js'
 import { Greeting, describe, helloFrame, join, requestFrame } from './frames.js'
 import { hello, patienceMs, realNode, until, waitMs, secret } from './real.js'
 
+useSteadyClock()
+
 const garbageCount = 4_000
 const lanes = 16
-const given = process.argv.find(text => text.startsWith('--seed='))
-const seed = given === undefined ? Math.floor(Math.random() * 2 ** 32) : Number(given.slice('--seed='.length))
 
 const server = realNode('server')
 const client = realNode('client')
@@ -52,7 +54,6 @@ const damages = (): number => Object.entries(rpc.metrics())
 
 const lastId = 2 ** 40
 const lastWord = requestFrame('Ping', lastId, { sentAtMs: 1 })
-
 
 /** Sent as a server takes it. */
 function sendAll(socket: WebSocket, bytes: Uint8Array): void {

@@ -7,8 +7,11 @@ import { createRaftLinks } from '../../src/transport/raft-links.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import type { RaftEnvelope } from '../../src/wire/messages.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { appendEnvelope, context, envelopes } from '../wire/samples.js'
 import { hello, patienceMs, realNode, until, waitMs, secret } from './real.js'
+
+useSteadyClock()
 
 const timeoutMs = patienceMs
 

@@ -1,8 +1,6 @@
 import t from 'tap'
+import { seed } from '../seed.js'
 import { besiege } from './siege.js'
-
-const given = process.argv.find(text => text.startsWith('--seed='))
-const seed = given === undefined ? Math.floor(Math.random() * 2 ** 32) : Number(given.slice('--seed='.length))
 
 t.test(`hostile frames before and after Hello leave nothing behind (--seed=${seed} repeats; npm run fuzz does millions)`, async t => {
   const { before, after, ended } = await besiege({ seed, count: 4_000 })

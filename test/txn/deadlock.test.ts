@@ -4,20 +4,21 @@ import { fromUtf8 } from '../../src/common/bytes.js'
 import { storeId } from '../../src/common/ids.js'
 import type { StoreId, Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/key-error.js'
-import { startCluster } from '../../src/server/cluster.js'
-import { key, pause, TestClient } from './test-client.js'
+import { SimCluster } from '../client/sim-cluster.js'
+import { key, TestClient } from './test-client.js'
 
 type Deadlock = KeyError & { readonly kind: 'Deadlock' }
 
-const cluster = await startCluster()
-t.teardown(() => cluster.close())
-await cluster.settled()
+const cluster = await SimCluster.start()
+const { test, pause } = cluster
 const client = new TestClient(cluster)
 const names = ['a', 'b', 'c', 'd', 'e']
 const stores = cluster.stores.map(store => storeId(store.storeId))
 
-for (const name of names) await client.split(name)
-for (let at = 0; at < names.length; at++) await client.lead(names[at]!, stores[at % stores.length]!)
+await cluster.run(async () => {
+  for (const name of names) await client.split(name)
+  for (let at = 0; at < names.length; at++) await client.lead(names[at]!, stores[at % stores.length]!)
+})
 
 interface Ring {
   readonly txns: readonly Ts[]
@@ -38,9 +39,9 @@ async function ring(): Promise<Ring> {
     txns, victims: [], locked: [], wait: at => {
       void client.lock(txns[at]!, names[(at + 1) % names.length]!, 15_000).then(({ errors: [error] }) => {
         if (error === undefined) found.locked.push(at)
-        // It waited as long as one may, on a machine that has little time.
+        // It waited as long as one may.
         else if (error.kind === 'Locked') found.wait(at)
-        else found.victims.push({ at, error: error as Deadlock, atMs: performance.now() })
+        else found.victims.push({ at, error: error as Deadlock, atMs: cluster.nowMs })
       })
     },
   }
@@ -68,10 +69,10 @@ async function unwind({ txns, victims: [victim], locked }: Ring): Promise<void> 
   }
 }
 
-t.test('a ring of five over three stores has one victim, who hears the whole circle', async t => {
+test('a ring of five over three stores has one victim, who hears the whole circle', async t => {
   for (const state of ['fresh', 'known']) {
     const found = await ring()
-    const beganMs = performance.now()
+    const beganMs = cluster.nowMs
     names.forEach((_, at) => { found.wait(at) })
     await until(() => found.victims.length > 0)
     t.comment(`${state} detector: found after ${Math.round(found.victims[0]!.atMs - beganMs)} ms`)
@@ -81,7 +82,7 @@ t.test('a ring of five over three stores has one victim, who hears the whole cir
   }
 })
 
-t.test('also when the first region changes hands, and when the store of the detector dies in the middle', async t => {
+test('also when the first region changes hands, and when the store of the detector dies in the middle', async t => {
   const leaderOfFirst = async (): Promise<StoreId> => (await client.routeOf(key(''))).leader!.storeId
   const moved = await ring()
   for (const at of [0, 1, 2]) moved.wait(at)
@@ -98,8 +99,8 @@ t.test('also when the first region changes hands, and when the store of the dete
   for (const at of [0, 1, 2]) found.wait(at)
   await pause(50)
   const dies = await leaderOfFirst()
-  const beganMs = performance.now()
-  await cluster.killStore(stores.indexOf(dies))
+  const beganMs = cluster.nowMs
+  cluster.killStore(stores.indexOf(dies))
   for (const at of [3, 4]) found.wait(at)
   await until(() => found.victims.length > 0)
   t.comment(`found ${Math.round(found.victims[0]!.atMs - beganMs)} ms after the kill`)

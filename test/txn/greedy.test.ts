@@ -12,9 +12,13 @@ import type { ReadAt } from '../../src/mvcc/read.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Mutation } from '../../src/txn/actions/prewrite-key.js'
 import type { CallResult } from '../../src/transport/api.js'
+import { sleep } from '../../src/verify/waiting.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { contextOf, key, TestClient } from './test-client.js'
 import type { Name } from './test-client.js'
+
+useSteadyClock()
 
 t.setTimeout(240_000)
 const dataDir = mkdtempSync(join(tmpdir(), 'karst-greedy-'))
@@ -24,7 +28,7 @@ t.teardown(async () => {
   rmSync(dataDir, { recursive: true, force: true })
 })
 await cluster.settled()
-const client = new TestClient(cluster)
+const client = new TestClient({ stores: cluster.stores, connection: () => cluster.connection(), pause: sleep })
 const ask = <N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> => client.ask(name, key(''), request)
 /** Once, whatever the answer is. */
 const call = async <N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Promise<CallResult<N>> =>

@@ -1,19 +1,17 @@
 /** Commands of transactions over the wire, on a cluster: what they find, what they wait for, and what they are told. */
-import t from 'tap'
 import { fromUtf8, utf8 } from '../../src/common/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { tsZero } from '../../src/common/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
-import { startCluster } from '../../src/server/cluster.js'
 import type { Mutation } from '../../src/txn/actions/prewrite-key.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
+import { SimCluster } from '../client/sim-cluster.js'
 import { key, TestClient } from './test-client.js'
 import type { Name } from './test-client.js'
 
-const cluster = await startCluster()
-t.teardown(() => cluster.close())
-await cluster.settled()
+const cluster = await SimCluster.start()
+const { test } = cluster
 const { pd } = cluster.connection()
 const client = new TestClient(cluster)
 const ask = <N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> => client.ask(name, key(''), request)
@@ -28,7 +26,7 @@ const prewrite = (startTs: Ts, mutations: readonly Mutation[], more: Partial<Req
   client.prewrite(startTs, mutations, more)
 const rowsOf = ({ rows }: Pick<Responses['KvGet'], 'rows'>): string[] => rows.unpack().map(row => `${fromUtf8(row.key.subarray(4))}=${fromUtf8(row.value)}`)
 
-t.test('two phases; a reader meets the lock, then the value, and the past stays as it was', async t => {
+test('two phases; a reader meets the lock, then the value, and the past stays as it was', async t => {
   const [before, startTs] = [await pd.tso(1), await pd.tso(1)]
   t.same((await prewrite(startTs, [put('a', 'one'), put('b', 'x'.repeat(1_100))])).errors, [])
   const met = await ask('KvGet', { at: at(await pd.tso(1)), keys: [key('a'), key('b')] })
@@ -45,7 +43,7 @@ t.test('two phases; a reader meets the lock, then the value, and the past stays 
   t.equal((await prewrite(before, [put('a', 'old')])).errors[0]?.kind, 'WriteConflict')
 })
 
-t.test('one phase, as soon as the leader knows what others have read', async t => {
+test('one phase, as soon as the leader knows what others have read', async t => {
   const once = async (): Promise<Ts> => (await prewrite(await pd.tso(1), [put('one-pc', 'v')], { tryOnePc: true })).onePcCommitTs
   let commitTs = await once()
   for (let tries = 0; commitTs === tsZero && tries < 20; tries++) {
@@ -63,7 +61,7 @@ async function locksOf(): Promise<{ startTs: Ts; commitTs: Ts }[]> {
   return found.locks.map(one => ({ startTs: one.lockVersion, commitTs: tsZero }))
 }
 
-t.test('who waits for a lock has it when its holder is through', async t => {
+test('who waits for a lock has it when its holder is through', async t => {
   const [first, second] = [await pd.tso(1), await pd.tso(1)]
   t.same((await lock(first, 'row', 0)).errors, [])
   t.equal((await lock(second, 'row', 0)).errors[0]?.kind, 'Locked', 'who does not wait is told at once')
@@ -75,7 +73,7 @@ t.test('who waits for a lock has it when its holder is through', async t => {
   t.same(await locksOf(), [])
 })
 
-t.test('two that wait for each other: one is told, and the other goes on', async t => {
+test('two that wait for each other: one is told, and the other goes on', async t => {
   const [first, second] = [await pd.tso(1), await pd.tso(1)]
   await lock(first, 'left', 0)
   await lock(second, 'right', 0)

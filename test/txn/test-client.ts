@@ -3,27 +3,29 @@ import type { StoreId, Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Region } from '../../src/common/region.js'
 import { tsNext, tsZero } from '../../src/common/ts-codec.js'
-import type { Cluster } from '../../src/server/cluster.js'
 import type { Connection } from '../../src/server/connection.js'
 import type { CallResult } from '../../src/transport/api.js'
 import type { Mutation } from '../../src/txn/actions/prewrite-key.js'
 import type { RegionRoute, RequestContext, Requests, Responses, RpcName } from '../../src/wire/messages.js'
 import type { TxnRequests } from '../../src/wire/txn-messages.js'
+import type { SimCluster } from '../client/sim-cluster.js'
 
 export type Name = Exclude<keyof TxnRequests, 'ReportWaits' | 'ListLockWaits'>
 const timeoutMs = 20_000
 
 export const key = (name: string): Uint8Array => utf8(`x\0\0\0${name}`)
-export const pause = (ms: number): Promise<void> => new Promise(resolve => { setTimeout(resolve, ms) })
 export const contextOf = ({ region, leader }: RegionRoute): RequestContext =>
   ({ regionId: region.regionId, epoch: region.epoch, peerId: leader!.peerId, timeoutMs })
 
+/** A real cluster or a simulated one. */
+type Reached = Pick<SimCluster, 'stores' | 'connection' | 'pause'>
+
 /** Sends single commands to whoever leads a key, as often as it takes; decides nothing. */
 export class TestClient {
-  readonly #cluster: Cluster
-  readonly #connection: Connection
+  readonly #cluster: Reached
+  readonly #connection: Omit<Connection, 'close'>
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Reached) {
     this.#cluster = cluster
     this.#connection = cluster.connection()
   }
@@ -35,7 +37,7 @@ export class TestClient {
       const route = await this.#connection.pd.getRegion(encodeBytes(at))
       const leader = this.#cluster.stores.find(store => store.storeId === route?.leader?.storeId)
       if (route !== undefined && leader?.isUp === true) return route
-      await pause(20)
+      await this.#cluster.pause(20)
     }
   }
 
@@ -51,7 +53,7 @@ export class TestClient {
       const route = await this.routeOf(at)
       answer = await this.call(name, route.leader!.storeId, { ...request, context: contextOf(route) } as unknown as Requests[N])
       if (answer.answered && answer.result.ok) return answer.result.value
-      await pause(20)
+      await this.#cluster.pause(20)
     }
     throw new Error(`${name} is not answered: ${JSON.stringify(answer)}`)
   }
@@ -84,7 +86,7 @@ export class TestClient {
       const route = await this.routeOf(key(name))
       const answer = await this.call('SplitRegion', route.leader!.storeId, { context: contextOf(route), keys: [at] })
       if (answer.answered && answer.result.ok) return answer.result.value.regions
-      await pause(50)
+      await this.#cluster.pause(50)
     }
   }
 
@@ -94,7 +96,7 @@ export class TestClient {
       const route = await this.routeOf(key(name))
       if (route.leader!.storeId === toStoreId) return
       await this.call('TransferLeader', route.leader!.storeId, { context: contextOf(route), toStoreId })
-      await pause(50)
+      await this.#cluster.pause(50)
     }
   }
 }

@@ -7,6 +7,9 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { parseRegisterHistory } from '../../src/verify/linearizability/operations.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'karst-verify-test-'))

@@ -9,6 +9,9 @@ import { commitModes } from '../../src/verify/transactions/api.js'
 import { openTxnClient } from '../../src/verify/transactions/open.js'
 import { engineKeyOf } from '../../src/verify/transactions/txn-keys.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const cluster = await startCluster()
 t.teardown(() => cluster.close())

@@ -5,14 +5,12 @@ import { FrameReader, frameErrorKinds } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { storeMetaLayout, storesResponseLayout } from '../../src/wire/generated/layouts.js'
 import { FrameKind } from '../../src/wire/messages.js'
+import { seed } from '../seed.js'
 import { Target, fuzz, validFrames } from './fuzz.js'
 
 const count = 1_000_000
 /** For inputs of some KB; work without bounds would take far longer. */
 const inputMsMax = 100
-
-const given = process.argv.find(text => text.startsWith('--seed='))
-const seed = given === undefined ? Math.floor(Math.random() * 2 ** 32) : Number(given.slice('--seed='.length))
 
 t.test('the frames to start from are all good', async t => {
   const target = new Target()

@@ -1,0 +1,134 @@
+import t from 'tap'
+import type { Test } from 'tap'
+import type { Timer } from '../../src/common/env.js'
+import type { ClusterStore } from '../../src/server/cluster.js'
+import type { Connection } from '../../src/server/connection.js'
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
+import type { ClusterPlan } from '../../src/sim/cluster/plan.js'
+import { form } from '../../src/sim/cluster/run.js'
+import { ClusterWorld } from '../../src/sim/cluster/world.js'
+import { drive } from '../../src/sim/drive.js'
+import { toSettings } from '../../src/sim/program/options.js'
+import { drawProgramPlan } from '../../src/sim/program/plan.js'
+import { SimRandom } from '../../src/sim/random.js'
+import type { SimEnv } from '../../src/sim/sim-env.js'
+import { Trace } from '../../src/sim/trace.js'
+import { defaultStoreConfig } from '../../src/store/config.js'
+import type { RpcChannel } from '../../src/transport/api.js'
+import { openChannel } from '../../src/transport/rpc-channel.js'
+import { seed } from '../seed.js'
+import { hello } from '../transport/real.js'
+
+export interface SimClusterOptions {
+  /** Of PD: 1 or 3. */
+  readonly members?: number
+  readonly store?: Partial<ClusterPlan['store']>
+  readonly pd?: ClusterPlan['pd']
+}
+
+/** Simulated ms that one test may take. */
+const testMsMax = 300_000
+const handOverMs = 20_000
+/** Assertions run among the events, and tap reads the real clock. */
+const unguarded = { run: (slice: () => void): void => { slice() } }
+
+/**
+ * PD and three stores with default settings in virtual time, under the simulator's oracles and without its faults. Time passes only
+ * inside `test` and `run`, and a seed always gives the same history.
+ */
+export class SimCluster {
+  readonly #world: ClusterWorld
+  readonly #env: SimEnv
+  #machines = 0
+
+  private constructor({ members = 1, store, pd = {} }: SimClusterOptions) {
+    const random = new SimRandom(seed, 'test')
+    const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: members }, undefined))
+    this.#world = new ClusterWorld({ ...calm, store: { ...defaultStoreConfig, ...store }, pd }, random, new Trace(undefined))
+    this.#env = this.machine()
+  }
+
+  static async start(options: SimClusterOptions = {}): Promise<SimCluster> {
+    const cluster = new SimCluster(options)
+    cluster.#world.boot()
+    await form(cluster.#world, until => cluster.#drive(until, () => false), () => false)
+    return cluster
+  }
+
+  #drive(until: number, isOver: () => boolean): Promise<void> {
+    const world = this.#world
+    return drive({ scheduler: world.scheduler, until, hasPromises: true, guard: unguarded, afterEvent: () => { world.afterEvent() }, isOver })
+  }
+
+  /** @throws what `body` throws, what an oracle finds, or that it does not end */
+  async run(body: () => Promise<unknown>): Promise<void> {
+    const ends: PromiseSettledResult<unknown>[] = []
+    this.after(0, () => { void Promise.allSettled([body()]).then(([end]) => ends.push(end)) })
+    await this.#drive(this.nowMs + testMsMax, () => ends.length > 0)
+    const [end] = ends
+    if (end === undefined) throw new Error(`not done after ${testMsMax} ms of simulated time`)
+    if (end.status === 'rejected') throw end.reason as Error
+  }
+
+  readonly test = (name: string, body: (t: Test) => Promise<void>): void => {
+    void t.test(name, async t => {
+      await this.run(() => body(t))
+      t.comment(`--seed=${seed}: history ${this.#world.trace.hash}`)
+    })
+  }
+
+  get nowMs(): number { return this.#world.scheduler.now }
+  after(ms: number, run: () => void): Timer { return this.#env.setTimer(ms, run) }
+  readonly pause = (ms: number): Promise<void> => new Promise(resolve => { this.after(ms, resolve) })
+
+  /** `AbortSignal.timeout` in virtual time. */
+  timeout(ms: number): AbortSignal {
+    const stop = new AbortController()
+    this.after(ms, () => { stop.abort(new DOMException('the time is over', 'TimeoutError')) })
+    return stop.signal
+  }
+
+  /** One more, for a client. */
+  machine(): SimEnv { return this.#world.addGuest(`guest-${++this.#machines}`).boot() }
+
+  connection(env = this.machine()): Omit<Connection, 'close'> {
+    const client = connectFrom(env, this.#world.pdAddresses, { pdTimeoutMs: 10_000 })
+    const channels = new Map<string, RpcChannel>()
+    const channel = (address: string): RpcChannel => {
+      if (!channels.has(address)) channels.set(address, openChannel({ env, address, hello: () => hello('client') }))
+      return channels.get(address)!
+    }
+    return { client, pd: client.pd, channel }
+  }
+
+  get stores(): readonly Pick<ClusterStore, 'storeId' | 'address' | 'isUp'>[] {
+    return this.#world.storeHosts.map(({ identity, address, node }) => ({ storeId: identity?.storeId ?? 0, address, isUp: node.isAlive }))
+  }
+
+  killStore(index: number): void {
+    const host = this.#world.storeHosts[index]!
+    host.node.kill('by the test')
+    host.ended()
+  }
+
+  /** Leaderships go elsewhere first. */
+  async stopStore(index: number): Promise<void> {
+    await new Promise<void>(resolve => { this.#world.storeHosts[index]!.store!.stop(handOverMs, resolve) })
+    this.killStore(index)
+  }
+
+  async startStore(index: number): Promise<void> {
+    const host = this.#world.storeHosts[index]!
+    host.boot()
+    while (host.store === undefined) await this.pause(10)
+  }
+
+  async stopPd(index: number): Promise<void> {
+    const { pd, node } = this.#world.pdHosts[index]!
+    await new Promise<void>(resolve => { pd!.stop(handOverMs, resolve) })
+    node.kill('by the test')
+  }
+
+  startPd(index: number): void { this.#world.pdHosts[index]!.boot() }
+  jumpPdClocks(byMs: number): void { for (const { node } of this.#world.pdHosts) node.clock.jumpWall(byMs) }
+}

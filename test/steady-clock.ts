@@ -1,0 +1,58 @@
+/**
+ * Time without stalls, for tests whose nodes share the test's process and speak over real sockets. The clock stands while the process
+ * does not run and while a raft log waits for its disk: a busy machine makes such a test slower, and ends no lease, lock or request.
+ */
+import { addon, logWaitsMs } from '../src/engine/native.js'
+
+const tickMs = 2
+/** What counts of the time between two readings of the clock. */
+const stepMsMax = 4
+/** What counts of a sync. */
+const diskMsMax = 10
+
+const real = { nowMs: performance.now.bind(performance), wallMs: Date.now, bootMs: addon.bootTimeMs, setTimeout, clearTimeout }
+let readAtMs = real.nowMs()
+let steadyMs = readAtMs
+let isDiskLate = false
+
+function nowMs(): number {
+  const atMs = real.nowMs()
+  if (!isDiskLate) steadyMs += Math.min(atMs - readAtMs, stepMsMax)
+  readAtMs = atMs
+  return steadyMs
+}
+
+/** By the timer that was handed out: the one that waits for the rest of its time. */
+const successors = new WeakMap<NodeJS.Timeout, NodeJS.Timeout>()
+
+function setSteadyTimeout(run: (...args: unknown[]) => void, delayMs = 0, ...args: unknown[]): NodeJS.Timeout {
+  const dueMs = nowMs() + delayMs
+  const fire = (): void => {
+    const leftMs = dueMs - nowMs()
+    if (!(leftMs > 0)) return run(...args)
+    const next = real.setTimeout(fire, Math.ceil(leftMs))
+    successors.set(first, first.hasRef() ? next : next.unref())
+  }
+  const first = real.setTimeout(fire, delayMs)
+  return first
+}
+
+function clearSteadyTimeout(timer: NodeJS.Timeout): void {
+  real.clearTimeout(timer)
+  real.clearTimeout(successors.get(timer))
+}
+
+/** From now on for the nodes' clocks, `performance.now`, `Date.now` and `setTimeout` of this process. Call it before a node starts. Idempotent. */
+export function useSteadyClock(): void {
+  if (performance.now === nowMs) return
+  steadyMs = readAtMs = real.nowMs()
+  const [wallBaseMs, bootBaseMs] = [real.wallMs() - steadyMs, real.bootMs() - steadyMs]
+  performance.now = nowMs
+  Date.now = () => Math.floor(wallBaseMs + nowMs())
+  addon.bootTimeMs = () => bootBaseMs + nowMs()
+  Object.assign(globalThis, { setTimeout: setSteadyTimeout, clearTimeout: clearSteadyTimeout })
+  setInterval(() => {
+    isDiskLate = logWaitsMs() > diskMsMax
+    nowMs()
+  }, tickMs).unref()
+}
