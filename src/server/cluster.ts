@@ -123,7 +123,7 @@ class LocalCluster implements Cluster {
   async start(): Promise<void> {
     const { stores = 3, timeoutMs = startMsMax, ports = {} } = this.#options
     await this.#startMembers()
-    const storePorts = ports.stores === undefined ? [] : await loopbackPorts(wish(ports.stores, stores))
+    const storePorts = await loopbackPorts(wish(ports.stores, stores))
     for (let at = 0; at < stores; at++) {
       this.#stores.push(new StoreSlot(`store-${at + 1}`, {
         'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,

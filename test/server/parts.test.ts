@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -135,4 +136,14 @@ t.test('ports: those that are wished for if they are free, and no two alike', as
   const many = await loopbackPorts(Array.from({ length: 40 }, () => wished))
   t.equal(new Set(many).size, 40)
   t.equal(many.filter(port => port === wished).length, 1)
+})
+
+t.test('ports on which nobody listens yet are not given to another process, nor twice to this one', async t => {
+  const some = (): Promise<number[]> => loopbackPorts(new Array<number>(200).fill(0))
+  const own = [...await some(), ...await some()]
+  const program = `import { loopbackPorts } from '${new URL('../../src/server/loopback-ports.js', import.meta.url).href}'
+    for (let at = 0; at < 50; at++) console.log((await loopbackPorts(new Array(100).fill(0))).join('\\n'))`
+  const theirs = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' }).trim().split('\n').map(Number)
+  t.same([new Set(own).size, theirs.length], [400, 5_000])
+  t.same(theirs.filter(port => own.includes(port)), [])
 })
