@@ -331,6 +331,8 @@ export interface StoreConfig {
   readonly peerStaleMs: number
   /** A region that nobody reads or writes for so long sleeps, replicas and all (hibernation.ts). */
   readonly hibernateAfterMs: number
+  /** A store that stops stays until no request for another store has come for so long. */
+  readonly stopQuietMs: number
   readonly reserveDiskBytes: number
   /** A region that holds more than `Max` of either is cut into parts of about `Split` (split-checker.ts). */
   readonly regionSplitBytes: number

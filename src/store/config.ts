@@ -27,6 +27,7 @@ export const defaultStoreConfig: StoreConfig = {
   storeHeartbeatMs: 5_000,
   peerStaleMs: 300_000,
   hibernateAfterMs: 5_000,
+  stopQuietMs: 150,
   reserveDiskBytes: 256 * mebibyte,
   regionSplitBytes: 256 * mebibyte,
   regionMaxBytes: 384 * mebibyte,
@@ -116,9 +117,7 @@ export const storeLimits = {
   transferLagEntriesMax: 1024,
   /** So is one that has not even been sent more than so many committed entries. */
   transferUnsentEntriesMax: 16,
-  /** A store that stops and leads nothing goes when nobody has asked it for this long … */
-  stopQuietMs: 150,
-  /** … or has gone on asking for this long. */
+  /** A store that stops and leads nothing goes after this long though clients go on asking it, unless `stopQuietMs` is longer. */
   stopLingerMsMax: 1_000,
   /** A replica that is farther behind is reported as pending. */
   pendingLagEntries: 512,

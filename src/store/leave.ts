@@ -23,6 +23,8 @@ export interface Leaving {
 export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, handOver, end, stats }: Leaving, done: () => void): void {
   const { env, peers, ledger, applier, observers } = shared
   const deadlineMs = env.clock.monotonicMs() + timeoutMs
+  const { stopQuietMs } = shared.config
+  const lingerMsMax = Math.max(stopQuietMs, storeLimits.stopLingerMsMax)
   shared.isStopping = true
   shared.guarded(() => { shared.deps.pd.storeHeartbeat(stats()) })
   const finish = (): void => {
@@ -63,7 +65,7 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
     since.idleMs = isIdle ? since.idleMs ?? now : undefined
     if (!isIdle || since.elsewhere !== sentElsewhere()) since.quietMs = now
     since.elsewhere = sentElsewhere()
-    const isQuiet = now - since.quietMs >= storeLimits.stopQuietMs || now - (since.idleMs ?? now) >= storeLimits.stopLingerMsMax
+    const isQuiet = now - since.quietMs >= stopQuietMs || now - (since.idleMs ?? now) >= lingerMsMax
     if (isIdle && isQuiet) return finish()
     if (preparing === 0) for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparing) bequeath(peer)
     env.setTimer(20, look)

@@ -48,6 +48,11 @@ const serverFields: readonly Field[] = [
     doc: 'How long a stop waits for leaderships to move to other stores. 0: it does not wait.',
   },
   {
+    key: 'server.graceful-shutdown-quiet-time', kind: 'duration', default: initial.stopQuietMs, min: 1, max: minute,
+    doc: 'How long a store that has handed over still sends clients to the new leaders. A client that pauses for longer may not '
+      + 'learn what became of its next write.',
+  },
+  {
     key: 'pd.endpoints', kind: 'addresses', default: ['127.0.0.1:2379'], flag: 'pd',
     doc: 'Client addresses of PD members; one that answers is enough, the others are learnt from it.',
   },
@@ -402,7 +407,7 @@ function raftConfig(values: ConfigValues): StoreConfig {
     regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'), storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),
     hibernateAfterMs: values.boolean('raftstore.hibernate-regions') ? raftstore('hibernate-timeout') : Number.MAX_SAFE_INTEGER,
     peerStaleMs: raftstore('peer-stale-state-check-interval'), reserveDiskBytes: values.number('storage.reserve-space'),
-    ...splitConfig(values),
+    ...splitConfig(values), stopQuietMs: values.number('server.graceful-shutdown-quiet-time'),
     ttlCheckMs: values.number('storage.ttl-check-poll-interval'), gcCheckMs: values.number('gc.check-interval'),
   }
 }
