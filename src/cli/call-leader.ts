@@ -3,7 +3,8 @@ import type { Connection } from '../server/connection.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../wire/messages.js'
 import { CommandError } from './output.js'
 
-export const attempts = 20
+/** With their pauses, longer than a few elections. */
+export const attempts = 120
 export const pauseMs = 100
 
 /** Asks the leader of a region; looks again while leadership or boundaries move. */

@@ -137,6 +137,8 @@ export class Nemesis {
     const { cluster } = this.#options
     for (const node of nodes) cluster.pause(node)
     try {
+      // A process stops when it next has a core.
+      await waitFor('the pause', patienceMs, () => nodes.every(node => isPaused(node) || !isAlive(node)) || undefined, 1)
       await sleep(Math.max(outageMs, 20))
       return nodes.length > 0 && nodes.every(isPaused)
     } finally {
