@@ -103,6 +103,7 @@ export function register(program: Command): void {
     .option('--regions <n>', 'cut the raw keys into so many regions', parse.regions, 1)
     .option('--pd <addresses>', 'a cluster that runs already', parse.address)
     .option('--keyspace <id>', 'where the keys go', parse.keyspace, 1_000)
+    .option('--set <key=value>', 'workloads: a setting of the own stores; once or more', (text, before: string[] = []) => [...before, text])
     .option('--dir <folder>', 'data of the own cluster and of etcd; put it on the disk that is meant', 'karst-data/bench')
     .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), with all versions (keep) or one region (one); or a checkout', parse.vs)
     .option('--json <file>', 'write every run, the medians and the machine\'s facts to a file')

@@ -21,6 +21,8 @@ export interface BenchOptions {
   readonly client: readonly string[]
   readonly pd?: readonly string[]
   readonly keyspace: number
+  /** `key=value` for the stores of the own cluster. */
+  readonly set?: readonly string[]
   readonly dir: string
   /** `etcd`, `ws`, or the folder of another checkout. */
   readonly vs?: string

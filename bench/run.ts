@@ -44,10 +44,12 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   const folder = resolve(options.dir)
   const machine = machineFacts(folder)
   const systems: System[] = []
+  const own = variants[options.vs ?? '']?.own
+  const flags = [...own?.flags ?? [], ...(options.set ?? []).flatMap(one => ['--set', one])]
   try {
     systems.push(await KarstSystem.start({
       pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
-      regions: options.regions, ...variants[options.vs ?? '']?.own,
+      regions: options.regions, ...own, flags,
     }))
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
     else if (options.vs !== undefined) systems.push(await startOther(options.vs, folder, options))
