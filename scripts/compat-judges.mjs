@@ -31,7 +31,8 @@ function buildGo(name, folder, what) {
 /** Without keyspaces raw keys and transactions have clusters of their own, as with TiKV. */
 function goClusters(program, { api, withFaults, args }) {
   const runs = more => pd => [{ program, args: ['-pd', pd, ...more, ...(withFaults ? ['-faults'] : []), ...args] }]
-  if (api !== '1') return [{ runs: runs([]) }]
+  // Without faults a stall of a busy machine shall not be one.
+  if (api !== '1') return [{ settings: withFaults ? [] : ['raftstore.raft-election-timeout-ticks=50'], runs: runs([]) }]
   const borders = [...'bcdefghijklmnoprstw'].map(letter => Buffer.from(letter))
   return [
     { settings: ['storage.api-version=1', 'storage.enable-ttl=true'], prepare: pd => split(pd, borders), runs: runs(['-api', '1', '-keys', 'raw']) },

@@ -7,6 +7,7 @@ import { peerId, regionId } from '../../src/common/ids.js'
 import type { RegionError } from '../../src/common/errors.js'
 import { err, ok } from '../../src/common/result.js'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
+import { sleep } from '../../src/verify/waiting.js'
 import { FrameDecoder, encodeHello, encodeResponse, type AnyRequest } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
@@ -25,7 +26,8 @@ interface Faults {
   /** Every so many-th request is refused. */
   readonly refuseEvery?: number
   readonly missingEvery?: number
-  readonly stall?: { readonly fromMs: number; readonly toMs: number }
+  /** Nothing is answered for a while after so many requests. */
+  readonly stall?: { readonly afterRequests: number; readonly ms: number }
 }
 
 class FakeKarst {
@@ -33,7 +35,7 @@ class FakeKarst {
   hellos = 0
   connections = 0
   readonly #server: WebSocketServer
-  readonly #started = performance.now()
+  #stalled: Promise<void> | undefined
 
   constructor(server: WebSocketServer, readonly faults: Faults) {
     this.#server = server
@@ -69,10 +71,10 @@ class FakeKarst {
   }
 
   #send(socket: WebSocket, answer: Buffer): void {
-    const age = performance.now() - this.#started
     const { stall } = this.faults
-    if (stall && age >= stall.fromMs && age < stall.toMs) setTimeout(() => socket.send(answer), stall.toMs - age)
-    else socket.send(answer)
+    if (stall === undefined || this.requests.length < stall.afterRequests) return socket.send(answer)
+    this.#stalled ??= sleep(stall.ms)
+    void this.#stalled.then(() => { socket.send(answer) })
   }
 
   #take(reader: FrameReader, writer: FrameWriter): void {
@@ -103,7 +105,7 @@ function karstPlan(address: string, work: string, more: Partial<NativePlan> = {}
 
 t.test('karst: puts arrive whole, with keys and values that differ', async t => {
   const server = await FakeKarst.listen()
-  const figures = await runNative(karstPlan(server.address, 'put'))
+  const figures = await runNative(karstPlan(server.address, 'put', { window: 32 }))
   server.close()
   t.equal(server.connections, 4)
   t.equal(server.hellos, 4)
@@ -126,7 +128,7 @@ t.test('karst: puts arrive whole, with keys and values that differ', async t => 
 
 t.test('karst: error responses and missing values are failures, the kind is told', async t => {
   const server = await FakeKarst.listen({ refuseEvery: 10, missingEvery: 7 })
-  const figures = await runNative(karstPlan(server.address, 'get'))
+  const figures = await runNative(karstPlan(server.address, 'get', { connections: 1, window: 16 }))
   server.close()
   const count = server.requests.length
   const expected = Array.from({ length: count }, (_, at) => at + 1).filter(at => at % 10 === 0 || at % 7 === 0).length
@@ -143,7 +145,7 @@ t.test('karst: error responses and missing values are failures, the kind is told
 t.test('karst: a mix has its shares, a batch its keys, zipf its hot key', async t => {
   const server = await FakeKarst.listen()
   // Enough of them for shares, also on a machine that does much else.
-  await runNative(karstPlan(server.address, 'ycsb-a', { seconds: 2 }))
+  await runNative(karstPlan(server.address, 'ycsb-a', { seconds: 1, rate: 2_000 }))
   await runNative(karstPlan(server.address, 'batch-put', { seconds: 0.2 }))
   server.close()
   const mixed = server.requests.filter(one => one.name !== 'RawBatchPut')
@@ -162,7 +164,7 @@ t.test('karst: a mix has its shares, a batch its keys, zipf its hot key', async 
 })
 
 t.test('karst: open loop keeps its rate and shows a stall', async t => {
-  const server = await FakeKarst.listen({ stall: { fromMs: 400, toMs: 900 } })
+  const server = await FakeKarst.listen({ stall: { afterRequests: 400, ms: 500 } })
   const figures = await runNative(karstPlan(server.address, 'get', { rate: 1_000, seconds: 1.5, connections: 1, window: 8 }))
   server.close()
   t.equal(server.requests.length, 1_500)
@@ -202,7 +204,7 @@ t.test('etcd: requests over HTTP/2 as gRPC wants them; an answer without a messa
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const figures = await runNative({
-    program: 'etcd', address, connections: 2, window: 16, seconds: 0.5, rate: 0, keys: settings.records, records: settings.records, theta: 0, seed: 1,
+    program: 'etcd', address, connections: 2, window: 40, seconds: 0.5, rate: 0, keys: settings.records, records: settings.records, theta: 0, seed: 1,
     templates: etcdTemplates(mixOf('put'), settings),
   })
   server.close()

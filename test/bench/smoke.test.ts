@@ -11,14 +11,17 @@ import { metric } from '../../bench/loop.js'
 import { readH2load } from '../../bench/etcd-system.js'
 import type { Measurement, Summary } from '../../bench/report.js'
 import { missingForEtcd } from '../../bench/tools.js'
+import { patientElections } from '../cli/kit.js'
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const secondsMax = 500
+/** No operation may fail, so no stall may start an election in etcd either. */
+const env = { ...process.env, ETCD_ELECTION_TIMEOUT: '3000' }
 t.setTimeout((secondsMax + 30) * 1_000)
 
 function karst(...args: string[]): Promise<{ code: number; said: string }> {
   return new Promise(resolve => {
-    execFile(process.execPath, [program, ...args], { timeout: secondsMax * 1_000, killSignal: 'SIGINT' }, (error, stdout, stderr) => {
+    execFile(process.execPath, [program, ...args], { env, timeout: secondsMax * 1_000, killSignal: 'SIGINT' }, (error, stdout, stderr) => {
       resolve({ code: error === null ? 0 : typeof error.code === 'number' ? error.code : -1, said: stdout + stderr })
     })
   })
@@ -29,7 +32,7 @@ t.test('karst bench: every client of both systems does what it counts', { timeou
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const isWithEtcd = missingForEtcd().length === 0
   const { code, said } = await karst('bench', 'put', 'ycsb-a', '--seconds', '1', '--rounds', '1', '--warm-up', '0', '--records', '2000', '--in-flight', '8',
-    '--dir', join(folder, 'data'), '--json', join(folder, 'out.json'), '--markdown', ...isWithEtcd ? ['--vs', 'etcd'] : [])
+    '--dir', join(folder, 'data'), '--json', join(folder, 'out.json'), '--markdown', ...patientElections, ...isWithEtcd ? ['--vs', 'etcd'] : [])
   t.equal(code, 0, said)
   const out = JSON.parse(readFileSync(join(folder, 'out.json'), 'utf8')) as {
     command: string; notes: string[]; summary: Summary[]; measurements: Measurement[]; machine: { cores: number }

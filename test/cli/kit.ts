@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Test } from 'tap'
+import { sleep } from '../../src/verify/waiting.js'
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const runMsMax = 120_000
@@ -24,6 +25,17 @@ export function karst(args: readonly string[], options: { readonly cwd?: string;
     })
   })
 }
+
+/** Runs a command that changes nothing until its answer is the wanted one: who is asked may be late. @returns the last run */
+export async function karstUntil(args: readonly string[], isWanted: (run: Run) => boolean): Promise<Run> {
+  for (const endMs = performance.now() + runMsMax; ; await sleep(200)) {
+    const run = await karst(args)
+    if (isWanted(run) || performance.now() > endMs) return run
+  }
+}
+
+/** Flags of stores and playgrounds: a leader that stalls for two seconds stays. One whose process ends is replaced as fast as ever. */
+export const patientElections = ['--set', 'raftstore.raft-election-timeout-ticks=50']
 
 export interface Service {
   readonly pid: number

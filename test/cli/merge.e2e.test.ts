@@ -1,13 +1,13 @@
 /** Regions that were cut become one again by word of an operator, on real disks, and no row is lost. */
 import t from 'tap'
-import { folder, isRunning, karst, serve } from './kit.js'
+import { folder, isRunning, karst, patientElections, serve } from './kit.js'
 import type { Run } from './kit.js'
 
 interface Ready { readonly endpoints: string[]; readonly pids: number[] }
 interface Route { readonly id: number; readonly leaderStore: number | null }
 
 t.test('karst ctl region merge', async t => {
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0'], { cwd: folder(t) })
+  const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...patientElections], { cwd: folder(t) })
   const ready = await playground.line as unknown as Ready
   t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
   const pd = ['--pd', ready.endpoints.join(','), '--timeout', '60s']

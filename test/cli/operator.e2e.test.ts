@@ -1,6 +1,6 @@
 /** What an operator types on a bad day: the cluster says what is wrong, and does not do what would lose data. */
 import t from 'tap'
-import { folder, isRunning, karst, serve } from './kit.js'
+import { folder, isRunning, karst, karstUntil, patientElections, serve } from './kit.js'
 import type { Run } from './kit.js'
 
 interface Node { readonly address: string; readonly pid: number; readonly storeId: number }
@@ -16,16 +16,19 @@ async function until(what: string, isSo: () => Promise<boolean>): Promise<void> 
 }
 
 t.test('status, burials and removals by hand', async t => {
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0'], { cwd: folder(t) })
+  const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...patientElections], { cwd: folder(t) })
   const ready = await playground.line as unknown as Ready
   t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
   const pd = ['--pd', ready.endpoints.join(','), '--timeout', '60s']
   const ctl = (...args: string[]): Promise<Run> => karst(['ctl', ...args, ...pd])
+  const status = (...args: string[]): Promise<Run> => karstUntil(['ctl', 'status', ...args, ...pd], ({ out }) => out.includes('stores'))
   const routes = async (): Promise<readonly Route[]> => (JSON.parse((await ctl('region', '--json')).out) as { regions: Route[] }).regions
 
   await until('all is well', async () => (await ctl('status')).code === 0)
-  t.match(await karst(['ctl', 'status', '--pd', ready.stores[0]!.address, '--timeout', '1s']), { code: 1, err: /is a store, not a member of PD/ })
-  t.match(await karst(['kv', 'get', 'a', '--pd', ready.stores[0]!.address, '--timeout', '1s']), { code: 1, err: /is a store, not a member of PD/ })
+  for (const words of [['ctl', 'status'], ['kv', 'get', 'a']]) {
+    const run = await karstUntil([...words, '--pd', ready.stores[0]!.address, '--timeout', '1s'], ({ err }) => !err.includes('does not answer'))
+    t.match(run, { code: 1, err: /is a store, not a member of PD/ })
+  }
   t.match(await ctl('region', 'split', '--key', 'm'), { code: 0, out: /store \d[^]*store \d/ }, 'it says who leads the halves')
   t.notMatch((await ctl('region', 'split', '--key', 'q')).out, /none/)
 
@@ -35,7 +38,7 @@ t.test('status, burials and removals by hand', async t => {
   const place = (node: Node): string[] => ['--region', String(first?.id), '--store', String(node.storeId)]
   t.match(await ctl('store', 'tombstone', String(victim.storeId)), { code: 1, err: /must be offline/ })
   t.match(await ctl('store', 'offline', String(victim.storeId)), { code: 0 })
-  t.match(await ctl('status'), { code: 1, out: new RegExp(`! store ${victim.storeId} is offline`) })
+  t.match(await status(), { code: 1, out: new RegExp(`! store ${victim.storeId} is offline`) })
   t.match(await ctl('store', 'tombstone', String(victim.storeId)), { code: 1, err: /holds replicas of 3 regions.*--force/ })
   t.match(await ctl('store', 'up', String(victim.storeId)), { code: 0 })
   t.match(await ctl('store', String(victim.storeId), '--json'), { out: /"state":"up"/ }, 'it is taken back')
@@ -49,9 +52,8 @@ t.test('status, burials and removals by hand', async t => {
   await until('all nodes know how to', async () => /has a replica of region \d+ already/.test((await move()).err))
 
   process.kill(victim.pid, 'SIGKILL')
-  const status = await ctl('status')
-  t.match(status, { code: 1, out: new RegExp(`! store ${victim.storeId} does not answer`) })
-  const json = JSON.parse((await ctl('status', '--json')).out) as { isWell: boolean; problems: { kind: string; text: string }[] }
+  t.match(await status(), { code: 1, out: new RegExp(`! store ${victim.storeId} does not answer`) })
+  const json = JSON.parse((await status('--json')).out) as { isWell: boolean; problems: { kind: string; text: string }[] }
   t.equal(json.isWell, false)
   t.ok(json.problems.some(problem => problem.kind === 'store-no-answer'))
   // Until PD knows, the leader itself refuses.

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Health } from '../gateway/health.js'
-import { folder, isRunning, karst, serve } from './kit.js'
+import { folder, isRunning, karst, karstUntil, patientElections, serve } from './kit.js'
 import type { Run, Service } from './kit.js'
 
 /** On a machine that does much else at the same time. */
@@ -28,7 +28,7 @@ async function until(what: string, isSo: () => boolean): Promise<void> {
 
 t.test('a playground of processes: write, kill -9 the leader, go on, restart, stop', async t => {
   const cwd = folder(t)
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0'], { cwd })
+  const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...patientElections], { cwd })
   const ready = await playground.line as unknown as Ready
   t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
   t.equal(ready.ready, true)
@@ -64,7 +64,7 @@ t.test('a playground of processes: write, kill -9 the leader, go on, restart, st
   const to = ready.stores.find(store => store.storeId !== regions[0]?.leaderStore)!.storeId
   t.match(await karst(['ctl', 'region', 'transfer-leader', '--region', String(regions[0]?.id), '--to-store', String(to), ...pd]), { code: 0 })
   t.match(await karst(['ctl', 'region', 'transfer-leader', '--region', '99', '--to-store', '1', ...pd]), { code: 1, err: /no region 99/ })
-  t.match(await karst(['ctl', 'status', ...pd]), { code: 0, out: /stores\s+\d+ up, \d+ up, \d+ up/ })
+  t.match(await karstUntil(['ctl', 'status', ...pd], ({ code }) => code === 0), { code: 0, out: /stores\s+\d+ up, \d+ up, \d+ up/ })
   t.match(await json('ctl', 'store'), { stores: [{ state: 'up' }, { state: 'up' }, { state: 'up' }] })
   t.match(await json('ctl', 'member'), { members: [{ name: 'pd-1', isLeader: true }] })
   const [one, two] = [await json('ctl', 'tso'), await json('ctl', 'tso')]
@@ -143,7 +143,10 @@ t.test('stores that start together are numbered in order, however late the last 
 })
 
 t.test('a stop that waits for an heir; a second signal ends it at once', async t => {
-  const playground = serve(t, ['playground', '--json', '--pd-port', '0'], { cwd: folder(t) })
+  const cwd = folder(t)
+  // Neither its leadership nor its patience ends by itself.
+  const settings = ['--set', 'raftstore.raft-election-timeout-ticks=1000', '--set', 'server.graceful-shutdown-timeout=10m']
+  const playground = serve(t, ['playground', '--json', '--pd-port', '0', ...settings], { cwd })
   const ready = await playground.line as unknown as Ready
   const { stores } = ready
   t.teardown(() => { for (const pid of ready.pids) if (isRunning(pid)) process.kill(pid, 'SIGKILL') })
@@ -153,6 +156,7 @@ t.test('a stop that waits for an heir; a second signal ends it at once', async t
   const others = stores.filter(store => store !== leader)
   for (const { pid } of others) process.kill(pid, 'SIGSTOP')
   process.kill(leader.pid, 'SIGTERM')
+  await until('it stops', () => readFileSync(join(cwd, 'karst-data', 'logs', `store-${leader.storeId}.log`), 'utf8').includes('store.stopping'))
   await new Promise(resolve => setTimeout(resolve, 1_000))
   t.ok(isRunning(leader.pid), 'nobody can take over: it waits')
   process.kill(leader.pid, 'SIGTERM')

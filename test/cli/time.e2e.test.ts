@@ -1,12 +1,12 @@
 /** `kv watch` and `ctl gc`, as somebody at a shell meets them. */
 import t from 'tap'
 import { connect } from '../../src/index.js'
-import { folder, karst, serve } from './kit.js'
+import { folder, karst, patientElections, serve } from './kit.js'
 import type { Run } from './kit.js'
 
 interface Ready { readonly endpoints: string[]; readonly dashboard: string }
 
-const settings = ['gc.life-time=1h', 'raftstore.pd-store-heartbeat-tick-interval=200ms'].flatMap(one => ['--set', one])
+const settings = ['gc.life-time=1h', 'raftstore.pd-store-heartbeat-tick-interval=200ms'].flatMap(one => ['--set', one]).concat(patientElections)
 const ready = await serve(t, ['playground', '--json', '--in-memory', '--pd-port', '0', ...settings], { cwd: folder(t) }).line as unknown as Ready
 const run = (...args: string[]): Promise<Run> => karst([...args, '--pd', ready.endpoints.join(','), '--timeout', '60s'])
 

@@ -5,15 +5,16 @@ import { join } from 'node:path'
 import t from 'tap'
 import { wordsOf } from '../../src/cli/kv-txn.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { karst } from './kit.js'
+import { karst, karstUntil } from './kit.js'
 
 useSteadyClock()
 
 const cluster = await startCluster()
 t.teardown(() => cluster.close())
 const client = cluster.client()
-const run = (...args: string[]): ReturnType<typeof karst> => karst([...args, '--pd', cluster.pdAddresses.join()])
+const run = (...args: string[]): ReturnType<typeof karst> => karst([...args, '--pd', cluster.pdAddresses.join(), '--timeout', '60s'])
 
 t.test('words and quotes', async t => {
   t.same(wordsOf(' put "two words" x\\y "say \\"hi\\"" '), ['put', 'two words', 'x\\y', 'say "hi"'])
@@ -62,13 +63,17 @@ t.test('ctl lock: who waits for whom, since when, on which key', async t => {
     await txn.rollback()
   })
   interface View { readonly waits: readonly { readonly waiting: number; readonly waiters: readonly { readonly waitedMs: number }[] }[] }
-  const view = async (): Promise<View> => JSON.parse((await run('ctl', 'lock', '--json')).out) as View
-  while ((await view()).waits[0]?.waiting !== 7);
+  // Between two of its requests a client is in no queue.
+  const view = (): Promise<View> => waitFor('seven who wait', patienceMs, async () => {
+    const found = JSON.parse((await run('ctl', 'lock', '--json')).out) as View
+    return found.waits[0]?.waiting === 7 ? found : undefined
+  })
+  await view()
   await new Promise(resolve => { setTimeout(resolve, 1_500) })
   const { waits } = await view()
   t.match(waits, [{ key: 'hot', lockedBy: String(holder.startTs), waiters: waiting.slice(0, 5).map(({ startTs }) => ({ txn: String(startTs) })) }])
   t.ok(waits[0]!.waiters.every(({ waitedMs }) => waitedMs > 1_400), 'although clients ask every second')
-  const { out } = await run('ctl', 'lock')
+  const { out } = await karstUntil(['ctl', 'lock', '--pd', cluster.pdAddresses.join()], one => one.out.includes('and 2 more'))
   t.match(out, new RegExp(`hot +${holder.startTs} +[\\d.]+ s ago +${waiting[0]!.startTs} +[\\d.]+ s ago\\n +${waiting[1]!.startTs} `))
   t.match(out, /and 2 more/)
   await holder.rollback()

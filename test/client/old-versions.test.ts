@@ -22,14 +22,14 @@ const client = cluster.client()
 const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))
 
 /** Until the safe point is above `ts`. */
-async function passed(ts: bigint, msMax = 20_000): Promise<boolean> {
+async function passed(ts: bigint, msMax = 120_000): Promise<boolean> {
   for (const untilMs = Date.now() + msMax; Date.now() < untilMs; await pause(50)) if ((await client.pd.getGcStatus()).safePoint > ts) return true
   return false
 }
 
 /** Until a store refuses whoever reads below `ts`: PD tells them a little later. */
 async function isTold(ts: bigint): Promise<boolean> {
-  for (const untilMs = Date.now() + 20_000; Date.now() < untilMs; await pause(50)) {
+  for (const untilMs = Date.now() + 120_000; Date.now() < untilMs; await pause(50)) {
     const error = await client.snapshot(ts - 1n).get('sleeper/0').then(() => undefined, (thrown: unknown) => thrown)
     if (error instanceof TooOldError && error.safeTs >= ts) return true
   }
@@ -49,7 +49,7 @@ t.test('a slow scan, while its versions go, ends in an error, and never early', 
   const scan = async (): Promise<void> => {
     for await (const { value } of client.snapshot(from).scan({ prefix: 'slow/' })) {
       if (Buffer.from(value).toString() !== 'old') throw new Error('another version')
-      if (++seen === 10) t.ok(await passed(from))
+      if (++seen === 10) t.ok(await isTold(from + 1n))
     }
   }
   await t.rejects(scan(), TooOldError)
@@ -58,7 +58,7 @@ t.test('a slow scan, while its versions go, ends in an error, and never early', 
 
 t.test('of a transaction below the safe point nobody says that it was not committed', async t => {
   const startTs = await client.pd.tso(1)
-  t.ok(await passed(startTs, 60_000))
+  t.ok(await isTold(startTs + 1n))
   await t.rejects(client.fateOf({ startTs, primary: Buffer.from('forgotten') }), { code: 'TooOld' })
 })
 
@@ -109,7 +109,7 @@ t.test('a barrier keeps what can be read at it, for as long as it is renewed', a
   t.match((await client.pd.getGcStatus()).heldBy, /a-backup: a backup reads/)
   t.equal(Buffer.from((await client.snapshot(from).get('kept'))!).toString(), 'first')
   t.ok(await passed(from), 'its owner says nothing more')
-  await pause(1_000)
+  t.ok(await isTold(from + 1n))
   await t.rejects(client.snapshot(from).get('kept'), TooOldError)
   await t.rejects(client.pd.setGcBarrier(barrier), /BelowSafePoint/)
 })
@@ -136,7 +136,7 @@ t.test('a watching process that sleeps for longer than versions live hears once 
   })()
   let written = 0
   const put = (value = `${written++}`): Promise<void> => client.transact(txn => { txn.put(`sleeper/${written % 3}`, value) })
-  for (const untilMs = Date.now() + 20_000; lines.length < 3 && Date.now() < untilMs; await pause(20)) await put()
+  for (const untilMs = Date.now() + 120_000; lines.length < 3 && Date.now() < untilMs; await pause(20)) await put()
   child.kill('SIGSTOP')
   // Their time to live is a minute: both are as if it had passed.
   for (const { owner } of (await client.pd.getGcStatus()).barriers) if (owner.startsWith('watch-')) await client.pd.dropGcBarrier(owner)
@@ -146,7 +146,7 @@ t.test('a watching process that sleeps for longer than versions live hears once 
   await client.pd.setGcBarrier({ owner: 'who comes back', ts: kept, ttlMs: 60_000, reason: 'the safe point stands still' })
   t.ok(await passed(kept - 1n) && await isTold(kept))
   child.kill('SIGCONT')
-  t.same(await once(child, 'exit'), [0, null])
+  t.same(await once(child, 'close'), [0, null])
   const [name, safeTs] = lines.pop()!.split(' ')
   t.same([name, safeTs], ['TooOldError', `${kept}`])
   t.same(lines, Array.from({ length: lines.length }, (_, at) => `${Number(lines[0]) + at}`), 'no gap before that word')

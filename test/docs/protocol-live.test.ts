@@ -4,6 +4,7 @@ import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import type { Table} from './page-bytes.js';
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
 import {
   body, concat, engineKey, frame, keysBlock, pairsBlock, plainKey, regionsBlock, routeBlock, routesBlock, rowsBlock, u32le,
@@ -141,7 +142,7 @@ t.test('a split: KeyNotInRegion, EpochNotMatch, and PD finds both sides', async 
     const [left, right] = [await client.locate(key('a')), await client.locate(key('m'))]
     return hexOf(right.region.startKey) === hexOf(engineKey(key('m'))) && left.leader !== undefined && right.leader !== undefined
   }
-  await within((async () => { while (!await isKnown()) await new Promise(done => setTimeout(done, 20)) })(), 'PD hears of the split')
+  await waitFor('PD hears of the split', patienceMs, async () => await isKnown() || undefined)
   const [left, right] = [await client.locate(key('a')), await client.locate(key('z'))]
   t.equal(hexOf(plainKey(left.region.endKey)), hexOf(key('m')))
   t.not(left.region.regionId, right.region.regionId)

@@ -11,6 +11,7 @@ import { connectTo, engineKeyOfText, leaderNode, waitCaughtUp } from '../../src/
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
+import { patientElections } from '../cli/kit.js'
 import { operationMsMax, readyMsMax, startProcesses, untilWhole } from './kit.js'
 
 type Put = { readonly kind: 'done' } | { readonly kind: string; readonly reason?: string; readonly storeIds?: readonly number[] }
@@ -30,7 +31,10 @@ async function mustBeRefused(t: Pick<typeof tap, 'match' | 'equal'>, cluster: Pr
   const refusal = await waitFor('DiskFull', readyMsMax, async () => {
     const leader = await leaderNode(cluster, connection, 'full/a')
     const put = leader && await putAt(connection, leader, 'probe', 'x')
-    return put?.kind === 'DiskFull' ? await putAt(connection, leader!, 'full/new', 'x') : undefined
+    // Of its own disk: it may have heard of the others' first.
+    if (put?.kind !== 'DiskFull' || put.reason?.includes('reserve') !== true) return undefined
+    const next = await putAt(connection, leader!, 'full/new', 'x')
+    return next.kind === 'done' || next.kind === 'DiskFull' ? next : undefined
   })
   t.match(refusal, { kind: 'DiskFull', reason: /reserve/ }, JSON.stringify(refusal))
   t.equal(new TextDecoder().decode(await raw.get('full/a')), 'before', 'reads go on')
@@ -43,10 +47,10 @@ async function mustBeRefused(t: Pick<typeof tap, 'match' | 'equal'>, cluster: Pr
 tap.test('a reserve larger than the disk', async t => {
   const { cluster, connection } = await startProcesses(t)
   await connection.client.raw.batchPut([['full/a', 'before'], ['full/b', 'before']])
-  const { bavail, bsize } = statfsSync(cluster.folder)
+  const { blocks, bsize } = statfsSync(cluster.folder)
   for (const node of cluster.stores) {
     await cluster.kill(node)
-    cluster.launch(node, { flags: ['--set', `storage.reserve-space=${Math.ceil(bavail * bsize / 2 ** 30) + 50}GiB`] })
+    cluster.launch(node, { flags: ['--set', `storage.reserve-space=${Math.ceil(blocks * bsize / 2 ** 30) + 50}GiB`] })
     await waitCaughtUp(cluster, connection, readyMsMax)
   }
   await mustBeRefused(t, cluster, connection)
@@ -88,7 +92,7 @@ tap.test('a small disk that fills up while the stores run', async t => {
     t.pass('no right to mount a small disk here; the reserve alone was tested')
     return
   }
-  const cluster = await ProcessCluster.start({ folder: disk, stores: 3 })
+  const cluster = await ProcessCluster.start({ folder: disk, stores: 3, flags: patientElections })
   const connection = connectTo([cluster.pd.address], operationMsMax)
   try {
     await untilWhole(cluster, connection)

@@ -11,8 +11,9 @@ import { connectTo, leaderNode, transferTo, waitCaughtUp } from '../../src/verif
 import { exitOf, ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
+import { patientElections } from '../cli/kit.js'
 import { buildShim } from '../engine/shim.js'
-import { median, operationMsMax, readyMsMax, startLoad, untilWhole } from './kit.js'
+import { median, operationMsMax, pauseLeaderSchedulers, readyMsMax, startLoad, untilWhole } from './kit.js'
 
 interface Audited {
   readonly cluster: ProcessCluster
@@ -29,7 +30,7 @@ interface Audited {
 async function startAudited(t: { teardown(run: () => unknown): unknown }): Promise<Audited> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-e2e-'))
   const shim = buildShim(folder)
-  const cluster = await ProcessCluster.prepare({ folder: join(folder, 'cluster'), stores: 3 })
+  const cluster = await ProcessCluster.prepare({ folder: join(folder, 'cluster'), stores: 3, flags: patientElections })
   const trace = (node: NodeProcess): string => join(folder, `${node.kind}-${node.index}.syncs`)
   const controlFile = (node: NodeProcess): string => join(folder, `${node.kind}-${node.index}.control`)
   const control = (node: NodeProcess, text: string): void => { writeFileSync(controlFile(node), text) }
@@ -50,6 +51,7 @@ async function startAudited(t: { teardown(run: () => unknown): unknown }): Promi
     rmSync(folder, { recursive: true, force: true })
   })
   await untilWhole(cluster, connection)
+  await pauseLeaderSchedulers(connection)
   const syncs = (node: NodeProcess): number =>
     readFileSync(trace(node), 'utf8').split('\n').filter(line => line.startsWith('sync ') && line.endsWith(' 0')).length
   return { cluster, connection, folder, syncs, control, environment }

@@ -1,15 +1,14 @@
-/** How long nobody can write after the leader's process was killed. */
+/** Writes go on after the leader's process was killed. How soon is reported here, and bounded in virtual time: test/client/failover. */
 import t from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
 import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { leaderNode, peersOn, transferTo, waitCaughtUp, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
-import { Crowding, median, readyMsMax, startProcesses } from './kit.js'
+import { median, pauseLeaderSchedulers, readyMsMax, startProcesses } from './kit.js'
 import type { Running } from './kit.js'
 
 const runs = 5
-const firstWriteMsMax = 1_500
 const regions = 100
 
 /** @returns ms from the kill to the acknowledgement of a write that was begun after it */
@@ -33,44 +32,42 @@ async function bringBack({ cluster, connection }: Running, victim: NodeProcess):
 t.test('one region: the first write after its leader was killed', async t => {
   const running = await startProcesses(t)
   const times: number[] = []
-  const crowding = new Crowding()
   for (let run = 0; run < runs; run++) {
-    await crowding.look()
     const victim = await waitFor('a leader', readyMsMax, () => leaderNode(running.cluster, running.connection, 'failover'))
     const [time = Infinity] = await killAndWrite(running, victim, ['failover'])
     times.push(Math.round(time))
-    await crowding.look()
+    t.not(await running.connection.client.raw.get('failover'), undefined, 'the others serve')
     await bringBack(running, victim)
   }
-  const wide = crowding.widen(firstWriteMsMax)
-  t.ok(median(times) <= wide, `median ${median(times)} ms of ${times.join(', ')}; at most ${wide}`)
+  t.comment(`median ${median(times)} ms of ${times.join(', ')}`)
 })
 
 t.test(`${regions} regions on the dead store`, async t => {
   const running = await startProcesses(t)
   const { cluster, connection } = running
   const keys = Array.from({ length: regions }, (_, at) => `failover/${String(at).padStart(3, '0')}`)
+  await pauseLeaderSchedulers(connection)
   await split(running, keys.slice(1))
   const first = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, keys[0] ?? ''))
   const times: { first: number[]; all: number[] } = { first: [], all: [] }
-  const crowding = new Crowding()
   let victim = first
   for (let run = 0; run < runs; run++) {
-    await crowding.look()
-    for (const key of keys) await transferTo(connection, victim, key, readyMsMax)
+    const led = await waitFor('all regions on one store', readyMsMax, async () => {
+      const count = (await peersOn(connection, victim, 0)).filter(peer => peer.role === 'leader').length
+      if (count >= regions) return count
+      for (const key of keys) await transferTo(connection, victim, key, readyMsMax)
+      return undefined
+    })
+    t.equal(led, regions, 'are led by the store that is killed')
     await Promise.all(keys.map(key => connection.client.raw.put(key, 'before', { timeoutMs: readyMsMax, retryUndetermined: true })))
-    const led = (await peersOn(connection, victim, 0)).filter(peer => peer.role === 'leader').length
-    t.ok(led >= regions, `${led} regions are led by the store that is killed`)
     const each = (await killAndWrite(running, victim, keys)).sort((left, right) => left - right)
     times.first.push(Math.round(each[0] ?? Infinity))
     times.all.push(Math.round(each.at(-1) ?? Infinity))
-    await crowding.look()
     await bringBack(running, victim)
     victim = cluster.stores[(victim.index + 1) % cluster.stores.length] ?? victim
   }
-  const wide = crowding.widen(firstWriteMsMax)
-  t.ok(median(times.first) <= wide, `first write: median ${median(times.first)} ms of ${times.first.join(', ')}; at most ${wide}`)
-  t.ok(median(times.all) <= 2 * wide, `all regions: median ${median(times.all)} ms of ${times.all.join(', ')}; at most ${2 * wide}`)
+  t.comment(`first write: median ${median(times.first)} ms of ${times.first.join(', ')}`)
+  t.comment(`all regions: median ${median(times.all)} ms of ${times.all.join(', ')}`)
 })
 
 async function split({ cluster, connection }: Running, keys: readonly string[]): Promise<void> {

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { KillRoundsRun } from '../../src/verify/kill-rounds.js'
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
+import { seed } from '../seed.js'
 
 const rounds = 100
 const secondsMax = 240
@@ -16,7 +17,6 @@ t.test('no acknowledged write is lost and registers stay linearizable over many 
     await cluster.close()
     rmSync(folder, { recursive: true, force: true })
   })
-  const seed = Math.floor(Math.random() * 2 ** 32)
   t.comment(`again: karst verify kills --rounds ${rounds} --seed ${seed}`)
   const run = await new KillRoundsRun({
     cluster, rounds, secondsMax, targets: ['kill', 'kill-leader', 'kill-all'], writers: 8, seed, historyPath: undefined,

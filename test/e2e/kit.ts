@@ -1,5 +1,4 @@
 /** Real processes for tests: three stores and a PD of `karst store` and `karst pd`, in a folder of their own. */
-import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,6 +8,7 @@ import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess, ProcessClusterOptions } from '../../src/verify/process-cluster.js'
 import { Survival } from '../../src/verify/survival.js'
 import { waitFor } from '../../src/verify/waiting.js'
+import { patientElections } from '../cli/kit.js'
 
 export const readyMsMax = 120_000
 export const operationMsMax = 30_000
@@ -21,6 +21,16 @@ export interface Running {
   readonly cluster: ProcessCluster
   readonly connection: Connection
   readonly folder: string
+}
+
+/** Flags of stores: one that stops also waits for a client that stalls. */
+export const patientStops = ['--set', 'server.graceful-shutdown-quiet-time=3s']
+
+/** Leaders stay where a test puts them, however slow a busy machine makes their store. */
+export async function pauseLeaderSchedulers({ pd }: Connection): Promise<void> {
+  for (const scheduler of ['evict-slow-store', 'balance-leader', 'balance-hot-region']) {
+    await waitFor(`a pause of ${scheduler}`, readyMsMax, () => pd.changeScheduling({ action: 'pause', scheduler }).then(() => true))
+  }
 }
 
 /** Until it serves and has all its replicas; the error brings what its nodes said last. */
@@ -36,7 +46,7 @@ export async function untilWhole(cluster: ProcessCluster, connection: Connection
 /** Serves and has all its replicas when it is handed out. At the end: nobody died by itself. */
 export async function startProcesses(t: Ending, options: Omit<ProcessClusterOptions, 'folder' | 'stores'> = {}): Promise<Running> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-e2e-'))
-  const cluster = await ProcessCluster.start({ folder, stores: 3, ...options })
+  const cluster = await ProcessCluster.start({ folder, stores: 3, flags: patientElections, ...options })
   const connection = connectTo([cluster.pd.address], operationMsMax)
   t.teardown(async () => {
     connection.close()
@@ -92,20 +102,9 @@ export function median(values: readonly number[]): number {
   return sorted[Math.floor(sorted.length / 2)] ?? Number.NaN
 }
 
-/**
- * Is this machine too busy for figures? A process that only starts and ends takes 40 to 80 ms on an idle core. Limits that are
- * promises (1.5 s to fail over) hold for a machine that has time; there they are checked, elsewhere wider ones are.
- */
-export class Crowding {
-  #worst = 1
-
-  /** To be asked beside what is measured, each time. */
-  async look(): Promise<void> {
-    const startMs = performance.now()
-    await new Promise((resolve, reject) => spawn(process.execPath, ['-e', '0'], { stdio: 'ignore' }).on('exit', resolve).on('error', reject))
-    this.#worst = Math.max(this.#worst, (performance.now() - startMs) / 100)
-  }
-
-  /** A promise for a machine that has time, as it may be here. */
-  widen(ms: number): number { return Math.round(ms * this.#worst) }
+/** Processor time of all threads of a process so far, ms. Time in which others had the cores does not count. */
+export function cpuMs(node: NodeProcess): number {
+  const stat = readFileSync(`/proc/${node.child?.pid}/stat`, 'utf8')
+  const [userTicks, systemTicks] = stat.slice(stat.lastIndexOf(')') + 2).split(' ').slice(11, 13)
+  return 10 * (Number(userTicks) + Number(systemTicks))
 }

@@ -43,6 +43,8 @@ t.test('a thousand versions of a key become one after their life time, and every
   const disk = (): Promise<readonly number[]> => Promise.all([0, 1, 2].map(index => figure(index, 'engine_disk_bytes')))
   const first = await client.pd.tso(1)
   for (let i = 0; i < versions; i += 10) {
+    // The last hundred go together: were two of them left behind by one safe point, the bytes below would not tell.
+    if (i === versions - 100) await client.pd.setGcBarrier({ owner: 'test', ts: await client.pd.tso(1), ttlMs: 600_000, reason: 'the last ones' })
     await client.transact(txn => { txn.put(`other/${i}`, 'x') })
     for (let j = 0; j < 10; j++) await client.transact(txn => { txn.put('k', noise(i + j)) })
   }
@@ -50,6 +52,8 @@ t.test('a thousand versions of a key become one after their life time, and every
   await new Promise(resolve => setTimeout(resolve, 2_500))
   await cluster.killStore(2)
   await cluster.startStore(2)
+  await new Promise(resolve => setTimeout(resolve, 2_000))
+  await client.pd.dropGcBarrier('test')
   let bytes: readonly number[] = []
   for (const untilMs = Date.now() + 60_000; Date.now() < untilMs;) {
     bytes = await disk()

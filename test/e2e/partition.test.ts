@@ -4,10 +4,10 @@ import { fromUtf8 } from '../../src/common/bytes.js'
 import { connectTo, leaderNode, peersOn, storeIdOf, waitCaughtUp, waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { folder } from '../cli/kit.js'
+import { folder, patientElections } from '../cli/kit.js'
 
 t.test('a leader that is cut off steps down, the others go on, and it catches up when the cut is healed', async t => {
-  const cluster = await ProcessCluster.start({ folder: folder(t), stores: 3, hasRelays: true })
+  const cluster = await ProcessCluster.start({ folder: folder(t), stores: 3, hasRelays: true, flags: patientElections })
   const connection = connectTo(cluster.pdAddresses, patienceMs)
   t.teardown(async () => {
     connection.close()

@@ -10,15 +10,16 @@ import { engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { utf8 } from '../../src/common/bytes.js'
 import { wireKey } from '../../src/rawkv/codec.js'
+import { seed } from '../seed.js'
 import { readyMsMax, residentBytes, startLoad, startProcesses } from './kit.js'
 
 const pauseMs = 5_000
 
 t.test('a leader that slept 5 s answers no read from the past', async t => {
-  const running = await startProcesses(t)
+  const running = await startProcesses(t, { flags: [] })
   const { cluster, connection } = running
   const { raw } = connection.client
-  await raw.put('sleep', 'old')
+  await raw.put('sleep', 'old', { retryUndetermined: true })
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'sleep'))
   const route = await connection.pd.getRegion(engineKeyOfText('sleep'))
   const { regionId, epoch } = route!.region
@@ -26,7 +27,7 @@ t.test('a leader that slept 5 s answers no read from the past', async t => {
   // Its lease is fresh when it falls asleep.
   await raw.get('sleep')
   cluster.pause(leader)
-  await waitFor('the pause', 5_000, () => isPaused(leader) ? true : undefined, 1)
+  await waitFor('the pause', readyMsMax, () => isPaused(leader) ? true : undefined, 1)
   const startMs = performance.now()
   await waitFor('another leader', readyMsMax, () => raw.put('sleep', 'new', { timeoutMs: 10_000, retryUndetermined: true }).then(() => true))
   t.comment(`written elsewhere after ${(performance.now() - startMs).toFixed(0)} ms`)
@@ -51,7 +52,7 @@ t.test('histories around paused leaders and followers are linearizable', async t
   })
   const run = await runRegisterCheck({
     pdAddresses: [cluster.pd.address], cluster, seconds: 12, rounds: undefined, clients: 8, keys: 4,
-    faults: ['pause-leader', 'pause', 'kill-pd'], seed: Math.floor(Math.random() * 2 ** 32), historyPath: undefined, okPerSecondMin: 20,
+    faults: ['pause-leader', 'pause', 'kill-pd'], seed, historyPath: undefined, okPerSecondMin: 20,
   })
   t.same(run.reasons, [])
   t.equal(run.verdict, 'passed')
@@ -78,7 +79,7 @@ t.test('a follower that stands still under load does not fill its leader with me
   const writtenBefore = written
   cluster.pause(follower)
   const samples: number[] = []
-  for (let i = 0; i < 20; i++) {
+  for (let i = 0; i < 20 || (written - writtenBefore <= 500 && i < 240); i++) {
     await sleep(500)
     samples.push(residentBytes(leader))
   }

@@ -2,10 +2,11 @@
 import t from 'tap'
 import { leaderNode, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
-import { readyMsMax, startLoad, startProcesses } from './kit.js'
+import { patientElections } from '../cli/kit.js'
+import { patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 
 t.test('a rolling restart under load: every store in turn, the leader first, and no operation fails', async t => {
-  const running = await startProcesses(t)
+  const running = await startProcesses(t, { flags: [...patientElections, ...patientStops] })
   const { cluster, connection } = running
   const load = startLoad(t, running, 'stop/', 16)
   const reads = { done: 0, wrong: [] as unknown[], stop: false }
@@ -25,7 +26,7 @@ t.test('a rolling restart under load: every store in turn, the leader first, and
       }
     }
   })()
-  await sleep(1_000)
+  await load.goesOn(101)
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'stop/0'))
   const longest: number[] = []
   for (const node of [leader, ...cluster.stores.filter(one => one !== leader)]) {

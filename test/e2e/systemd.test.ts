@@ -7,11 +7,11 @@ import type { Connection } from '../../src/server/connection.js'
 import { connectTo, leaderNode, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
-import { folder, serve } from '../cli/kit.js'
+import { folder, patientElections, serve } from '../cli/kit.js'
 import { buildShim } from '../engine/shim.js'
 import { listenNotify } from '../server/notify-socket.js'
 import type { NotifySocket } from '../server/notify-socket.js'
-import { operationMsMax, readyMsMax, startLoad, startProcesses } from './kit.js'
+import { operationMsMax, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 
 const watchMs = 2_000
 /** So many beats are more than the watchdog's time. */
@@ -89,7 +89,8 @@ t.test('HUP and a stop under load: no client notices', async t => {
   const file = join(dir, 'karst.toml')
   writeFileSync(file, '')
   const socket = await listenNotify(t, join(dir, 'notify'))
-  const running = await startProcesses(t, { flags: ['--config', file], environment: { NOTIFY_SOCKET: socket.address } })
+  const flags = ['--config', file, ...patientElections, ...patientStops]
+  const running = await startProcesses(t, { flags, environment: { NOTIFY_SOCKET: socket.address } })
   const { cluster, connection } = running
   await socket.heard(/READY=1/, 4)
   const load = startLoad(t, running, 'hup/', 16)

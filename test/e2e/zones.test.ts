@@ -7,8 +7,8 @@ import { connectTo, waitCaughtUp, waitReplicated, waitServing } from '../../src/
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
-import { operationMsMax, readyMsMax, startLoad } from './kit.js'
+import { karst, patientElections } from '../cli/kit.js'
+import { operationMsMax, pauseLeaderSchedulers, readyMsMax, startLoad } from './kit.js'
 
 /** Of the stores, in their order. */
 const zones = ['dc1', 'dc1', 'dc2', 'dc3'] as const
@@ -23,7 +23,7 @@ const leadersIn = (zone: string): object => ({
 
 t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in turn', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-zones-'))
-  const cluster = await ProcessCluster.prepare({ folder, stores: zones.length })
+  const cluster = await ProcessCluster.prepare({ folder, stores: zones.length, flags: patientElections })
   const connection = connectTo([cluster.pd.address], operationMsMax)
   t.teardown(async () => {
     connection.close()
@@ -36,6 +36,7 @@ t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in
   for (const store of cluster.stores) launch(store)
   await waitServing(connection, readyMsMax)
   await waitReplicated(connection, 3, readyMsMax)
+  await pauseLeaderSchedulers(connection)
 
   const ctl = async (...args: readonly string[]): Promise<{ readonly code: number | null; readonly json: Record<string, unknown> }> => {
     const { code, out, err } = await karst(['ctl', ...args, '--pd', cluster.pd.address, '--json'])

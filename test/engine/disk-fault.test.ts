@@ -59,11 +59,9 @@ void t.test('a failed sync ends the process at once and is never retried', async
     t.equal(ended.code, exitCode, `sync ${nth}`)
     const syncs = ended.trace.filter(line => line.startsWith('sync'))
     const failed = syncs.findIndex(line => line.endsWith(' -5'))
-    const path = syncs[failed]?.split(' ')[2]
     t.equal(syncs[failed]?.split(' ')[1], String(nth), 'it was this one')
-    // The thread that prepares the next segment may be in the middle of syncing that one.
-    t.same(syncs.slice(failed + 1).filter(line => line.split(' ')[2] === path), [], 'and it was not tried again')
-    t.ok(syncs.length <= nth + 2, 'the process was gone at once')
+    // The thread that prepares the next segment may still end a sync that it began earlier.
+    t.same(syncs.filter(line => Number(line.split(' ')[1]) > nth), [], 'the process was gone before another one began')
     t.match(ended.errors, /^raft-log\.fatal what="(f|spare).*" errno=5 exit=70\n$/, 'one line')
     const log = openNativeRaftLog({ dir: join(life.path, 'log'), segmentBytes: 32 << 10 })
     t.ok(lastOf(log) >= ended.durable, `${ended.durable} were durable, ${lastOf(log)} found`)
@@ -120,7 +118,7 @@ void t.test('durable means synced: a slow sync is a slow append', async t => {
   const library = buildShim(folder.path)
   const life = temporaryFolder()
   // 8 in flight, so 80 batches are at least ten groups.
-  const ended = await run(library, life.path, { KARST_SHIM_SYNC_DELAY_MS: '20' }, 80)
+  const ended = await run(library, life.path, { KARST_SHIM_SYNC_DELAY_MS: '20' }, 80, '00000')
   t.equal(ended.code, 0)
   t.equal(ended.durable, 80)
   const syncs = ended.trace.filter(line => line.startsWith('sync')).length

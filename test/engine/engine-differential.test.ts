@@ -189,7 +189,7 @@ async function run(t: Test, seed: number): Promise<number> {
 const persisted = (engine: Engine, key: Uint8Array): string =>
   families.map(cf => hex(engine.getPersisted(cf, key))).join()
 
-void t.test('a million operations leave no difference', { timeout: 300_000 }, async t => {
+void t.test('a million operations leave no difference', async t => {
   let operations = 0
   for (const seed of [1, 2, 3, 0xbeef]) operations += await run(t, seed)
   t.ok(operations >= operationsMin, `${operations} operations`)

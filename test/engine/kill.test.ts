@@ -16,8 +16,8 @@ const rounds = 200
 const lanes = 2
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 
-/** Runs the child until `ms` after it is open, kills it. @returns the highest n it called durable and flushed */
-function killOne(dir: string, ms: number):
+/** Runs the child until `ms` after it is open and has called `durables` batches durable, kills it. @returns the highest n it called durable and flushed */
+function killOne(dir: string, ms: number, durables: number):
 Promise<{ durable: number; flushed: number; opened: boolean; errors: string }> {
   return new Promise(resolve => {
     const running = spawn(process.execPath, [child, dir], { stdio: ['ignore', 'pipe', 'pipe'] })
@@ -27,7 +27,7 @@ Promise<{ durable: number; flushed: number; opened: boolean; errors: string }> {
     running.stderr.on('data', (chunk: Buffer) => { errors += chunk.toString() })
     running.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString()
-      timer ??= setTimeout(() => running.kill('SIGKILL'), ms)
+      if (output.split('durable').length > durables) timer ??= setTimeout(() => running.kill('SIGKILL'), ms)
     })
     running.on('close', () => {
       const last = (word: string): number =>
@@ -64,7 +64,8 @@ async function lane(t: Test, seed: number): Promise<void> {
   let durable = 0
   let flushed = 0
   for (let round = 0; round < rounds / lanes && t.passing(); round++) {
-    const told = await killOne(folder.path, random.below(40))
+    // Every other life gets somewhere, however slow the disk is.
+    const told = await killOne(folder.path, random.below(40), round % 2 * 3)
     const name = `seed ${seed} round ${round}`
     if (!told.opened || told.errors !== '') t.fail(`${name}: ${told.errors}`)
     durable = Math.max(durable, told.durable)
@@ -92,6 +93,6 @@ async function lane(t: Test, seed: number): Promise<void> {
   folder.remove()
 }
 
-void t.test(`${rounds} kills lose nothing that was durable`, { timeout: 500_000 }, async t => {
+void t.test(`${rounds} kills lose nothing that was durable`, async t => {
   await Promise.all(Array.from({ length: lanes }, (_, i) => lane(t, 100 + i)))
 })

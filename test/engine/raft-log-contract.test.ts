@@ -7,6 +7,7 @@ import { LogStateKind } from '../../src/engine/api.js'
 import type { LogBatch, RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
   describeLog, dice, durable, entries, entry, hard, key, region, show, temporaryFolder, text,
 } from './helpers.js'
@@ -105,6 +106,8 @@ for (const [name, make] of subjects) {
     })
 
     check('a batch without sync rides with the next one', async (t, log) => {
+      // The sync that opening asked for would take it along.
+      await durable(log, batch => batch.hardState(region(1), hard(1, 1, 0)))
       let first = false
       const batch = log.batch()
       batch.entries(region(1), [entry(1, 1)])
@@ -287,7 +290,7 @@ for (const [name, make] of subjects) {
       await durable(log, batch => batch.compact(region(1), at(perRegion), term(1)))
       // What is left of old segments is moved by the next groups that become durable.
       for (let i = 1; i <= 6; i++) await durable(log, batch => batch.hardState(region(3), hard(i, 1, 0)))
-      await new Promise(resolve => setTimeout(resolve, 20))
+      await waitFor('freed segments', patienceMs, () => log.space.pinnedBytes <= 2 * segmentBytes || undefined)
       t.ok(log.space.pinnedBytes <= 2 * segmentBytes, `${log.space.pinnedBytes} are pinned`)
       t.ok(log.space.liveBytes < 200, `${log.space.liveBytes} live`)
       t.same(log.oldestRegions(5), [])

@@ -7,6 +7,7 @@ import { LogStateKind } from '../../src/engine/api.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { LogCorruptionError, openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { copyLog, groupHeaderBytes, groupsOf, readFields, sealOf, segmentFiles, writeHeader } from './log-files.js'
 import type { Group } from './log-files.js'
 import { describeLog, durable, entries, hard, key, region, temporaryFolder } from './helpers.js'
@@ -76,7 +77,7 @@ async function livesOn(dir: string, allowed: readonly string[]): Promise<string 
   return later === now ? undefined : `after reopening ${later} instead of ${now}`
 }
 
-void t.test('a tail cut or garbled at any byte costs at most its batch', { timeout: 300_000 }, async t => {
+void t.test('a tail cut or garbled at any byte costs at most its batch', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -105,7 +106,7 @@ void t.test('a tail cut or garbled at any byte costs at most its batch', { timeo
   folder.remove()
 })
 
-void t.test('a changed byte before the durable end is an error that names the region', { timeout: 300_000 }, async t => {
+void t.test('a changed byte before the durable end is an error that names the region', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -183,7 +184,7 @@ void t.test('after a clean close, or a quiet moment, even the last batch is know
     const log = open(dir, how === 'idle' ? 5 : 0)
     await build(log)
     if (how === 'close') await log.close()
-    else await new Promise(resolve => setTimeout(resolve, 60))
+    else await waitFor('the idle mark', patienceMs, () => groupsOf(dir).at(-1)?.records === 0 || undefined)
     const last = groupsOf(dir).filter(group => group.records > 0).at(-1)!
     copyLog(dir, copy)
     change(copy, last.file, bytes => flip(bytes, last.offset + groupHeaderBytes + 45, 1))

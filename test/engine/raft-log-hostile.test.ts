@@ -6,6 +6,7 @@ import { logIndex, term } from '../../src/common/ids.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { addon } from '../../src/engine/native.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
   copyLog, groupHeaderBytes, groupsOf, keyedSeal, plainSeal, readFields, readSecret, sealOf, segmentFiles, sipHash, writeHeader,
 } from './log-files.js'
@@ -43,6 +44,8 @@ for (const [kind, seal] of [['of format 1', plainSeal], ['with a guessed secret'
         if (index > 1) batch.compact(region(1), logIndex(index - 1), term(1))
       })
     }
+    // Another thread recycles files; the writer makes a new one where none is ready.
+    await waitFor('a spare file', patienceMs, () => log.stats().spareBytes >= segmentBytes || undefined)
     const before = log.stats().zeroBytes
     for (let i = 0; i < 20; i++) {
       index++
@@ -67,7 +70,7 @@ for (const [kind, seal] of [['of format 1', plainSeal], ['with a guessed secret'
   })
 }
 
-void t.test('two thousand hostile tails: none refused, nothing believed', { timeout: 300_000 }, async t => {
+void t.test('two thousand hostile tails: none refused, nothing believed', async t => {
   const seed = 90210
   const outcome = await fuzzLog({ seed, count: 2000 })
   t.equal(outcome.tails, 2000)

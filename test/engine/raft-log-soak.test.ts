@@ -40,7 +40,7 @@ function isFlat(values: readonly number[]): boolean {
   return Math.max(...values.slice(half)) <= Math.max(...values.slice(0, half)) * 1.1 + 64
 }
 
-void t.test('nothing that the log holds grows while appends and compactions keep step', { timeout: 300_000 }, async t => {
+void t.test('nothing that the log holds grows while appends and compactions keep step', async t => {
   const folder = temporaryFolder()
   const log = openNativeRaftLog({ dir: folder.path, segmentBytes: 64 << 10, cacheBytesMax: 4 << 20, idleMarkMs: 0 })
   const last = new Array<number>(regions + 1).fill(0)

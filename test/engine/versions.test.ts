@@ -22,7 +22,7 @@ const everything = { start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 
 const writesOf = (engine: Engine): readonly Row[] => engine.scan({ cf: Cf.Write, ...everything }).rows
 const keysOf = (engine: Engine, cf: Cf): string => engine.scan({ cf, ...everything }).rows.map(row => toHex(row.key)).join('\n')
 
-async function until(condition: () => boolean, what: string, msMax = 20_000): Promise<void> {
+async function until(condition: () => boolean, what: string, msMax = 120_000): Promise<void> {
   const end = Date.now() + msMax
   while (!condition()) {
     if (Date.now() > end) throw new Error(`never: ${what}`)

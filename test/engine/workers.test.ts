@@ -3,6 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { Worker } from 'node:worker_threads'
 import t from 'tap'
 import { Cf } from '../../src/engine/api.js'
@@ -15,6 +17,8 @@ import type { Job } from './scan-worker.js'
 
 const file = fileURLToPath(new URL('./scan-worker.js', import.meta.url))
 const rows = 30_000
+setFlagsFromString('--expose-gc')
+const collect = runInNewContext('gc') as () => void
 
 function start(job: Job): Worker { return new Worker(file, { workerData: job }) }
 const message = (worker: Worker): Promise<unknown> => new Promise((resolve, reject) => {
@@ -76,7 +80,7 @@ void t.test('a worker that ends without closing leaves nothing behind', async t 
   folder.remove()
 })
 
-void t.test('terminate in the middle of a scan, and cancel', { timeout: 60_000 }, async t => {
+void t.test('terminate in the middle of a scan, and cancel', async t => {
   const folder = temporaryFolder()
   const path = join(folder.path, 'db')
   const engine = openRocksEngine({ path })
@@ -151,12 +155,13 @@ void t.test('open, use and close many times: memory, handles and threads stay', 
       engine.submit(new BatchWriter().put(Cf.Lock, Buffer.from('x'), value).finish(), () => {})
       if (i % 50 === 0) {
         await flushed(engine)
+        collect()
         const other = openRocksEngine({ path: join(folder.path, 'other') })
         other.write(new BatchWriter().put(Cf.Lock, Buffer.from('x'), Buffer.alloc(1000)).finish())
         await other.close()
       }
     }
-    globalThis.gc?.()
+    collect()
   }
   await round(300)
   const before = process.memoryUsage().rss

@@ -10,6 +10,7 @@ import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf } from '../../src/gateway/proto-codec.js'
 import type { Sent } from '../../src/gateway/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 
@@ -44,10 +45,10 @@ async function open(t: Test, hasTtl: boolean): Promise<Doors> {
   })
   return {
     pd, tikv, keyspaces,
-    contextOf: async regionKey => {
+    contextOf: regionKey => waitFor('a leader', patienceMs, async () => {
       const { region, leader: peer } = await pd.call('GetRegion', { header, regionKey })
-      return { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
-    },
+      return peer && { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
+    }),
     timestamp: async () => {
       const stream = pd.stream('Tso')
       stream.write(codecOf('pdpb.TsoRequest').encode({ header, count: 1 }))
@@ -84,6 +85,7 @@ t.test('raw keys and boundaries are bare', async t => {
   t.same(regions.map(({ startKey, endKey }) => [textOf(startKey), textOf(endKey)]), [['', 'm'], ['m', '']])
   const { regionError } = await tikv.call('RawGet', { context, key: bytes('a') })
   t.same(regionError?.epochNotMatch?.currentRegions.map(({ startKey }) => textOf(startKey)).sort(), ['', 'm'])
+  await waitFor('PD hears of the split', patienceMs, async () => await boundaries(doors, textOf) === '-m m-' || undefined)
   t.equal((await contextOf(bytes('z'))).regionId, regions[1]!.id)
   t.equal((await contextOf(bytes('a'))).regionId, regions[0]!.id)
   await doors.pd.call('SplitRegions', { splitKeys: [bytes('c')] })

@@ -8,7 +8,6 @@ import { key, OpenDoor } from './open-door.js'
 useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
-t.setTimeout(300_000)
 const cluster = await startCluster({ stores: 1, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort } })
 t.teardown(() => cluster.close())
 const door = await OpenDoor.at(cluster.pdGrpcAddresses[0]!)

@@ -19,7 +19,6 @@ import { StoreCalls } from '../../src/gateway/store-calls.js'
 import { bounded } from '../../src/gateway/store-door.js'
 import { GrpcClient } from './grpc-client.js'
 
-t.setTimeout(120_000)
 const bytesMax = 1 << 20
 const value = new Uint8Array(100_000)
 const longValue = new Uint8Array(400_000)

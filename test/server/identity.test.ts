@@ -20,7 +20,8 @@ import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
-const quick = { 'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms' }
+/** Without a reserve: folders are copied here. */
+const quick = { 'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms', 'storage.reserve-space': '0' }
 
 function folder(t: Test): string {
   const path = mkdtempSync(join(tmpdir(), 'karst-identity-'))

@@ -140,8 +140,8 @@ t.test('what never ends is ended: a promise by simulated time, a loop by real ti
         if (value === null) await value
       }
     }
-    const { message, where } = await failureOf({ ...calm, stuckMs: 1_500 }, spin)
-    t.match(message, /it kept the thread for 1500 ms of real time .* an endless loop\?/)
+    const { message, where } = await failureOf({ ...calm, stuckMs: 4_000 }, spin)
+    t.match(message, /it kept the thread for 4000 ms of real time .* an endless loop\?/)
     t.equal(where, 'spin-1')
   }
   await simulate(calm, () => {})

@@ -8,8 +8,12 @@ import { storeId } from '../../src/common/ids.js'
 import { transportLimits } from '../../src/transport/limits.js'
 import { createRaftLinks } from '../../src/transport/raft-links.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
+import { freePorts } from '../../src/verify/free-ports.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { context, envelopeFrom } from '../wire/samples.js'
 import { hello, patienceMs, realNode, until, secret } from './real.js'
+
+useSteadyClock()
 
 const script = fileURLToPath(new URL('child.js', import.meta.url))
 const children = new Set<ChildProcess>()
@@ -44,7 +48,7 @@ const get = { context, key: utf8('a') }
 
 t.test('a server is killed and comes back on its port at once: link down in moments, calls lost, then served again', async t => {
   const node = realNode('client')
-  const { child, address } = await serve('127.0.0.1:0', 'mute')
+  const { child, address } = await serve(`127.0.0.1:${(await freePorts(1))[0]}`, 'mute')
   const events: { readonly what: string; readonly atMs: number }[] = []
   const note = (what: string) => () => { events.push({ what, atMs: performance.now() }) }
   const links = createRaftLinks({

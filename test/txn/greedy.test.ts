@@ -20,7 +20,6 @@ import type { Name } from './test-client.js'
 
 useSteadyClock()
 
-t.setTimeout(240_000)
 const dataDir = mkdtempSync(join(tmpdir(), 'karst-greedy-'))
 const cluster = await startCluster({ dataDir, stores: 1 })
 t.teardown(async () => {

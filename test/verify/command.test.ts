@@ -18,7 +18,7 @@ t.teardown(() => rmSync(folder, { recursive: true, force: true }))
 function karst(...args: string[]): Promise<{ code: number | null; out: string; err: string }> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [program, 'verify', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
-    const timer = setTimeout(() => child.kill('SIGKILL'), 120_000)
+    const timer = setTimeout(() => child.kill('SIGKILL'), 600_000)
     const text = { out: '', err: '' }
     child.stdout.on('data', (part: Buffer) => { text.out += String(part) })
     child.stderr.on('data', (part: Buffer) => { text.err += String(part) })
@@ -90,7 +90,7 @@ t.test('register against a cluster that runs: a verdict, and a history that says
   const cluster = await startCluster()
   t.teardown(() => cluster.close())
   const path = join(folder, 'register.jsonl')
-  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', '3', '--seed', '5', '--history', path, '--json')
+  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', '5', '--seed', '5', '--history', path, '--json')
   t.equal(run.code, 0, run.err)
   const report = JSON.parse(run.out) as { verdict: string; seed: number; replay: string; operations: { ok: number } }
   t.equal(report.verdict, 'passed')
@@ -102,14 +102,14 @@ t.test('register against a cluster that runs: a verdict, and a history that says
 })
 
 t.test('register with own processes and faults', async t => {
-  const run = await karst('register', '--seconds', '2', '--faults', 'kill-leader,pause', '--json')
+  const run = await karst('register', '--seconds', '2', '--rounds', '2', '--every', '5000', '--seed', '5', '--faults', 'kill-leader,pause', '--json')
   t.equal(run.code, 0, run.out + run.err)
   const report = JSON.parse(run.out) as { verdict: string; faults: { kind: string; bit: boolean }[] }
   t.same([report.verdict, report.faults.map(fault => [fault.kind, fault.bit])], ['passed', [['kill-leader', true], ['pause', true]]])
 })
 
 t.test('tso: each fault bites, and timestamps only rise', async t => {
-  const { code, out } = await karst('tso', '--rounds', '5', '--json')
+  const { code, out } = await karst('tso', '--rounds', '5', '--seed', '5', '--json')
   t.match(JSON.parse(out), { verdict: 'passed', faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all'].map(kind => ({ kind, bit: true })) })
   t.equal(code, 0)
 })

@@ -225,17 +225,19 @@ func fairLocking(ctx context.Context, on *cluster) error {
 	if err := holder.Set([]byte("fair"), []byte("new")); err != nil {
 		return err
 	}
-	go func() {
-		time.Sleep(300 * time.Millisecond)
-		_ = holder.Commit(ctx)
-	}()
 	waiter, err := beginPessimistic(on)
 	if err != nil {
 		return err
 	}
+	// The statement has its timestamp before the holder commits, however late its request comes.
+	lock := kv.NewLockCtx(waiter.StartTS(), kv.LockAlwaysWait, time.Now())
+	lock.InitReturnValues(1)
+	go func() {
+		time.Sleep(300 * time.Millisecond)
+		_ = holder.Commit(ctx)
+	}()
 	waiter.StartAggressiveLocking()
-	lock, err := lockKey(ctx, on, waiter, kv.LockAlwaysWait, "fair")
-	if err != nil {
+	if err := waiter.LockKeys(ctx, lock, []byte("fair")); err != nil {
 		return err
 	}
 	found := lock.Values["fair"]

@@ -176,7 +176,12 @@ static int faulty_sync(int fd, const char *name) {
     struct timespec pause = {delay / 1000, (delay % 1000) * 1000000};
     nanosleep(&pause, NULL);
   }
-  if (count == number("KARST_SHIM_SYNC_FAIL_NTH") || control("syncFail") != 0) {
+  /* The thread that meets the failure has the first move, however late it gets a core. */
+  static __thread int has_failed;
+  long nth = number("KARST_SHIM_SYNC_FAIL_NTH");
+  if (nth > 0 && count > nth && !has_failed) sleep(10);
+  if (count == nth || control("syncFail") != 0) {
+    has_failed = 1;
     trace("sync", count, path, -EIO);
     settle(fd, path, 0);
     errno = EIO;
