@@ -40,6 +40,7 @@
         "native/row_cache.cc",
         "native/scan.cc",
         "native/snapshot.cc",
+        "native/stager.cc",
         "native/system.cc",
         "native/turn_clock.cc",
         "native/version_notes.cc",

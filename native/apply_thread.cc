@@ -7,6 +7,7 @@
 #include "cursor.h"
 #include "engine.h"
 #include "read_pool.h"
+#include "stager.h"
 
 namespace karst {
 namespace {
@@ -186,6 +187,7 @@ void EngineSession::Close() {
   StopThreads();
   if (reads != nullptr) reads->Stop();
   if (compactor != nullptr) compactor->Stop();
+  if (stager != nullptr) stager->Stop();
   cursors.clear();
   engine_->ReleaseSnapshotsOf(this);
   engine_ = nullptr;

@@ -10,10 +10,12 @@
 #include <rocksdb/write_buffer_manager.h>
 
 #include <algorithm>
+#include <optional>
 
 #include "checked_iterator.h"
 #include "expiry.h"
 #include "memtable.h"
+#include "stager.h"
 #include "versions.h"
 #include "write_batch.h"
 
@@ -134,6 +136,7 @@ Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* resu
   if (!status.ok()) return Failure::Of(status);
   engine->db_.reset(db);
   engine->readsFromCache_ = !isDamaged;
+  SweepStaged(options.path);
   engine->healer_->Start(db, &engine->families_, engine->damage_.get());
   if (engine->damage_->owesFlush()) engine->healer_->Wake();
   if (isDamaged) engine->damage_->LookThroughAll(db);
@@ -164,7 +167,24 @@ std::vector<Damage> Engine::TakeDamages() {
   return found;
 }
 
+rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end) {
+  RowCache::Writing rows(*rows_);
+  rows.ForgetRange(start, end);
+  std::optional<LiveLocks::Writing> locks;
+  for (const auto& one : files) {
+    if (one.column_family == families_[kFamilyLock]) locks.emplace(locks_).Anything();
+  }
+  ingests_++;
+  const rocksdb::Status status = db_->IngestExternalFiles(files);
+  ingests_--;
+  locks.reset();
+  FillLocks();
+  return status;
+}
+
 rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
+  // An ingest holds all writers while it syncs the manifest, whatever `no_slowdown` says.
+  if (!mayStall && ingests_ > 0) return rocksdb::Status::Incomplete();
   rocksdb::WriteBatch batch(size + size / 8 + 64);
   uint32_t tombstones = 0;
   RowCache::Writing rows(*rows_);

@@ -89,6 +89,10 @@ class Engine {
   /** Packed batch (LAYOUT.md) to the memtables, no WAL, atomic. @param mayStall false: Incomplete instead of waiting */
   rocksdb::Status Write(const uint8_t* data, size_t size, bool mayStall);
 
+  /** Moves files with rows of [start, end) in, of all families or of none; durable at once. Waits for the disk: never on a JS thread. */
+  rocksdb::Status Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end);
+  uint64_t NextStagedFile() { return ++stagedFiles_; }
+
   /** Of CF default. Whoever changes what RocksDB answers for it says so there. */
   RowCache& rows() const { return *rows_; }
 
@@ -124,6 +128,8 @@ class Engine {
   std::shared_ptr<Versions> versions_;
   bool isUnbound_ = false;
   bool readsFromCache_ = true;
+  std::atomic<uint32_t> ingests_{0};
+  std::atomic<uint64_t> stagedFiles_{0};
   std::unique_ptr<rocksdb::DB> db_;
   std::vector<rocksdb::ColumnFamilyHandle*> families_;
   struct Held {
@@ -167,6 +173,7 @@ struct LoopCalls {
 
 class Compactor;
 class ReadPool;
+class Stager;
 
 /**
  * One environment's attachment. Owns the apply thread (batches in the order of submit) and the flush thread; both
@@ -197,6 +204,7 @@ class EngineSession {
   /** Reads off the JS thread: read_pool.cc. Stopped before the engine is let go. */
   std::unique_ptr<ReadPool> reads;
   std::unique_ptr<Compactor> compactor;
+  std::unique_ptr<Stager> stager;
   LoopCalls calls;
 
  private:

@@ -14,6 +14,7 @@
 #include "modules.h"
 #include "read_pool.h"
 #include "reader.h"
+#include "stager.h"
 
 namespace karst {
 
@@ -59,9 +60,9 @@ Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
   return {};
 }
 
-/** engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead): handle. Disk. */
+/** engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged): handle. Disk. */
 napi_value EngineOpen(napi_env env, napi_callback_info info) {
-  Args<6> args(env, info);
+  Args<7> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   EngineOptions options;
@@ -75,6 +76,8 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   session->compactor = std::make_unique<Compactor>(session->engine());
   session->reads = std::make_unique<ReadPool>(session->engine(), kReadThreads);
   if (!session->reads->Open(env, args.Raw(5))) return Throw(env, Failure::Of(Code::invalid, "no function for reads"));
+  session->stager = std::make_unique<Stager>(session->engine());
+  if (!session->stager->Open(env, args.Raw(6))) return Throw(env, Failure::Of(Code::invalid, "no function for staged rows"));
   state->engines.push_back(std::move(session));
   return Int(env, static_cast<int32_t>(state->engines.size()));
 }
@@ -99,6 +102,17 @@ napi_value EngineWrite(napi_env env, napi_callback_info info) {
   const Span batch = args.Bytes(1);
   const rocksdb::Status status = session->engine()->Write(batch.data, batch.size, true);
   if (!status.ok()) return Throw(env, Failure::Of(status));
+  return nullptr;
+}
+
+/** engineStage(handle, kind, id, first, second): queues a Stager::Job with a copy of the bytes. Never waits. */
+napi_value EngineStage(napi_env env, napi_callback_info info) {
+  Args<5> args(env, info);
+  EngineSession* session = nullptr;
+  if (Failure failure = SessionOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
+  const OnLoop timer(session);
+  const auto copy = [](Span bytes) { return bytes.size == 0 ? std::string() : std::string(reinterpret_cast<char*>(bytes.data), bytes.size); };
+  session->stager->Add({args.Int(1), args.U64(2), copy(args.Bytes(3)), copy(args.Bytes(4))});
   return nullptr;
 }
 
@@ -308,6 +322,7 @@ void InitEngine(napi_env env, napi_value exports) {
   Export<EngineOpen>(env, exports, "engineOpen");
   Export<EngineClose>(env, exports, "engineClose");
   Export<EngineWrite>(env, exports, "engineWrite");
+  Export<EngineStage>(env, exports, "engineStage");
   Export<EngineTryWrite>(env, exports, "engineTryWrite");
   Export<EngineSubmit>(env, exports, "engineSubmit");
   Export<EngineFlush>(env, exports, "engineFlush");

@@ -160,7 +160,7 @@ napi_value LogWaitsMs(napi_env env, napi_callback_info) {
   return Number(env, static_cast<double>(longest));
 }
 
-/** crc32c(bytes, seed): for tests and tools that read log files. */
+/** crc32c(bytes, seed): for raft snapshots, and for tools that read log files. */
 napi_value CrcOf(napi_env env, napi_callback_info info) {
   const Args<2> args(env, info);
   const Span bytes = args.Bytes(0);

@@ -1,7 +1,6 @@
-// About ranges: how big, where is the middle; and files: checkpoint, SST export and ingest.
+// About ranges: how big, where is the middle; and files: checkpoint, drop.
 #include <rocksdb/convenience.h>
 #include <rocksdb/options.h>
-#include <rocksdb/sst_file_writer.h>
 #include <rocksdb/utilities/checkpoint.h>
 
 #include <algorithm>
@@ -275,30 +274,6 @@ napi_value MakeCheckpoint(napi_env env, napi_callback_info info) {
   return nullptr;
 }
 
-/** sstExport(handle, snapshot, cf, start, end, file): rows written; no file when there are none. Disk, slow. */
-napi_value SstExport(napi_env env, napi_callback_info info) {
-  const Args<6> args(env, info);
-  Reader reader;
-  if (Failure failure = ReaderOf(env, args.Int(0), args.Int(1), args.Int(2), &reader); !failure.ok()) return Throw(env, failure);
-  const Span low = args.Bytes(3);
-  const Span high = args.Bytes(4);
-  const rocksdb::Slice upper(reinterpret_cast<const char*>(high.data), high.size);
-  reader.options.total_order_seek = true;
-  reader.options.fill_cache = false;
-  if (high.size > 0) reader.options.iterate_upper_bound = &upper;
-  const auto it = NewCheckedIterator(reader.engine->db(), reader.options, reader.family);
-  it->Seek(rocksdb::Slice(reinterpret_cast<const char*>(low.data), low.size));
-  if (!it->Valid()) return it->status().ok() ? Number(env, 0) : Throw(env, Failure::Of(it->status()));
-  rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), reader.engine->db()->GetOptions(reader.family), reader.family);
-  rocksdb::Status status = writer.Open(args.Text(5));
-  double rows = 0;
-  for (; status.ok() && it->Valid(); it->Next(), rows++) status = writer.Put(it->key(), it->value());
-  if (status.ok()) status = it->status();
-  if (status.ok()) status = writer.Finish();
-  if (!status.ok()) return Throw(env, Failure::Of(status));
-  return Number(env, rows);
-}
-
 /** dropFiles(handle, cf, start, end): files that lie in [start, end] as a whole go, damaged ones too. Writes the manifest. */
 napi_value DropFiles(napi_env env, napi_callback_info info) {
   const Args<4> args(env, info);
@@ -317,22 +292,6 @@ napi_value DropFiles(napi_env env, napi_callback_info info) {
   return nullptr;
 }
 
-/** sstIngest(handle, cf, file): moves the file in; durable at once, newer than everything there. Disk. */
-napi_value SstIngest(napi_env env, napi_callback_info info) {
-  const Args<3> args(env, info);
-  Reader reader;
-  if (Failure failure = ReaderOf(env, args.Int(0), 0, args.Int(1), &reader); !failure.ok()) return Throw(env, failure);
-  rocksdb::IngestExternalFileOptions options;
-  options.move_files = true;
-  RowCache::Writing rows(reader.engine->rows());
-  rows.ForgetAll();
-  LiveLocks::Writing locks(reader.engine->locks());
-  locks.Anything();
-  const rocksdb::Status status = reader.engine->db()->IngestExternalFile(reader.family, {args.Text(2)}, options);
-  if (!status.ok()) return Throw(env, Failure::Of(status));
-  return nullptr;
-}
-
 }  // namespace
 
 void InitRange(napi_env env, napi_value exports) {
@@ -345,9 +304,7 @@ void InitRange(napi_env env, napi_value exports) {
   Export<TakeGarbage>(env, exports, "versionsGarbage");
   Export<Tidy>(env, exports, "tidy");
   Export<MakeCheckpoint>(env, exports, "checkpoint");
-  Export<SstExport>(env, exports, "sstExport");
   Export<DropFiles>(env, exports, "dropFiles");
-  Export<SstIngest>(env, exports, "sstIngest");
 }
 
 }  // namespace karst

@@ -16,6 +16,8 @@ constexpr uint64_t kBytesPerSlot = 64;
 constexpr uint32_t kTagBits = 16;
 constexpr uint64_t kTagMask = ~uint64_t{0} << (64 - kTagBits);
 constexpr uint64_t kPositionMax = ~kTagMask * 8;
+/** A row that has seen more ranges go is read anew. */
+constexpr size_t kForgottenMax = 16;
 
 uint64_t HashOf(const rocksdb::Slice& key) { return std::hash<std::string_view>()(std::string_view(key.data(), key.size())); }
 
@@ -57,9 +59,27 @@ void RowCache::Writing::Forget(const rocksdb::Slice& key) {
   if (Slot* slot = rows_.SlotOf(hash, key); slot != nullptr) slot->word = 0;
 }
 
+void RowCache::Writing::ForgetRange(const rocksdb::Slice& start, const rocksdb::Slice& end) {
+  if (isEmpty_) return;
+  const std::lock_guard<std::mutex> lock(rows_.mutex_);
+  auto& forgotten = rows_.forgotten_;
+  if (forgotten.size() == kForgottenMax) {
+    rows_.floor_ = std::max(rows_.floor_, forgotten.front().position);
+    forgotten.erase(forgotten.begin());
+  }
+  forgotten.push_back({start.ToString(), end.ToString(), rows_.head_});
+}
+
 void RowCache::Writing::ForgetAll() {
   const std::lock_guard<std::mutex> lock(rows_.mutex_);
   rows_.floor_ = rows_.head_;
+}
+
+bool RowCache::IsForgotten(const rocksdb::Slice& key, uint64_t position) const {
+  for (auto range = forgotten_.rbegin(); range != forgotten_.rend() && position < range->position; ++range) {
+    if (key.compare(range->start) >= 0 && (range->end.empty() || key.compare(range->end) < 0)) return true;
+  }
+  return false;
 }
 
 RowCache::Slot* RowCache::SlotOf(uint64_t hash, const rocksdb::Slice& key) const {
@@ -68,7 +88,7 @@ RowCache::Slot* RowCache::SlotOf(uint64_t hash, const rocksdb::Slice& key) const
     const uint64_t word = bucket[i].word;
     if (((word ^ hash) & kTagMask) != 0 || !IsThere(PositionOf(word))) continue;
     const Row* row = RowAt(PositionOf(word));
-    if (rocksdb::Slice(row->key(), row->keyBytes) == key) return bucket + i;
+    if (rocksdb::Slice(row->key(), row->keyBytes) == key && !IsForgotten(key, PositionOf(word))) return bucket + i;
   }
   return nullptr;
 }
@@ -129,6 +149,7 @@ void RowCache::Add(const rocksdb::Slice& key, const rocksdb::Slice& value) {
   if (head_ + ringBytes_ > kPositionMax) {
     std::memset(index_.get(), 0, (bucketMask_ + 1) * kSlotsInBucket * sizeof(Slot));
     head_ = floor_ = kStart;
+    forgotten_.clear();
   }
   const uint64_t left = ringBytes_ - head_ % ringBytes_;
   const uint64_t position = size > left ? head_ + left : head_;

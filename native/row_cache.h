@@ -31,6 +31,8 @@ class RowCache {
     ~Writing();
     Writing(const Writing&) = delete;
     void Forget(const rocksdb::Slice& key);
+    /** [start, end); an empty end is no bound. */
+    void ForgetRange(const rocksdb::Slice& start, const rocksdb::Slice& end);
     void ForgetAll();
 
    private:
@@ -68,6 +70,12 @@ class RowCache {
     const char* key() const { return reinterpret_cast<const char*>(this + 1); }
     const char* value() const { return key() + keyBytes; }
   };
+  /** Rows of the range that lie below the position are gone. */
+  struct Forgotten {
+    std::string start;
+    std::string end;
+    uint64_t position;
+  };
   struct Free {
     void operator()(void* memory) const { std::free(memory); }
   };
@@ -78,6 +86,7 @@ class RowCache {
   Slot* BucketOf(uint64_t hash) const { return index_.get() + (hash & bucketMask_) * kSlotsInBucket; }
   const Row* RowAt(uint64_t position) const { return reinterpret_cast<const Row*>(ring_.get() + position % ringBytes_); }
   bool IsThere(uint64_t position) const { return position >= floor_ && position + ringBytes_ >= head_; }
+  bool IsForgotten(const rocksdb::Slice& key, uint64_t position) const;
   Slot* SlotOf(uint64_t hash, const rocksdb::Slice& key) const;
   void Add(const rocksdb::Slice& key, const rocksdb::Slice& value);
 
@@ -90,6 +99,8 @@ class RowCache {
   /** Where the next row goes. What lies below the floor, or a ring behind the head, is gone. */
   uint64_t head_ = kStart;
   uint64_t floor_ = kStart;
+  /** Oldest first. The index cannot be searched by range, so rows are compared with these when they are found. */
+  std::vector<Forgotten> forgotten_;
   uint32_t writers_ = 0;
   /** Moves with the begin and the end of each write. */
   uint64_t version_ = 0;

@@ -104,7 +104,7 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
           if (status.ok()) status = batch->Delete(family, row);
         }
       } else {
-        if (isCached) rowCache->ForgetAll();
+        if (isCached) rowCache->ForgetRange(key, end);
         status = batch->DeleteRange(family, key, end);
         ++*tombstones;
       }

@@ -172,6 +172,30 @@ export interface EngineCalls {
   readonly maxMs: number
 }
 
+/** Codes of a failure: invalid (the rows are not as they must be), noSpace, io. */
+export type StageDone = (error: StorageError | undefined) => void
+
+/**
+ * Rows of one range that are written to files beside the engine, off the loop, and then become part of it without passing a memtable.
+ * Each `done` runs in a later turn, in the order of calls, unless the engine closes. What is not ingested goes with the process.
+ */
+export interface StagedRows {
+  /**
+   * After a failure all later calls fail. The caller bounds how many wait.
+   * @param batch  copied, and not trusted: packed puts within the range, not of CF raft, ascending by family and key over all batches
+   */
+  add(batch: Uint8Array, done: StageDone): void
+  /** No more rows come. Afterwards they need no more room on the disk. */
+  seal(done: StageDone): void
+  /**
+   * The sealed rows appear in all families at once, over those that are there. **They are outside the write order**: they may survive a
+   * crash that earlier writes do not, all of them or none; after the next flush they certainly do. May be tried again after a failure.
+   */
+  ingest(done: StageDone): void
+  /** Instead of `ingest`. Idempotent. */
+  discard(): void
+}
+
 /**
  * One ordered store of bytes with four column families. Writes go without WAL: what is not flushed is lost by a
  * crash, and a crash leaves a *prefix of the write order* over all column families (atomic flush). The raft log
@@ -187,6 +211,8 @@ export interface Engine extends EngineReader {
    *  inside the call; it runs in a later turn, in the order of calls. Copies the batch. */
   submit(batch: Uint8Array, onDone: () => void): void
   snapshot(): EngineSnapshot
+  /** For rows of [start, end); empty end = no bound. */
+  stage(start: Uint8Array, end: Uint8Array): StagedRows
   /** Makes everything written or submitted so far survive a crash. `onDone` runs in a later turn. */
   flush(onDone: () => void): void
   /** Reads only what would survive a crash now (RocksDB kPersistedTier). */

@@ -1,5 +1,7 @@
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/bytes.js'
+import { rowHeaderBytes } from '../common/rows.js'
+import type { PackedRows } from '../common/rows.js'
 import { BatchOp, batchRecordHeaderBytes } from './api.js'
 import type { Cf } from './api.js'
 
@@ -86,6 +88,30 @@ export class BatchWriter {
     this.#buffer = larger
     this.#view = new DataView(larger.buffer)
   }
+}
+
+/**
+ * A page of rows as a packed batch of puts, without an object a row: a record is a row behind four more bytes.
+ * @returns owned bytes; the key of the last row is a view of them
+ */
+export function putsOf(cf: Cf, rows: PackedRows): { readonly batch: Uint8Array; readonly lastKey: Uint8Array } {
+  const prefixBytes = batchRecordHeaderBytes - rowHeaderBytes
+  let from = prefixBytes * rows.length
+  const batch = new Uint8Array(from + rows.bytes.length)
+  const view = new DataView(batch.buffer)
+  batch.set(rows.bytes, from)
+  let keyAt = 0
+  let keyBytes = 0
+  for (let to = 0; from < batch.length;) {
+    keyAt = to + batchRecordHeaderBytes
+    keyBytes = view.getUint32(from, true)
+    const rowBytes = rowHeaderBytes + keyBytes + view.getUint32(from + 4, true)
+    view.setUint32(to, BatchOp.Put | (cf << 8), true)
+    batch.copyWithin(to + prefixBytes, from, from + rowBytes)
+    from += rowBytes
+    to += prefixBytes + rowBytes
+  }
+  return { batch, lastKey: batch.subarray(keyAt, keyAt + keyBytes) }
 }
 
 export interface BatchRecord {

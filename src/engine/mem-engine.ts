@@ -6,12 +6,14 @@ import type { PackedKeys } from '../common/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { BatchOp, Cf, wholeValue } from './api.js'
 import type {
-  Engine, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, ScanOptions, ScanPage, ValuesPage,
-  VersionGarbage,
+  Engine, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, ScanOptions, ScanPage, StagedRows,
+  ValuesPage, VersionGarbage,
 } from './api.js'
 import { isBatch, readBatch } from './batch-writer.js'
+import type { BatchRecord } from './batch-writer.js'
 import { CowTree } from './cow-tree.js'
 import type { TreeView, Visit } from './cow-tree.js'
+import { MemStagedRows } from './mem-staging.js'
 import { MemVersions, without } from './mem-versions.js'
 import type { VersionRules } from './mem-versions.js'
 import { MemReader, readOne } from './mem-reader.js'
@@ -66,7 +68,7 @@ const families = 4
 
 /**
  * Engine in memory, for the simulator and in-memory clusters: deterministic, no time, no randomness. It also plays
- * the disk: `crash` goes back to what was flushed, which is an exact prefix of the write order.
+ * the disk: `crash` goes back to what was flushed, which is an exact prefix of the write order, and what was ingested.
  */
 export class MemEngine implements Engine {
   readonly #trees = Array.from({ length: families }, () => new CowTree())
@@ -88,6 +90,7 @@ export class MemEngine implements Engine {
   #versions: MemVersions | undefined
   /** For compactions; released ones are forgotten there. */
   readonly #snapshots = new Set<MemReader>()
+  readonly #staged = new Set<StagedRows>()
   /** Reads that have left the loop. */
   readonly #reads = new Set<ReadDone<never>>()
   readonly #readPort: ReadPort = {
@@ -174,6 +177,34 @@ export class MemEngine implements Engine {
     })
   }
 
+  stage(start: Uint8Array, end: Uint8Array): StagedRows {
+    this.#assertOpen()
+    const staged: StagedRows = new MemStagedRows({
+      later: run => { this.#later(this.#options.defer, run) },
+      ingest: rows => { this.#ingest(rows) },
+      onGone: () => { this.#staged.delete(staged) },
+    }, start, end)
+    this.#staged.add(staged)
+    return staged
+  }
+
+  /** Sets of staged rows that are neither ingested nor discarded. */
+  get stagedCount(): number { return this.#staged.size }
+
+  /** The worst that the contract allows: the rows are on disk at once, and nothing that was written before them is. */
+  #ingest(rows: readonly BatchRecord[]): void {
+    const withRows = (views: readonly TreeView[]): readonly TreeView[] => views.map((view, cf) => {
+      const tree = new CowTree()
+      tree.restore(view)
+      for (const row of rows) if (row.cf === cf) tree.set(row.key, row.value)
+      return tree.freeze()
+    })
+    this.#changes++
+    this.#flushed = withRows(this.#flushed)
+    for (const flush of this.#flushes) flush.views = flush.views && withRows(flush.views)
+    for (const { cf, key, value } of rows) this.#put(cf, key, value)
+  }
+
   /** Everything so far survives a crash from now on, as when a memtable filled up and was flushed by itself. */
   persist(): void { this.#settle(this.#freeze(), this.#applied) }
 
@@ -190,6 +221,7 @@ export class MemEngine implements Engine {
     this.#flushes = []
     this.#unapplied = 0
     this.#reads.clear()
+    this.#staged.clear()
     this.#trees.forEach((tree, cf) => tree.restore(this.#flushed[cf]!))
     this.#applied = this.#flushedAt
     this.#closed = false
@@ -309,6 +341,7 @@ export class MemEngine implements Engine {
       this.#flushes = []
       this.#life++
       this.#closed = true
+      this.#staged.clear()
       for (const { onDone } of [...submits, ...flushes]) onDone()
       const reads = [...this.#reads]
       this.#reads.clear()
@@ -360,14 +393,16 @@ export class MemEngine implements Engine {
     }
     for (const { op, cf, key, value } of readBatch(batch)) {
       const tree = this.#trees[cf]!
-      if (op === BatchOp.Put) {
-        const [own, bytes] = [copyBytes(key), value.length === 0 ? emptyBytes : copyBytes(value)]
-        tree.set(own, bytes)
-        this.#options.onPut?.(cf, own, bytes)
-        if (cf === Cf.Default && !this.#hasExpiring) this.#hasExpiring = expiryMs(key, value) !== undefined
-      }
+      if (op === BatchOp.Put) this.#put(cf, copyBytes(key), value.length === 0 ? emptyBytes : copyBytes(value))
       else if (op === BatchOp.Delete) tree.delete(key)
       else tree.deleteRange(key, value)
     }
+  }
+
+  /** Keeps the bytes. */
+  #put(cf: Cf, key: Uint8Array, value: Uint8Array): void {
+    this.#trees[cf]!.set(key, value)
+    this.#options.onPut?.(cf, key, value)
+    if (cf === Cf.Default && !this.#hasExpiring) this.#hasExpiring = expiryMs(key, value) !== undefined
   }
 }

@@ -18,11 +18,12 @@ export interface Addon {
 
   engineOpen(path: string, memtableBytes: number, blockCacheBytes: number, backgroundJobs: number,
     onDone: (applied: number, flushed: number, error: Error | undefined) => void,
-    onRead: (triples: readonly ReadTriple[]) => void): number
+    onRead: (triples: readonly ReadTriple[]) => void, onStaged: (errors: readonly (Error | undefined)[]) => void): number
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void
   engineTryWrite(engine: number, batch: Uint8Array): number
   engineSubmit(engine: number, batch: Uint8Array): number
+  engineStage(engine: number, kind: number, id: number, first: Uint8Array, second: Uint8Array): void
   engineFlush(engine: number): number
   engineGet(engine: number, snapshot: number, cf: number, keyBytes: number, tier: number, tailBytes: number): number
   engineMultiGet(engine: number, snapshot: number, cf: number, count: number, requestBytes: number, bytesMax: number,
@@ -55,8 +56,6 @@ export interface Addon {
   versionsGarbage(engine: number): readonly [deletes: Uint8Array, ended: Uint8Array] | undefined
   tidy(engine: number, horizonMs: number, restSeconds: number): number
   checkpoint(engine: number, folder: string): void
-  sstExport(engine: number, snapshot: number, cf: number, start: Uint8Array, end: Uint8Array, file: string): number
-  sstIngest(engine: number, cf: number, file: string): void
 
   logOpen(dir: string, segmentBytes: number, idleMarkMs: number, onDurable: (sequence: number) => void): number
   logClose(log: number): void
@@ -85,6 +84,9 @@ export function lockFile(path: string): number | undefined {
     throw storageError(error)
   }
 }
+
+/** CRC-32C by the processor's own instruction. @param before  that of the bytes before these */
+export const fastCrc32c = (bytes: Uint8Array, before: number): number => addon.crc32c(bytes, before)
 
 /** Processor time that this thread has had. */
 export const threadCpuMs = (): number => addon.threadCpuMs()

@@ -7,10 +7,11 @@ import type { PackedKeys } from '../common/packed-keys.js'
 import { Cf, cfNames, wholeValue } from './api.js'
 import type {
   Engine, EngineCalls, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, RecordReader, ScanOptions,
-  ScanPage, ValuesPage, VersionGarbage,
+  ScanPage, StagedRows, ValuesPage, VersionGarbage,
 } from './api.js'
 import { addon, storageError } from './native.js'
 import { RocksReads } from './rocks-reads.js'
+import { RocksStaging } from './rocks-staging.js'
 
 export interface RocksEngineOptions {
   readonly path: string
@@ -48,6 +49,7 @@ export class RocksEngine implements Engine {
   /** What this thread reads, now and at snapshots. */
   readonly reads: RocksReads
   readonly records: RecordReader
+  readonly #staging: RocksStaging
   readonly #onError: ((error: StorageError) => void) | undefined
   #submits: Waiting[] = []
   #flushes: Waiting[] = []
@@ -64,11 +66,13 @@ export class RocksEngine implements Engine {
     try {
       this.#handle = addon.engineOpen(options.path, options.memtableBytes ?? 32 << 20,
         options.blockCacheBytes ?? 64 << 20, options.backgroundJobs ?? 2,
-        (applied, flushed, error) => this.#onProgress(applied, flushed, error), triples => this.reads.onRead(triples))
+        (applied, flushed, error) => this.#onProgress(applied, flushed, error), triples => this.reads.onRead(triples),
+        errors => this.#staging.onDone(errors))
     } catch (error) {
       throw storageError(error)
     }
     this.reads = new RocksReads(this.#handle)
+    this.#staging = new RocksStaging(this.#handle)
     this.records = this.reads.recordsAt(now)
   }
 
@@ -146,6 +150,8 @@ export class RocksEngine implements Engine {
     this.#assertOpen()
     this.#flush(onDone)
   }
+
+  stage(start: Uint8Array, end: Uint8Array): StagedRows { return this.#staging.stage(start, end) }
 
   snapshot(): RocksSnapshot {
     try {

@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
@@ -6,7 +7,7 @@ import type { Engine, RaftLog } from '../engine/api.js'
 import { MemEngine } from '../engine/mem-engine.js'
 import { MemRaftLog } from '../engine/mem-raft-log.js'
 import { versionRules } from '../mvcc/gc.js'
-import type { SnapshotSpool } from '../store/api.js'
+import type { Checksum } from '../store/api.js'
 import { cacheBytesOf } from './cache-size.js'
 import { Closers } from './closers.js'
 import { claimFolder } from './data-folder.js'
@@ -14,7 +15,6 @@ import type { FolderKind } from './data-folder.js'
 import { diskSpace, ensureFolder } from './files.js'
 import type { DiskSpace } from './files.js'
 import { Placeholder } from './placeholder.js'
-import { FileSpool, MemorySpool } from './spool.js'
 import { StartupError } from './startup-error.js'
 
 /** Where a PD member keeps its state. */
@@ -28,7 +28,7 @@ export interface LogStorage {
 /** Where a store keeps its data. */
 export interface StoreStorage extends LogStorage {
   readonly engine: Engine
-  readonly spool: SnapshotSpool
+  readonly checksum?: Checksum
   /** undefined: nobody knows. */
   readonly diskSpace: (() => DiskSpace) | undefined
 }
@@ -83,12 +83,15 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
   const { raftLog, folder = path, close } = await openLogOnDisk('store', path, sizes, space)
   try {
     const { openRocksEngine } = await import('../engine/rocks-engine.js')
+    const { fastCrc32c } = await import('../engine/native.js')
+    // Older versions kept raft snapshots there while they arrived.
+    rmSync(resolve(folder, 'snapshots'), { recursive: true, force: true })
     const { memtableBytes, blockCacheBytes, backgroundJobs } = sizes
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'), memtableBytes, blockCacheBytes: cacheBytesOf(blockCacheBytes), backgroundJobs, onError: onDiskError,
     })
     return {
-      engine, raftLog, folder, spool: new FileSpool(folder), diskSpace: space,
+      engine, raftLog, folder, checksum: fastCrc32c, diskSpace: space,
       close: async () => {
         await engine.close()
         await close()
@@ -140,7 +143,6 @@ export class MemoryLogDisk {
 /** The same of a store. */
 export class MemoryStoreDisk {
   readonly #log = new MemoryLogDisk()
-  readonly #spool = new MemorySpool()
   #engine: MemEngine | undefined
 
   open(env: Env): StoreStorage {
@@ -150,7 +152,7 @@ export class MemoryStoreDisk {
     const engine = this.#engine
     const log = this.#log.open(env)
     return {
-      ...log, engine, spool: this.#spool, diskSpace: undefined,
+      ...log, engine, diskSpace: undefined,
       close: async () => {
         await engine.close()
         await log.close()
@@ -161,6 +163,5 @@ export class MemoryStoreDisk {
   crash(): void {
     this.#engine?.crash()
     this.#log.crash()
-    this.#spool.sweep()
   }
 }

@@ -51,7 +51,7 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'reg
   readonly keeper: IdentityKeeper
   readonly engine: Engine
   readonly raftLog: RaftLog
-  readonly spool: StoreDependencies['spool']
+  readonly checksum?: StoreDependencies['checksum']
   readonly diskSpace?: StoreDependencies['diskSpace']
   readonly onFatal: (error: Error) => void
   /** PD does not want this store any more. */
@@ -180,7 +180,7 @@ export class StoreAssembly {
   }
 
   #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory): StoreApi {
-    const { env, secret, config, engine, raftLog, spool, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
+    const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
     const adapter = this.adapter = new StorePdAdapter({
       env, pd, storeId, incarnation, onNewStore: () => { this.store?.onPdForgot() },
       onStores: stores => {
@@ -209,7 +209,7 @@ export class StoreAssembly {
       links.close()
     })
     return createStore({
-      env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, spool,
+      env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring,
       versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf, onLogSynced: this.#vitals.onLogSynced,
       ...(diskSpace !== undefined && { diskSpace }),

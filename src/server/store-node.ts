@@ -143,7 +143,6 @@ export class StoreNode implements StoreFace {
     this.#storage = storage
     this.#goOn()
     const assembly = this.#assembly = this.#assemblyOn(storage)
-    storage.spool.sweep()
     await this.#listen(assembly)
     this.#closers.add(() => assembly.close())
     this.#goOn()
@@ -157,11 +156,11 @@ export class StoreNode implements StoreFace {
   #assemblyOn(storage: StoreStorage): StoreAssembly {
     const { env, settings } = this
     const { secret, onFatal, features } = this.#options
-    const { engine, raftLog, spool, diskSpace } = storage
+    const { engine, raftLog, checksum, diskSpace } = storage
     const keeper = this.#keeper = new IdentityKeeper(storage)
     const assembly: StoreAssembly = new StoreAssembly({
       env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
-      advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, spool, signal: this.#wait.signal,
+      advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
       registerAfter: settings.registerAfter, serveAfter: settings.serveAfter,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
       whoAnswers: address => whoAnswers({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),

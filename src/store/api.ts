@@ -255,20 +255,8 @@ export interface StorePd {
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void
 }
 
-/** Temporary bytes of raft snapshots under way. Production: files below the data directory, swept at start. */
-export interface SnapshotSpool {
-  /** Creates or truncates. @param name  of ours: nothing that came over the wire becomes a path */
-  create(name: string): SpoolFile
-  /** Removes everything left by an earlier life. */
-  sweep(): void
-}
-export interface SpoolFile {
-  append(bytes: Uint8Array): void
-  readonly bytes: number
-  /** @returns owned bytes; fewer at the end */
-  read(offset: number, bytesMax: number): Uint8Array
-  remove(): void
-}
+/** CRC-32C. @param before  that of the bytes before these; 0 at the start */
+export type Checksum = (bytes: Uint8Array, before: number) => number
 
 export interface StoreDependencies {
   readonly env: Env
@@ -279,7 +267,8 @@ export interface StoreDependencies {
   /** A bulk connection to another store (snapshots), undefined while its address is unknown. */
   readonly bulkChannel: (to: StoreId) => RpcChannel | undefined
   readonly pd: StorePd
-  readonly spool: SnapshotSpool
+  /** Of raft snapshots. Absent: wire/crc32c.ts, which is several times slower. */
+  readonly checksum?: Checksum | undefined
   readonly evaluator: ApplyEvaluator
   /** Absent: every row stays until it is deleted. */
   readonly expiring?: ExpiringRows

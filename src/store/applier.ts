@@ -65,6 +65,9 @@ export type Applied =
  */
 export type ChildFate = 'create' | 'gone'
 
+/** Where the rows of a region are, ascending. */
+export const rowFamilies = [Cf.Default, Cf.Lock, Cf.Write] as const
+
 /** A batch on its way: what becomes true, and what is owed, when the engine has it. */
 interface Handed {
   readonly bytes: number
@@ -103,6 +106,7 @@ export class Applier {
   #handedBytes = 0
   #visible: (() => void)[] = []
   #counted = 0
+  #rangesCleared = 0
   #isReplaying = true
   /** Something has become visible: `takeVisible` wants to be called. */
   onVisible: () => void = () => {}
@@ -183,6 +187,15 @@ export class Applier {
     this.#touched.clear()
     this.#writer.clear()
   }
+
+  /** All rows of a range that a replica gives up. The caller writes the batch before it returns. */
+  deleteRows(writer: BatchWriter, range: Pick<Region, 'startKey' | 'endKey'>): void {
+    this.#rangesCleared++
+    for (const cf of rowFamilies) writer.deleteRange(cf, range.startKey, range.endKey)
+  }
+
+  /** Counts `deleteRows`. */
+  get rangesCleared(): number { return this.#rangesCleared }
 
   /** A batch that is nobody's entry, behind everything applied so far. */
   write(batch: Uint8Array, whenVisible: () => void): void {
@@ -318,7 +331,7 @@ export class Applier {
     }
     for (const child of regions) {
       if (this.#ports.fateOf(child) === 'create') writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
-      else deleteRows(this.#writer, child)
+      else this.deleteRows(this.#writer, child)
     }
     state.region = { ...old, startKey, epoch }
     this.#writeRegion(state.region)
@@ -381,11 +394,6 @@ export function writeRecords(writer: BatchWriter, region: Region, merge: MergeFa
 }
 
 export const initialApplied = { index: logIndex(initialLog.index), term: term(initialLog.term) }
-
-/** Everything in a range, in all column families that hold rows. */
-export function deleteRows(writer: BatchWriter, range: Pick<Region, 'startKey' | 'endKey'>): void {
-  for (const cf of [Cf.Default, Cf.Lock, Cf.Write]) writer.deleteRange(cf, range.startKey, range.endKey)
-}
 
 /** A region's own records. */
 export function deleteRecords(writer: BatchWriter, id: RegionId): void {

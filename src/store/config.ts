@@ -129,6 +129,12 @@ export const storeLimits = {
   quietMs: 1_000,
   /** Chunks of one snapshot on their way. */
   snapshotWindow: 4,
+  /** Chunks of one snapshot that wait for the receiver's disk: a window, and what streams that broke have left. */
+  snapshotUnwrittenMax: 16,
+  /** Pause before an ingest that found no room is tried again. */
+  ingestRetryMs: 500,
+  /** Between two engine flushes that only let the logs of removed replicas go. */
+  flushRestMs: 5_000,
   snapshotStallMs: 30_000,
   /** How long a store or a replica that took no snapshot is left alone: at first, and at most. */
   snapshotBackoffMs: [500, 30_000],

@@ -8,7 +8,7 @@ import { BatchWriter } from '../engine/batch-writer.js'
 import { message as raftMessage } from '../raft/message.js'
 import { MessageType } from '../raft/types.js'
 import type { RaftEnvelope } from '../wire/messages.js'
-import { deleteRecords, deleteRows } from './applier.js'
+import { deleteRecords } from './applier.js'
 import type { Applied, ChildFate } from './applier.js'
 import { storeLimits } from './config.js'
 import { Ghosts } from './ghosts.js'
@@ -71,7 +71,7 @@ export class Lifecycle {
       return undefined
     }
     if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
-    if (peer === undefined) return leaving.has(regionId) ? undefined : this.#birth(envelope, isFree)
+    if (peer === undefined) return leaving.has(regionId) ? this.#hurryBurial(envelope) : this.#birth(envelope, isFree)
     if (peer.isTaken) return undefined
     if (to.peerId === peer.peerId) return this.#isFromStranger(peer, envelope) ? undefined : peer
     // The group has given this store a new peer: ours is of the past, even if nobody told it.
@@ -79,6 +79,11 @@ export class Lifecycle {
       this.destroy(peer, 'replaced by a newer peer')
     }
     return undefined
+  }
+
+  /** A successor waits for the end of a burial, and so does whoever asks what has become of the region. */
+  #hurryBurial({ regionId, to, message }: RaftEnvelope): undefined {
+    if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0)) this.#shared.flushes.hurry()
   }
 
   /** The group has gone on without the lost one: what is left of it goes, and then its successor may come. */
@@ -367,7 +372,7 @@ export class Lifecycle {
     else {
       this.#shared.pins.end({ start: region.startKey, end: region.endKey }, { kind: 'RegionNotFound', regionId: id })
       const writer = new BatchWriter()
-      deleteRows(writer, region)
+      applier.deleteRows(writer, region)
       deleteRecords(writer, id)
       applier.write(writer.finish(), forget)
     }
@@ -377,16 +382,14 @@ export class Lifecycle {
   }
 
   #forgetLog(id: RegionId): void {
-    const { engine, log, leaving } = this.#shared
-    engine.flush(() => {
-      this.#shared.guarded(() => {
-        // Only now may a successor be born: it would take this log for its own.
-        leaving.delete(id)
-        if (this.#shared.peers.has(id)) return // Born again by a split meanwhile, with a log of its own.
-        const batch = log.batch()
-        batch.remove(id)
-        log.append(batch, false, () => {})
-      })
+    const { flushes, log, leaving } = this.#shared
+    flushes.soon(() => {
+      // Only now may a successor be born: it would take this log for its own.
+      leaving.delete(id)
+      if (this.#shared.peers.has(id)) return // Born again by a split meanwhile, with a log of its own.
+      const batch = log.batch()
+      batch.remove(id)
+      log.append(batch, false, () => {})
     })
   }
 

@@ -9,7 +9,7 @@ import { Cf, LogStateKind } from '../engine/api.js'
 import type { LogBatch, RaftLog } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
 import type { Entry, HardState } from '../raft/types.js'
-import { deleteRecords, deleteRows, initialApplied, visibleState, writeNewRegion } from './applier.js'
+import { deleteRecords, initialApplied, visibleState, writeNewRegion } from './applier.js'
 import type { ReplicaState } from './applier.js'
 import { initialLog, storeLimits } from './config.js'
 import { decodeCommitMerge, decodeMergeFacts, takerOf } from './merge-records.js'
@@ -158,7 +158,7 @@ export class Recovery {
   }
 
   /**
-   * `applying` was durable before the first row was written, and the first write took the old state away. So: at its index
+   * `applying` was durable, and the old state was gone for good, before the rows were ingested. So: at its index
    * all is there and only the log must follow; at another index nothing had begun; without any, see `#wipe`.
    */
   #settleSnapshot(id: RegionId, record: Extract<LogRecord, { state: 'applying' }>, state: ReplicaState): void {
@@ -189,17 +189,17 @@ export class Recovery {
    * the engine has flushed that (SnapshotInstaller.settleWiped): another crash may bring them back.
    */
   #wipe(): readonly RegionId[] {
-    const { engine, log, env } = this.#shared
+    const { applier, engine, log, env } = this.#shared
     const wiped: RegionId[] = []
     for (const [id, record] of this.#records) {
       if (record.state !== 'applying' || this.#unreadable.has(id)) continue
       const writer = new BatchWriter()
       const batch = log.batch()
-      deleteRows(writer, record.region)
+      applier.deleteRows(writer, record.region)
       deleteRecords(writer, id)
       for (const one of record.swallowed ?? []) {
         const state = this.#states.get(one.regionId)
-        if (state !== undefined) deleteRows(writer, state.region)
+        if (state !== undefined) applier.deleteRows(writer, state.region)
         deleteRecords(writer, one.regionId)
         this.#states.delete(one.regionId)
         this.#entomb(one, id, batch)

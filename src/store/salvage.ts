@@ -14,7 +14,8 @@ import { EntryType, MessageType } from '../raft/types.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { Requests, RpcResult } from '../wire/messages.js'
 import type { ReplicaReport } from '../wire/upkeep-messages.js'
-import { deleteRecords, deleteRows, initialApplied, visibleState, writeNewRegion } from './applier.js'
+import { deleteRecords, initialApplied, visibleState, writeNewRegion } from './applier.js'
+import type { Applier } from './applier.js'
 import { storeLimits } from './config.js'
 import { peerInfo } from './figures.js'
 import type { Lifecycle } from './lifecycle.js'
@@ -185,7 +186,7 @@ export class Salvage {
     const write = after('salvage.before-batch', () => {
       if (old !== undefined) table.delete(old.regionId)
       for (const region of regions) table.set(region)
-      applier.write(foundingBatch(regions, old?.region), after('salvage.written', () => { engine.flush(serve) }))
+      applier.write(foundingBatch(applier, regions, old?.region), after('salvage.written', () => { engine.flush(serve) }))
     })
     this.#founding++
     if (old?.region === undefined) return write()
@@ -217,14 +218,14 @@ export class Salvage {
 }
 
 /** Of `old` the rows stay that a new region has. Without it the new regions are empty, whatever a damaged replica has left there. */
-function foundingBatch(regions: readonly Region[], old: Region | undefined): Uint8Array {
+function foundingBatch(applier: Applier, regions: readonly Region[], old: Region | undefined): Uint8Array {
   const writer = new BatchWriter()
-  if (old === undefined) for (const region of regions) deleteRows(writer, region)
+  if (old === undefined) for (const region of regions) applier.deleteRows(writer, region)
   else {
     deleteRecords(writer, old.regionId)
     const ends = [...regions.map(region => region.startKey), old.endKey]
     for (const [at, startKey] of [old.startKey, ...regions.map(region => region.endKey)].entries()) {
-      if (!equalBytes(startKey, ends[at]!)) deleteRows(writer, { startKey, endKey: ends[at]! })
+      if (!equalBytes(startKey, ends[at]!)) applier.deleteRows(writer, { startKey, endKey: ends[at]! })
     }
   }
   for (const region of regions) writeNewRegion(writer, region)

@@ -5,12 +5,14 @@ import type { Region } from '../common/region.js'
 import { TrafficMeter } from '../common/traffic.js'
 import type { Engine, RaftLog } from '../engine/api.js'
 import type { Entry } from '../raft/types.js'
+import { crc32c } from '../wire/crc32c.js'
 import { hasFeature } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
-import type { StoreConfig, StoreDependencies } from './api.js'
+import type { Checksum, StoreConfig, StoreDependencies } from './api.js'
 import { Applier } from './applier.js'
 import type { ChildFate } from './applier.js'
 import { Elections } from './elections.js'
+import { Flushes } from './flushes.js'
 import type { Peer } from './peer.js'
 import { LatencyWatch } from './latency-watch.js'
 import { Observers } from './observers.js'
@@ -80,6 +82,8 @@ export class StoreShared {
   readonly table = new RegionTable()
   readonly observers = new Observers(this)
   readonly ledger = new WriteLedger()
+  readonly flushes: Flushes = new Flushes(this)
+  readonly checksum: Checksum
   readonly pins: Pins
   readonly safePoint: SafePoint
   readonly applier: Applier
@@ -115,6 +119,7 @@ export class StoreShared {
     this.config = deps.config
     this.engine = deps.engine
     this.log = deps.raftLog
+    this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))
     const { engine, evaluator } = deps
     this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
     this.syncLatency = new LatencyWatch(deps.env.clock)

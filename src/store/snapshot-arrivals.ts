@@ -30,9 +30,10 @@ export class SnapshotArrivals {
 
   constructor(ports: ArrivalPorts) { this.#ports = ports }
 
-  /** Before any row travels. The range is looked at again when all have: much may change meanwhile. */
-  refusal(bytes: number, { message }: RaftEnvelope): ServerError | undefined {
-    const { region, merge } = decodeSnapshotData(message.snapshot!.data)!
+  /** Before any row travels. The range is looked at again when all have: much may change meanwhile. Without `first`: space alone. */
+  refusal(bytes: number, first?: RaftEnvelope): ServerError | undefined {
+    if (first === undefined) return this.#ports.disk.snapshotRefusal(bytes)
+    const { region, merge } = decodeSnapshotData(first.message.snapshot!.data)!
     const { inTheWay } = this.#overlaps(region, merge)
     return inTheWay === undefined ? this.#ports.disk.snapshotRefusal(bytes) : { kind: 'EpochNotMatch', currentRegions: [inTheWay] }
   }

@@ -5,11 +5,12 @@ import type { Region } from '../common/region.js'
 import { Cf, LogStateKind } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
 import type { Message, RaftSnapshot } from '../raft/types.js'
-import { deleteRecords, deleteRows, visibleState, writeRecords } from './applier.js'
+import { deleteRecords, rowFamilies, visibleState, writeRecords } from './applier.js'
+import { storeLimits } from './config.js'
 import type { MergeFacts } from './merge-records.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from './shared.js'
-import type { SnapshotReceiver, SpooledSnapshot } from './snapshot-receiver.js'
+import type { ArrivedSnapshot, SnapshotReceiver } from './snapshot-receiver.js'
 import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from './state-records.js'
 
 /** What the installer asks of the store; see Turn and Lifecycle. */
@@ -22,19 +23,22 @@ interface Install {
   readonly peer: Peer
   readonly work: Message
   readonly snapshot: RaftSnapshot
-  readonly rows: SpooledSnapshot
+  readonly rows: ArrivedSnapshot
   readonly merge: MergeFacts
 }
 
 /**
  * Puts a raft snapshot in the place of a region's data, so that a crash at any point leaves something to go on from:
  *
- *   1 log: Applying{index, region}, durable        4 engine: flush
- *   2 engine: old rows and old state away          5 log: reset to index, HardState, Created, durable
- *   3 engine: rows …, then region and apply state  6 acknowledge
+ *   1 log: Applying{index, region}, durable        4 engine: region and apply state, flush
+ *   2 engine: old rows and old state away, flush   5 log: reset to index, HardState, Created, durable
+ *   3 engine: ingest the rows                      6 acknowledge
  *
- * Found after a crash: before 2, the old state; between 2 and 4, no state: the range is wiped (`settleWiped`) and another comes;
- * after 4, the new state, and the log is reset again (recovery.ts). What raft
+ * An ingest may be durable ahead of all unflushed writes. The flush in 2 leaves none that concerns the range, so no crash shows the
+ * new rows to an old state or its replay. A new replica in a range that is empty, also after a crash, has no step 2.
+ *
+ * Found after a crash: before the end of 2, the old state; before that of 4, no state: the range is wiped (`settleWiped`)
+ * and another comes; after 4, the new state, and the log is reset again (recovery.ts). What raft
  * asks to be written meanwhile waits; its other messages leave, so that the leader knows that this peer lives.
  *
  * Peers of regions that this one has taken go the same way: named in 1, their rows and state away in 2, tombstones in 5, then their logs.
@@ -67,7 +71,7 @@ export class SnapshotInstaller {
     // Durable before the rows are: what is missing among them is refused here as it was there.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
-    const install = (): void => { this.#clear({ peer, work, snapshot, rows, merge: data.merge }) }
+    const install = (): void => { this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge }) }
     const batch = this.#shared.log.batch()
     const { peerId, swallowed } = peer
     const record = { state: 'applying', peerId, index, term, region: rows.region, swallowed } as const
@@ -104,41 +108,54 @@ export class SnapshotInstaller {
     engine.flush(() => { this.#shared.guarded(() => { log.append(batch, true, () => { this.#shared.guarded(settled) }) }) })
   }
 
+  /** Rows may be where no replica is: one whose records were damaged has left them. */
+  #makeRoom(install: Install, [cf, ...others]: readonly Cf[] = rowFamilies): void {
+    const { engine, flushes } = this.#shared
+    if (this.#ownOf(install.peer).length > 0 || flushes.isClearingUnflushed) return this.#clear(install)
+    if (cf === undefined) return this.#ingest(install)
+    const { startKey: start, endKey: end } = install.rows.region
+    const pending = engine.scanLater({ cf, start, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true }, found => {
+      this.#shared.guarded(() => {
+        if (found.ok && found.value.rows.length === 0 && !found.value.more) this.#makeRoom(install, others)
+        else this.#clear(install)
+      })
+    })
+    if (pending === undefined) this.#clear(install)
+  }
+
   #clear(install: Install): void {
     const { peer, rows } = install
-    const { applier, env, pins } = this.#shared
+    const { applier, env, flushes, pins } = this.#shared
     const writer = new BatchWriter()
     for (const region of [...this.#ownOf(peer), rows.region]) {
       pins.end({ start: region.startKey, end: region.endKey }, { kind: 'RegionNotInitialized', regionId: peer.regionId })
-      deleteRows(writer, region)
+      applier.deleteRows(writer, region)
       this.#clearing.delete(region)
     }
     deleteRecords(writer, peer.regionId)
     for (const { regionId } of peer.swallowed) deleteRecords(writer, regionId)
     applier.write(writer.finish(), () => {
       env.failpoint('store.snapshot-cleared')
-      this.#next(install)
+      flushes.now(() => { this.#ingest(install) })
     })
   }
 
   #ownOf(peer: Peer): Region[] { return [peer, ...peer.swallowed].flatMap(({ region }) => region ?? []) }
 
-  /** One chunk at a time, as fast as the engine takes them; at most one a turn: others have work, too. */
-  #next(install: Install): void {
-    const { applier, engine, env } = this.#shared
-    const { rows } = install
-    const chunk = rows.next()
-    if (chunk !== undefined) {
-      applier.write(chunk, () => {
-        env.failpoint('store.snapshot-chunk')
-        this.#next(install)
+  /** Raft has taken the snapshot, so there is no way back: a full disk is waited for, any other failure ends the store. */
+  #ingest(install: Install): void {
+    const { env, flushes } = this.#shared
+    env.failpoint('store.snapshot-vacant')
+    install.rows.staged.ingest(error => {
+      this.#shared.guarded(() => {
+        if (error?.code === 'noSpace') return this.#shared.later(storeLimits.ingestRetryMs, () => { this.#ingest(install) })
+        if (error !== undefined) throw error
+        env.failpoint('store.snapshot-ingested')
+        this.#writeState(install)
+        env.failpoint('store.snapshot-written')
+        flushes.now(() => { this.#settle(install) })
       })
-      return
-    }
-    rows.remove()
-    this.#writeState(install)
-    env.failpoint('store.snapshot-written')
-    engine.flush(() => { this.#shared.guarded(() => { this.#settle(install) }) })
+    })
   }
 
   #writeState({ peer, snapshot: { meta: { index, term } }, rows, merge }: Install): void {

@@ -1,53 +1,48 @@
-import { compareBytes } from '../common/bytes.js'
-import { StorageError } from '../common/errors.js'
-import type { ServerError } from '../common/errors.js'
-import { regionContains, regionsOverlap } from '../common/region.js'
+import type { ServerError, StorageError } from '../common/errors.js'
+import { regionsOverlap } from '../common/region.js'
 import type { Region } from '../common/region.js'
-import { BatchOp, Cf } from '../engine/api.js'
-import { isBatch, readBatch } from '../engine/batch-writer.js'
+import type { StagedRows, StageDone } from '../engine/api.js'
 import { MessageType } from '../raft/types.js'
-import { crc32c } from '../wire/crc32c.js'
 import type { RaftEnvelope } from '../wire/messages.js'
-import type { SpoolFile, StoreApi } from './api.js'
+import type { StoreApi } from './api.js'
 import { storeLimits } from './config.js'
 import type { StoreShared } from './shared.js'
 import { decodeSnapshotData } from './state-records.js'
 
 type Done = (error: ServerError | undefined) => void
-/** Why the store has no place for so many more bytes, or for this range. */
-type Refusal = (bytes: number, envelope: RaftEnvelope) => ServerError | undefined
+/** Why the store has no place for so many more bytes, or for the range of this message. */
+type Refusal = (bytes: number, envelope?: RaftEnvelope) => ServerError | undefined
 
-interface Incoming {
-  readonly envelope: RaftEnvelope
+export interface ArrivedSnapshot {
   readonly region: Region
-  readonly file: SpoolFile
+  readonly staged: StagedRows
+}
+
+interface Incoming extends ArrivedSnapshot {
+  readonly envelope: RaftEnvelope
+  /** The sender's estimate. */
   readonly totalBytes: number
+  bytes: number
   chunks: number
   crc: number
   touchedAtMs: number
-  isComplete: boolean
-}
-
-/** A snapshot that has arrived whole: chunks of packed batch records, each behind its length. */
-export interface SpooledSnapshot {
-  readonly region: Region
-  /** @returns the next chunk, or undefined at the end */
-  next(): Uint8Array | undefined
-  remove(): void
+  phase: 'arriving' | 'sealing' | 'complete'
 }
 
 /** Four numbers and what is between them. */
 const snapshotIdLengthMax = 80
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+const unknown = invalid('no such snapshot is under way')
 
-/** Raft snapshots on their way in. Nothing of them touches the engine before all is here and raft wants it. */
+/** Raft snapshots on their way in. Their rows are staged beside the engine until all are here and raft wants them. */
 export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | 'chunk' | 'end'> {
   readonly #shared: StoreShared
   readonly #refusal: Refusal
   readonly #onComplete: (envelope: RaftEnvelope) => void
   readonly #incoming = new Map<string, Incoming>()
-  #files = 0
+  /** Chunks that wait for the disk, also of snapshots that were given up. */
+  #unwritten = 0
 
   constructor(shared: StoreShared, refusal: Refusal, onComplete: (envelope: RaftEnvelope) => void) {
     this.#shared = shared
@@ -76,28 +71,12 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }
     // What others that are under way still bring is counted as if it were here.
     const refusal = this.#refusal(totalBytes + this.#bytesToCome(), envelope)
-    if (refusal !== undefined) {
-      if (refusal.kind !== 'EpochNotMatch') this.#shared.counters.snapshotsRefused++
-      return done(refusal)
-    }
-    this.#written(snapshotId, done, () => {
-      this.#incoming.set(snapshotId, {
-        envelope, region: data.region, file: deps.spool.create(`in-${++this.#files}`), totalBytes, chunks: 0, crc: 0, isComplete: false,
-        touchedAtMs: env.clock.monotonicMs(),
-      })
+    if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
+    const { region } = data
+    this.#incoming.set(snapshotId, {
+      envelope, region, staged: deps.engine.stage(region.startKey, region.endKey), totalBytes, bytes: 0, chunks: 0, crc: 0,
+      phase: 'arriving', touchedAtMs: env.clock.monotonicMs(),
     })
-  }
-
-  /** A disk that fills up, or fails, under a snapshot costs the snapshot. */
-  #written(snapshotId: string, done: Done, write: () => void): void {
-    try {
-      write()
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
-      this.#drop(snapshotId)
-      this.#shared.counters.snapshotsRefused++
-      return done({ kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no room for a snapshot: ${error.message}` })
-    }
     done(undefined)
   }
 
@@ -111,55 +90,83 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
 
   #bytesToCome(): number {
     let bytes = 0
-    for (const { totalBytes, file } of this.#incoming.values()) bytes += Math.max(0, totalBytes - file.bytes)
+    for (const one of this.#incoming.values()) bytes += Math.max(0, one.totalBytes - one.bytes)
     return bytes
   }
 
+  /** Answered when the rows are written: the disk sets the sender's pace. */
   chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
-    if (incoming === undefined || incoming.isComplete) return done(invalid('no such snapshot is under way'))
+    if (incoming?.phase !== 'arriving') return done(unknown)
     // Its answer was lost with a connection. The checksum of the whole says whether it was the same.
     if (sequence < incoming.chunks) return done(undefined)
-    const wrong = sequence !== incoming.chunks ? `chunk ${sequence} instead of ${incoming.chunks}`
-      : crc32c(rows) !== crc ? `chunk ${sequence} is damaged`
-        : rowsMistake(rows, incoming.region)
-    if (wrong !== undefined) {
-      this.#drop(snapshotId)
-      return done(invalid(wrong))
+    const { checksum } = this.#shared
+    const refusal = sequence !== incoming.chunks ? invalid(`chunk ${sequence} instead of ${incoming.chunks}`)
+      : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#noRoomFor(incoming, rows.length)
+    if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
+    incoming.chunks++
+    incoming.bytes += rows.length
+    incoming.crc = checksum(rows, incoming.crc)
+    incoming.staged.add(rows, this.#whenWritten(snapshotId, done, () => { done(undefined) }))
+  }
+
+  /** A sender may not wait for answers, and may bring more than it said. */
+  #noRoomFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
+    if (this.#unwritten >= storeLimits.snapshotUnwrittenMax * this.#shared.config.snapshotConcurrencyMax) {
+      return { kind: 'ServerIsBusy', reason: 'too many chunks wait for the disk', backoffMs: 500 }
     }
-    const length = new Uint8Array(4)
-    new DataView(length.buffer).setUint32(0, rows.length, true)
-    this.#written(snapshotId, done, () => {
-      incoming.file.append(length)
-      incoming.file.append(rows)
-      incoming.chunks++
-      incoming.crc = crc32c(rows, 0, rows.length, incoming.crc)
-      incoming.touchedAtMs = this.#shared.env.clock.monotonicMs()
-    })
+    return bytes + moreBytes > totalBytes ? this.#refusal(moreBytes + this.#bytesToCome()) : undefined
   }
 
   end(snapshotId: string, chunks: number, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
-    if (incoming === undefined || incoming.isComplete) return done(invalid('no such snapshot is under way'))
-    if (incoming.chunks !== chunks || incoming.crc !== crc) {
-      this.#drop(snapshotId)
-      return done(invalid('the snapshot is not whole'))
-    }
-    incoming.isComplete = true
-    this.#shared.counters.snapshotsReceived++
-    this.#shared.env.log('info', 'snapshot.received', {
-      region: incoming.region.regionId, bytes: incoming.file.bytes, chunks, from: incoming.envelope.from.storeId,
-    })
-    done(undefined)
-    this.#onComplete(incoming.envelope)
+    if (incoming?.phase !== 'arriving') return done(unknown)
+    if (incoming.chunks !== chunks || incoming.crc !== crc) return this.#refuse(snapshotId, invalid('the snapshot is not whole'), done)
+    incoming.phase = 'sealing'
+    incoming.staged.seal(this.#whenWritten(snapshotId, done, () => {
+      const { region, bytes, envelope } = incoming
+      incoming.phase = 'complete'
+      this.#shared.counters.snapshotsReceived++
+      this.#shared.env.log('info', 'snapshot.received', { region: region.regionId, bytes, chunks, from: envelope.from.storeId })
+      done(undefined)
+      this.#onComplete(envelope)
+    }))
   }
 
-  /** Hands a complete one out; it is the caller's to remove. */
-  take(snapshotId: string): SpooledSnapshot | undefined {
+  /** Either `goOn` runs, or `done` hears why not. */
+  #whenWritten(snapshotId: string, done: Done, goOn: () => void): StageDone {
+    const incoming = this.#incoming.get(snapshotId)!
+    this.#unwritten++
+    return error => {
+      this.#unwritten--
+      this.#shared.guarded(() => {
+        if (this.#incoming.get(snapshotId) !== incoming) return done(unknown)
+        if (error !== undefined) return this.#refuse(snapshotId, this.#refusalOf(error), done)
+        this.#shared.env.failpoint('store.snapshot-staged')
+        incoming.touchedAtMs = this.#shared.env.clock.monotonicMs()
+        goOn()
+      })
+    }
+  }
+
+  /** A disk that fills up, or fails, under a snapshot costs the snapshot. */
+  #refusalOf({ code, message }: StorageError): ServerError {
+    if (code === 'invalid') return invalid(message)
+    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no room for a snapshot: ${message}` }
+  }
+
+  #refuse(snapshotId: string, refusal: ServerError, done: Done): void {
+    if (refusal.kind === 'DiskFull') this.#shared.counters.snapshotsRefused++
+    this.#drop(snapshotId)
+    done(refusal)
+  }
+
+  /** Hands a complete one out; it is the caller's to ingest. */
+  take(snapshotId: string): ArrivedSnapshot | undefined {
     const incoming = this.#incoming.get(snapshotId)
-    if (incoming?.isComplete !== true) return undefined
+    if (incoming?.phase !== 'complete') return undefined
     this.#incoming.delete(snapshotId)
-    return spooled(incoming)
+    return incoming
   }
 
   /** Raft has no use for it. */
@@ -175,44 +182,13 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
 
   /** A leader sends a peer one snapshot at a time: what it began before, or a leader before it, will never be whole. */
   #dropAbandoned({ regionId, message }: RaftEnvelope): void {
-    for (const [id, { envelope, isComplete }] of this.#incoming) {
-      if (envelope.regionId === regionId && !isComplete && envelope.message.term <= message.term) this.#drop(id)
+    for (const [id, { envelope, phase }] of this.#incoming) {
+      if (envelope.regionId === regionId && phase !== 'complete' && envelope.message.term <= message.term) this.#drop(id)
     }
   }
 
   #drop(snapshotId: string): void {
-    this.#incoming.get(snapshotId)?.file.remove()
+    this.#incoming.get(snapshotId)?.staged.discard()
     this.#incoming.delete(snapshotId)
   }
-}
-
-function spooled({ region, file }: Incoming): SpooledSnapshot {
-  let at = 0
-  return {
-    region,
-    next: () => {
-      if (at >= file.bytes) return undefined
-      const head = file.read(at, 4)
-      const length = new DataView(head.buffer, head.byteOffset, 4).getUint32(0, true)
-      const rows = file.read(at + 4, length)
-      at += 4 + length
-      return rows
-    },
-    remove: () => { file.remove() },
-  }
-}
-
-/** Another store sent them: only rows of the region may be in it. */
-function rowsMistake(rows: Uint8Array, region: Region): string | undefined {
-  if (!isBatch(rows)) return 'rows are not a packed batch'
-  let before: Uint8Array | undefined
-  let beforeCf: Cf | undefined
-  for (const { op, cf, key } of readBatch(rows)) {
-    if (op !== BatchOp.Put || cf === Cf.Raft) return 'an operation that is not a row'
-    if (!regionContains(region, key)) return 'a row of another region'
-    if (before !== undefined && cf === beforeCf && compareBytes(before, key) >= 0) return 'rows out of order'
-    before = key
-    beforeCf = cf
-  }
-  return undefined
 }

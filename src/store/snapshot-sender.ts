@@ -1,17 +1,18 @@
 import { Backoffs } from '../common/backoffs.js'
+import { concatBytes } from '../common/bytes.js'
 import { isUnreadable, StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../common/ids.js'
 import type { PeerRef, Region } from '../common/region.js'
 import { tsZero } from '../common/ts-codec.js'
 import { Cf } from '../engine/api.js'
-import type { Hot, ScanPage } from '../engine/api.js'
-import { BatchWriter } from '../engine/batch-writer.js'
+import type { ScanPage } from '../engine/api.js'
+import { putsOf } from '../engine/batch-writer.js'
 import type { Message, NodeId, RaftSnapshot } from '../raft/types.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
-import { crc32c } from '../wire/crc32c.js'
 import type { RaftEnvelope, Requests } from '../wire/messages.js'
 import type { Pin } from './api.js'
+import { rowFamilies } from './applier.js'
 import { storeLimits } from './config.js'
 import { confStateOf } from './members.js'
 import { decodeMergeFacts } from './merge-records.js'
@@ -206,8 +207,6 @@ interface JobParts {
   readonly channel: RpcChannel
 }
 
-const sentCfs = [Cf.Default, Cf.Lock, Cf.Write] as const
-
 /** One transfer: begin, a window of chunks, end. When the connection breaks it goes on with the first chunk that was not answered. */
 class SendJob {
   readonly #shared: StoreShared
@@ -268,7 +267,7 @@ class SendJob {
   /** Reads and sends chunks while the window and the budget have room; one a turn of the loop. */
   #pump(): void {
     if (this.#isOver || this.#isWaiting || this.#underWay.length >= storeLimits.snapshotWindow) return
-    if (this.#cf >= sentCfs.length) {
+    if (this.#cf >= rowFamilies.length) {
       if (this.#underWay.length === 0) this.#finish()
       return
     }
@@ -293,8 +292,8 @@ class SendJob {
   #sendChunk(rows: Uint8Array): void {
     if (rows.length === 0) return
     const { snapshotId } = this.#parts
-    const crc = crc32c(rows)
-    this.#crc = crc32c(rows, 0, rows.length, this.#crc)
+    const crc = this.#shared.checksum(rows, 0)
+    this.#crc = this.#shared.checksum(rows, this.#crc)
     this.#parts.view.renew(storeLimits.pinMsMax)
     this.bytesSent += rows.length
     this.#budget.take(rows.length)
@@ -327,21 +326,13 @@ class SendJob {
     })
   }
 
-  /** The next rows of the view, wherever they are; what cannot be read ends the transfer and not the store. */
+  /** The next rows of the view, off the loop and past the caches; what cannot be read ends the transfer and not the store. */
   #read(take: (page: ScanPage) => void): void {
     const { view, region } = this.#parts
     const options = {
-      cf: sentCfs[this.#cf]!, start: this.#start, end: region.endKey, rowsMax: 1 << 12,
-      bytesMax: this.#shared.config.snapshotChunkBytes,
+      cf: rowFamilies[this.#cf]!, start: this.#start, end: region.endKey, rowsMax: 1 << 12,
+      bytesMax: this.#shared.config.snapshotChunkBytes, isOnce: true,
     }
-    let page: Hot<ScanPage>
-    try {
-      page = view.tryScan(options)
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
-      return this.#fail(error)
-    }
-    if (page !== 'cold') return take(page)
     const pending = view.scanLater(options, result => {
       this.#guarded(() => {
         if (result.ok) take(result.value)
@@ -358,17 +349,14 @@ class SendJob {
 
   #packed(page: ScanPage): Uint8Array {
     const { region } = this.#parts
-    const cf = sentCfs[this.#cf]!
-    const writer = new BatchWriter()
-    for (const { key, value } of page.rows) writer.put(cf, key, value)
-    const last = page.rows[page.rows.length - 1]
+    const { batch, lastKey } = putsOf(rowFamilies[this.#cf]!, page.packed)
     if (page.resume !== undefined) this.#start = page.resume
-    else if (page.more && last !== undefined) this.#start = new Uint8Array([...last.key, 0])
+    else if (page.more) this.#start = concatBytes(lastKey, Uint8Array.of(0))
     else {
       this.#cf++
       this.#start = region.startKey
     }
-    return writer.finish()
+    return batch
   }
 
   #finish(): void {

@@ -176,7 +176,6 @@ class Store implements StoreApi {
   start(): void {
     const { env, peers, table, deps, leaving } = this.#shared
     const startedMs = env.clock.monotonicMs()
-    deps.spool.sweep()
     const recovered = new Recovery(this.#shared).run()
     for (const { regionId, region } of recovered.doomed) {
       leaving.add(regionId)

@@ -1,16 +1,19 @@
 // What every Engine promises. One text, run on both.
+import { randomBytes } from 'node:crypto'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
 import { emptyBytes } from '../../src/common/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
+import { PackedRows } from '../../src/common/rows.js'
 import { Cf, cfNames } from '../../src/engine/api.js'
 import type { Engine, EngineReader, ExpiryEstimate, ScanPage } from '../../src/engine/api.js'
-import { BatchWriter, readBatch } from '../../src/engine/batch-writer.js'
+import { BatchWriter, putsOf, readBatch } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { crashRocks, flushed, key, nextTurn, submitted, temporaryFolder, text } from './helpers.js'
+import { crashRocks, flushed, ingest, ingested, key, nextTurn, sealed, submitted, temporaryFolder, text } from './helpers.js'
 
 interface Subject {
   readonly engine: Engine
@@ -335,6 +338,55 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       t.ok(look(0, nowMs).bytes < 330_000)
     })
 
+    for (const valueBytes of [10, 200_000]) {
+      check(`staged rows of ${valueBytes} bytes appear in all families when they are ingested, and in no older snapshot`, async (t, subject) => {
+        const { engine } = subject
+        const families = [Cf.Default, Cf.Lock, Cf.Write]
+        const lengths = (reader: EngineReader): unknown[] => families.map(cf => reader.get(cf, key('key-with-a-ts'))?.length ?? 0)
+        const batches = families.map(cf => new BatchWriter().put(cf, key('key-with-a-ts'), new Uint8Array(valueBytes)).finish())
+        const staged = await sealed(engine.stage(key('k'), key('l')), batches)
+        engine.write(del('key-with-a-ts'))
+        const before = engine.snapshot()
+        await ingest(staged)
+        t.same([lengths(before), lengths(engine)], [[0, 0, 0], families.map(() => valueBytes)])
+        before.release()
+        await t.rejects(ingest(staged), { code: 'invalid' })
+        engine.write(put('key-with-a-ts=1'))
+        await flushed(engine)
+        t.same(lengths(await subject.crash()), [1, valueBytes, valueBytes])
+      })
+    }
+
+    check('ingested files survive a crash that earlier writes do not, and tell their size and what has expired', async (t, subject) => {
+      const batch = new BatchWriter()
+      for (let i = 100; i < 400; i++) batch.put(Cf.Default, key(`r${i}`), storedValue(randomBytes(1_000), i < 200 ? 1 : 0))
+      subject.engine.write(put('a=1'))
+      await ingested(subject.engine, [batch.finish()])
+      const engine = await subject.crash()
+      t.equal(engine.get(Cf.Default, key('a')), undefined)
+      t.match(engine.estimateExpired(key('r'), key('s'), 0, Date.now() + 60_000), { rows: 300, expiredRows: 100 })
+      t.equal(engine.approximateRows(Cf.Default, key('r'), key('s')), 300)
+      t.ok(engine.approximateBytes(Cf.Default, key('r'), key('s')) > 300_000)
+    })
+
+    check('rows that are out of order, out of range or no rows are never ingested', async (t, { engine }) => {
+      const inFamily = (cf: Cf): Uint8Array => new BatchWriter().put(cf, key('c'), emptyBytes).finish()
+      const cases: [RegExp, ...Uint8Array[]][] = [
+        [/order/, put('d=1', 'c=1')], [/order/, put('c=1'), put('c=2')], [/order/, inFamily(Cf.Write), put('d=1')],
+        [/range/, put('a=1')], [/range/, put('x=1')], [/not a row/, del('c')], [/not a row/, inFamily(Cf.Raft)],
+        [/packed/, put('c=1').subarray(0, 5)], [/packed/, put('c=1').subarray(0, 13)],
+      ]
+      for (const [message, ...batches] of cases) {
+        const staged = engine.stage(key('b'), key('x'))
+        await t.rejects(sealed(staged, [put(`b=${'v'.repeat(200_000)}`), ...batches]), { code: 'invalid', message })
+        await t.rejects(sealed(staged, []), { code: 'invalid' })
+        await t.rejects(ingest(staged), { code: 'invalid' })
+        staged.discard()
+      }
+      await ingested(engine, [])
+      t.equal(all(engine), '')
+    })
+
     check('keys of the write family: filters see them without their timestamp', async (t, { engine }) => {
       const at = (name: string, ts: number): Uint8Array => Uint8Array.of(...key(name), 0, 0, 0, 0, 0, 0, 0, ts)
       const batch = new BatchWriter()
@@ -368,4 +420,28 @@ void t.test('a batch reads back as it was written', t => {
   const twice = batch.append(bytes, 4).append(bytes, 4).finish()
   t.equal([...readBatch(twice)].length, 8)
   t.end()
+})
+
+void t.test('a page of rows becomes the batch that puts them', t => {
+  const rows = [{ key: key('a'), value: key('1') }, { key: key('bb'), value: emptyBytes }, { key: key('ccc'), value: key('333') }]
+  t.same(putsOf(Cf.Default, PackedRows.of(rows)), { batch: put('a=1', 'bb=', 'ccc=333'), lastKey: key('ccc') })
+  t.equal(putsOf(Cf.Write, PackedRows.of([])).batch.length, 0)
+  t.end()
+})
+
+void t.test('many staged rows are several files, which go when they are ingested or discarded', async t => {
+  const { path, remove } = temporaryFolder()
+  t.teardown(remove)
+  const engine = openRocksEngine({ path })
+  const files = (): number => readdirSync(path).filter(name => name.startsWith('staged-')).length
+  const value = randomBytes(1 << 20)
+  const batches = Array.from({ length: 36 }, (_, at) => new BatchWriter().put(Cf.Default, Uint8Array.of(at), value).finish())
+  const unwanted = await sealed(engine.stage(emptyBytes, emptyBytes), batches.slice(0, 1))
+  const wanted = await sealed(engine.stage(emptyBytes, emptyBytes), batches)
+  t.equal(files(), 3)
+  unwanted.discard()
+  await ingest(wanted)
+  t.equal(files(), 0)
+  t.ok(batches.every((_, at) => value.equals(engine.get(Cf.Default, Uint8Array.of(at))!)))
+  await engine.close()
 })

@@ -1,10 +1,11 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { utf8 } from '../../src/common/bytes.js'
+import { promisify } from 'node:util'
+import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import { logIndex, peerId, regionId, term } from '../../src/common/ids.js'
 import type { RegionId } from '../../src/common/ids.js'
-import type { Engine, LogBatch, RaftLog } from '../../src/engine/api.js'
+import type { Engine, LogBatch, RaftLog, StagedRows } from '../../src/engine/api.js'
 import { addon } from '../../src/engine/native.js'
 import { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { EntryType } from '../../src/raft/types.js'
@@ -23,6 +24,16 @@ export const submitted = (engine: Engine, batch: Uint8Array): Promise<void> =>
   new Promise(resolve => engine.submit(batch, resolve))
 export const flushed = (engine: Engine): Promise<void> => new Promise(resolve => engine.flush(resolve))
 export const nextTurn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
+
+/** @throws StorageError */
+export async function sealed(staged: StagedRows, batches: readonly Uint8Array[]): Promise<StagedRows> {
+  for (const batch of batches) await promisify(staged.add.bind(staged))(batch)
+  await promisify(staged.seal.bind(staged))()
+  return staged
+}
+export const ingest = (staged: StagedRows): Promise<void> => promisify(staged.ingest.bind(staged))()
+export const ingested = async (engine: Engine, batches: readonly Uint8Array[]): Promise<void> =>
+  ingest(await sealed(engine.stage(emptyBytes, emptyBytes), batches))
 
 /** What a killed process leaves behind, without killing one: closed with its memtables unflushed. */
 export function crashRocks(engine: Engine): void {

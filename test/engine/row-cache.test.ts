@@ -5,18 +5,17 @@ import { emptyBytes } from '../../src/common/bytes.js'
 import { PackedKeys } from '../../src/common/packed-keys.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { addon } from '../../src/engine/native.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
-import { flushed, key, nextTurn, submitted, temporaryFolder, text } from './helpers.js'
+import { flushed, ingested, key, nextTurn, submitted, temporaryFolder, text } from './helpers.js'
 
 const names = Array.from({ length: 300 }, (_, i) => `row${String(i).padStart(4, '0')}`)
 const keys = PackedKeys.of(names.map(key))
 
-function open(): { engine: RocksEngine; folder: string; end: () => Promise<void> } {
+function open(): { engine: RocksEngine; end: () => Promise<void> } {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'db') })
-  return { engine, folder: folder.path, end: async () => { await engine.close(); folder.remove() } }
+  return { engine, end: async () => { await engine.close(); folder.remove() } }
 }
 
 function allRows(value: string): BatchWriter {
@@ -36,7 +35,7 @@ function seen(engine: RocksEngine): (string | undefined)[] {
 }
 
 t.test('every way to write is seen by the next read', async t => {
-  const { engine, folder, end } = open()
+  const { engine, end } = open()
   const few = names.slice(10, 20)
   const ways: Record<string, () => unknown> = {
     put: () => { engine.write(new BatchWriter().put(Cf.Default, key(names[0]!), key('new')).finish()) },
@@ -55,12 +54,11 @@ t.test('every way to write is seen by the next read', async t => {
         engine.dropFiles(Cf.Default, key('a'), key('z'))
       } while (engine.get(Cf.Default, key(names[0]!)) !== undefined && performance.now() < until)
     },
-    'a file that comes': () => {
-      const file = join(folder, 'rows.sst')
-      addon.sstExport(engine.handle, 0, Cf.Default, emptyBytes, emptyBytes, file)
-      engine.write(allRows('older than the file').finish())
-      seen(engine)
-      addon.sstIngest(engine.handle, Cf.Default, file)
+    'a file that comes': () => ingested(engine, [allRows('y'.repeat(1_000)).finish()]),
+    'more ranges than are remembered': async () => {
+      await ingested(engine, [allRows('z'.repeat(1_000)).finish()])
+      const elsewhere = new BatchWriter().put(Cf.Default, key('~1'), emptyBytes).deleteRange(Cf.Default, key('~'), key('~~')).finish()
+      for (let i = 0; i < 20; i++) engine.write(elsewhere)
     },
   }
   for (const [way, write] of Object.entries(ways)) {
@@ -71,7 +69,7 @@ t.test('every way to write is seen by the next read', async t => {
     const now = names.map(name => text(engine.get(Cf.Default, key(name))))
     t.same(seen(engine), now, way)
     t.same(seen(engine), now, `${way}, once more`)
-    if (way !== 'a file that comes') t.notSame(now, before, `${way} changes something`)
+    t.notSame(now, before, `${way} changes something`)
   }
   await end()
 })

@@ -15,7 +15,7 @@ import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
 import { packedRows } from '../../src/mvcc/packed-read.js'
 import type { PackedRead, RowsAnswer } from '../../src/mvcc/packed-read.js'
 import { describeKeyError } from '../../src/mvcc/text.js'
-import { submitted, temporaryFolder } from '../engine/helpers.js'
+import { ingested, submitted, temporaryFolder } from '../engine/helpers.js'
 import { seededRandom } from '../raft/random.js'
 
 const keyCount = 300
@@ -75,6 +75,10 @@ t.test('whatever is written is seen, in this state and in those before', async t
       if (random.below(30) === 0) snapshots.push(engine.snapshot())
       if (snapshots.length > 0) isSame(t, snapshots[random.below(snapshots.length)]!, random, `before ${name}`)
     }
+    const file = new BatchWriter().put(Cf.Default, keyOf(0), new Uint8Array(200_000))
+    for (let at = round; at < keyCount; at += 5) file.put(Cf.Lock, keyOf(at), lock)
+    await ingested(engine, [file.finish()])
+    for (const reader of [engine, ...snapshots]) isSame(t, reader, random, 'locks come in a file')
     for (const snapshot of snapshots) snapshot.release()
     await engine.close()
     engine = openRocksEngine({ path })

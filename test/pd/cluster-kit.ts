@@ -13,7 +13,6 @@ import { IdentityKeeper } from '../../src/server/identity.js'
 import { PdAssembly } from '../../src/server/pd-assembly.js'
 import { MemberBirth } from '../../src/server/pd-birth.js'
 import { PdIdentityKeeper } from '../../src/server/pd-identity.js'
-import { MemorySpool } from '../../src/server/spool.js'
 import { StoreAssembly } from '../../src/server/store-assembly.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { drive } from '../../src/sim/drive.js'
@@ -158,7 +157,7 @@ export class Cluster implements SimWorld {
     const [raftLog, engine] = [disk.openLog(env, onFatal), disk.openEngine(env)]
     const assembly = new StoreAssembly({
       env, secret, pdAddresses: this.#pdAddresses, config: { ...defaultStoreConfig, ...this.shape.store }, features: ownFeatures, raftLog, engine,
-      keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }), spool: new MemorySpool(), signal: never, onFatal,
+      keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }), signal: never, onFatal,
       metaOf: storeId => ({ storeId, address, statusAddress: '', labels: {}, version: 'test', state: 'up', startedAtWallMs: 0 }),
       onRefused: (_id, error) => { onFatal(error) }, onSuperseded: () => { onFatal(new Error('superseded')) },
     })

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -9,8 +9,6 @@ import { createFailpoints, parseFailpoint } from '../../src/server/failpoints.js
 import { createLog, formatLine } from '../../src/server/logging.js'
 import { loopbackPorts } from '../../src/server/loopback-ports.js'
 import { RealEnv } from '../../src/server/real-env.js'
-import { FileSpool, MemorySpool } from '../../src/server/spool.js'
-import { fc } from '../fast-check.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -80,31 +78,6 @@ t.test('timers are never early; deferred calls run after what has arrived; a dea
   t.strictSame([...new Set(rolls)].sort(), [0, 1, 2, 3, 4, 5])
   t.ok(rolls.every(Number.isInteger))
   t.equal(real.random.bytes(7).length, 7)
-})
-
-t.test('spools in files and in memory are alike', async t => {
-  const dir = folder(t)
-  const step = fc.oneof(fc.record({ append: fc.uint8Array({ maxLength: 90_000 }) }), fc.record({ offset: fc.nat(200_000), bytes: fc.nat(100_000) }))
-  fc.assert(fc.property(fc.array(step, { maxLength: 12 }), steps => {
-    const spools = [new FileSpool(dir), new MemorySpool()]
-    const [file, memory] = spools.map(spool => spool.create('in-1')) as [ReturnType<FileSpool['create']>, ReturnType<FileSpool['create']>]
-    for (const one of steps) {
-      if ('append' in one) {
-        file.append(one.append)
-        memory.append(one.append)
-      } else if (!Buffer.from(file.read(one.offset, one.bytes)).equals(memory.read(one.offset, one.bytes))) return false
-    }
-    const same = file.bytes === memory.bytes
-    file.remove()
-    file.remove()
-    memory.remove()
-    return same
-  }), { numRuns: 60 })
-  t.strictSame(readdirSync(join(dir, 'snapshots')), [], 'nothing is left, and nothing outside')
-  new FileSpool(dir).create('left').append(new Uint8Array(3))
-  new FileSpool(dir).sweep()
-  t.strictSame(readdirSync(join(dir, 'snapshots')), [])
-  for (const name of ['', '..', 'a/b', '1-2-3', 'x'.repeat(300)]) t.throws(() => new FileSpool(dir).create(name), /not a name of ours/)
 })
 
 t.test('fail-points', async t => {

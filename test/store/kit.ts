@@ -12,7 +12,6 @@ import { MemEngine } from '../../src/engine/mem-engine.js'
 import { garbageOf, versionRules, versionsAt } from '../../src/mvcc/gc.js'
 import { rawExpiring, storedLength, writeStored } from '../../src/rawkv/codec.js'
 import { casOperandLength, rawEvaluator, writeCasOperand } from '../../src/rawkv/evaluator.js'
-import { MemorySpool } from '../../src/server/spool.js'
 import { ApplyOp } from '../../src/store/api.js'
 import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
@@ -46,7 +45,6 @@ export interface Machine {
   engine: MemEngine | undefined
   /** Of its latest start. */
   log?: RaftLog
-  spool?: MemorySpool
   env: TestEnv
   store: StoreApi | undefined
   /** The engine applies nothing more, until `release`. */
@@ -57,6 +55,8 @@ export interface Machine {
 
 /** Stores on virtual time, with links that can be cut and a PD that only hands out ids and operators. */
 export class StoreCluster implements Pick<StorePd, 'askSplit'> {
+  /** How each call of a raft snapshot fails when the store that has it is killed. */
+  readonly #unanswered = new Map<() => void, StoreId>()
   readonly world: World
   readonly machines: Machine[]
   readonly cut = new Set<string>()
@@ -117,9 +117,8 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     if (machine.engine === undefined) machine.engine = new MemEngine(options)
     else machine.engine.reopen(options)
     machine.log = machine.disk.open(env)
-    machine.spool = new MemorySpool()
     const store = createStore({
-      env, storeId: machine.id, engine: machine.engine, raftLog: machine.log, spool: machine.spool,
+      env, storeId: machine.id, engine: machine.engine, raftLog: machine.log,
       evaluator: this.evaluatorOf(machine), expiring: rawExpiring, versions: { versionsAt, garbageOf },
       config: { ...defaultStoreConfig, ...small, ...this.config }, pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
@@ -142,6 +141,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     machine.engine?.crash()
     machine.isStalled = false
     machine.waiting.length = 0
+    for (const [lose, to] of this.#unanswered) if (to === machine.id) lose()
     for (const other of this.machines) other.store?.onLinkDown(machine.id)
   }
 
@@ -175,13 +175,17 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     let brokenUntilMs = 0
     const send = <N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void => {
       const target = this.machines[to - 1]?.store
-      const answer = (result: CallResult<N>): void => { machine.env.setTimer(0.5, () => { done(result) }) }
+      const answer = (result: CallResult<N>): void => {
+        this.#unanswered.delete(lose)
+        machine.env.setTimer(0.5, () => { done(result) })
+      }
       const reply = (error: ServerError | undefined): void => {
         const result = (error === undefined ? { ok: true, value: {} } : { ok: false, error }) as RpcResult<N>
         answer({ answered: true, result })
       }
       const lose = (): void => { answer({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'cut' } }) }
       if (target === undefined || this.isCut(machine.id, to) || this.world.nowMs < brokenUntilMs) return lose()
+      this.#unanswered.set(lose, to)
       if (name === 'SnapshotBegin') this.snapshots++
       const asked = request as Requests['SnapshotBegin'] & Requests['SnapshotChunk'] & Requests['SnapshotEnd']
       if (name === 'SnapshotBegin') target.snapshots.begin(asked.snapshotId, asked.envelope, asked.totalBytes, reply)

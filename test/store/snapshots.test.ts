@@ -1,5 +1,7 @@
 /** Raft snapshots that are slow, many, or broken on their way (SITUATIONS.md). */
 import t from 'tap'
+import { Cf } from '../../src/engine/api.js'
+import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { names, Stores } from './situation-kit.js'
 
 const slow = { snapshotChunkBytes: 1_000, snapshotBytesPerSecond: 10_000 }
@@ -36,7 +38,7 @@ t.test('three senders and a receiver of two at a time: nothing is read that is n
   stores.onChunk = chunk => {
     chunks++
     most.pins = Math.max(most.pins, ...stores.machines.map(({ store }) => store!.metrics()['store_pins']!))
-    most.files = Math.max(most.files, stores.on(4).spool!.files)
+    most.files = Math.max(most.files, stores.on(4).engine!.stagedCount)
     return chunk
   }
   for (const id of ids) stores.addLearner(id, 4)
@@ -44,7 +46,7 @@ t.test('three senders and a receiver of two at a time: nothing is read that is n
   stores.world.runFor(100)
   t.same([chunks, stores.figure('snapshots_sent_total')], [keys.length, ids.length])
   t.ok(most.pins <= 2 && most.files <= 4, `${JSON.stringify(most)}: two that arrive, and two that are written`)
-  t.same([stores.figure('store_pins'), stores.on(4).spool!.files], [0, 0])
+  t.same([stores.figure('store_pins'), stores.on(4).engine!.stagedCount], [0, 0])
   t.end()
 })
 
@@ -83,5 +85,60 @@ t.test('a block that never arrives whole: pauses grow, other regions pass, and i
     stores.onChunk = undefined
     stores.mustAgree(t, 60_000)
   }
+  t.end()
+})
+
+t.test('power lost at each step of an installation: the replica has its old rows, its new ones or none, and catches up', t => {
+  const left = { staged: 'old', marked: 'old', cleared: 'old', vacant: 'none', ingested: 'none', written: 'none', flushed: 'new' } as const
+  const rows = { old: ['old', undefined], none: [undefined, undefined], new: ['new', 'new'] }
+  for (const [step, expected] of Object.entries(left)) {
+    const stores = new Stores(3, { logGcCountLimit: 20 })
+    stores.mustPut('k000', 'old')
+    stores.mustAgree(t)
+    stores.on(3).engine!.persist()
+    stores.isolate(3)
+    for (const key of names('k', 60)) stores.mustPut(key, 'new')
+    stores.world.runFor(40_000)
+    let isThere = false
+    stores.world.onFailpoint = (_, name) => { isThere ||= name === `store.snapshot-${step}` }
+    stores.cut.clear()
+    t.ok(stores.world.until(() => isThere))
+    stores.isolate(3)
+    stores.restart(3)
+    t.same(['k000', 'k059'].map(key => stores.row(stores.on(3), key)), rows[expected], step)
+    stores.cut.clear()
+    stores.mustAgree(t)
+  }
+  t.end()
+})
+
+t.test('a replica that comes costs one flush, those that go share theirs, and a successor does not wait for that', t => {
+  const stores = new Stores(4)
+  const keys = names('k', 8)
+  fill(stores, keys)
+  const ids = keys.map(key => stores.splitOff(key))
+  stores.addLearner(1, 4)
+  stores.mustAgree(t)
+  const engine = stores.on(4).engine!
+  const flushes = t.capture(engine, 'flush', engine.flush.bind(engine))
+  for (const id of ids) stores.addLearner(id, 4)
+  stores.mustAgree(t)
+  t.equal(flushes().length, ids.length)
+  for (const id of ids) stores.remove(id, 4)
+  stores.world.runFor(100)
+  t.equal(flushes().length, 1)
+  stores.addLearner(ids.at(-1)!, 4)
+  stores.mustAgree(t, 1_500)
+  t.end()
+})
+
+t.test('rows that belong to nobody do not become part of a new replica', t => {
+  const stores = new Stores(4)
+  const left = stores.splitOff('m')
+  stores.addLearner(1, 4)
+  stores.mustAgree(t)
+  stores.on(4).engine!.write(new BatchWriter().put(Cf.Default, Uint8Array.of(0), Uint8Array.of(0)).finish())
+  stores.addLearner(left, 4)
+  stores.mustAgree(t)
   t.end()
 })

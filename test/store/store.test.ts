@@ -135,9 +135,7 @@ t.test('power lost amid a snapshot, and again before what was wiped is flushed, 
     const fourth = cluster.machines[3]!
     const peer = { peerId: peerId(99), storeId: storeId(4), role: 'learner' as const }
     cluster.operators.push({ kind: 'addLearner', regionId: regionId(1), epoch: cluster.region().epoch, peer })
-    let chunks = 0
-    cluster.world.onFailpoint = (_, name) => { if (name === 'store.snapshot-chunk' && ++chunks === 5) fourth.engine!.persist() }
-    t.ok(cluster.world.until(() => chunks >= 5, 10_000), 'half of the rows are on its disk')
+    t.ok(cluster.world.until(() => fourth.engine!.stats().diskBytes > 5_000, 10_000), 'the rows are on its disk, their state is not')
     cluster.isolate(4)
     for (const ms of [goneMs, 1_000]) {
       cluster.kill(fourth, 1)
@@ -153,7 +151,7 @@ t.test('power lost amid a snapshot, and again before what was wiped is flushed, 
 })
 
 t.test('power lost amid a snapshot of a region whose split the engine has not flushed: the split gives it its rows back', t => {
-  for (const step of ['store.snapshot-marked', 'store.snapshot-cleared', 'store.snapshot-chunk', 'store.snapshot-written']) {
+  for (const step of ['store.snapshot-staged', 'store.snapshot-marked', 'store.snapshot-cleared']) {
     const cluster = new StoreCluster(3, 1, { logGcCountLimit: 20, idleFlushMs: 1e9, snapshotChunkBytes: 200 })
     cluster.bootstrap(3)
     for (let i = 10; i < 50; i++) cluster.mustPut(`k${i}`, 'old')

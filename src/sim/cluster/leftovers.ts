@@ -15,7 +15,7 @@ const endsInQuiet = [
  * Of a peer that was removed, replaced or never born nothing stays but its tombstone: no log, no rows, no records, nothing in
  * memory. @returns what is there after all
  */
-export function leftoversOf({ node, disk, store, spooledFiles }: StoreHost): string | undefined {
+export function leftoversOf({ node, disk, store }: StoreHost): string | undefined {
   if (store === undefined) return undefined
   const { log, engine } = disk
   const infos = store.peers(0)
@@ -40,7 +40,7 @@ export function leftoversOf({ node, disk, store, spooledFiles }: StoreHost): str
   }
   const leaked = leakedValue(engine)
   if (leaked !== undefined) return `${node.name}: the value ${leaked}, of which no record speaks`
-  if (spooledFiles > 0) return `${node.name}: ${spooledFiles} files of raft snapshots`
+  if (engine.stagedCount > 0) return `${node.name}: staged rows of ${engine.stagedCount} raft snapshots`
   const metrics = store.metrics()
   const busy = endsInQuiet.find(name => (metrics[name] ?? 0) > 0)
   return busy === undefined ? undefined : `${node.name}: ${busy} is ${metrics[busy]}`

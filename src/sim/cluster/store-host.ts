@@ -5,7 +5,6 @@ import { StorageError } from '../../common/errors.js'
 import type { RaftLog } from '../../engine/api.js'
 import { IdentityKeeper } from '../../server/identity.js'
 import type { StoreIdentity } from '../../server/identity.js'
-import { MemorySpool } from '../../server/spool.js'
 import { StoreAssembly } from '../../server/store-assembly.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks } from '../../transport/api.js'
@@ -29,14 +28,12 @@ export class StoreHost {
   links: RaftLinks | undefined
   /** A new store lives at a new address: PD does not give an address away twice. */
   #generation = 0
-  readonly #spool = new MemorySpool()
 
   /** @param zone  where the machine stands */
   constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly zone: string) {}
 
   get store(): StoreApi | undefined { return this.#assembly?.store }
   get identity(): StoreIdentity | undefined { return this.#assembly?.identity }
-  get spooledFiles(): number { return this.#spool.files }
   get address(): string { return `${this.node.name}:${firstPort + this.#generation}` }
   safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region) ?? tsZero }
 
@@ -54,7 +51,6 @@ export class StoreHost {
     this.#assembly = undefined
     this.#generation++
     this.disk.wipe()
-    this.#spool.sweep()
   }
 
   async #start(env: SimEnv): Promise<void> {
@@ -67,7 +63,7 @@ export class StoreHost {
       env, secret: world.secret, pdAddresses: world.pdAddresses, config: world.plan.store, features: ownFeatures, keeper, raftLog,
       engine: hasDiskFaults ? disk.failingEngine(env, persistChance) : disk.watchedEngine(persistChance),
       ...(hasDiskFaults && { diskSpace: () => disk.space(world.scheduler.now) }),
-      spool: this.#spool, signal: never, metaOf: id => this.#meta(env, id),
+      signal: never, metaOf: id => this.#meta(env, id),
       onFatal: error => { world.fatal(node, env, error) },
       onRefused: (_id, error) => { world.fatal(node, env, error) },
       onSuperseded: id => { world.fatal(node, env, new Error(`store ${id} has been superseded, and has one folder`)) },

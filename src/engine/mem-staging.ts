@@ -1,0 +1,81 @@
+import { compareBytes, copyBytes } from '../common/bytes.js'
+import { StorageError } from '../common/errors.js'
+import { BatchOp, Cf } from './api.js'
+import type { StagedRows, StageDone } from './api.js'
+import { isBatch, readBatch } from './batch-writer.js'
+import type { BatchRecord } from './batch-writer.js'
+
+export interface StagingPort {
+  /** Runs `run` in a later turn, unless the engine has ended. */
+  readonly later: (run: () => void) => void
+  readonly ingest: (rows: readonly BatchRecord[]) => void
+  readonly onGone: () => void
+}
+
+/** Staged rows of a MemEngine; the twin is native/stager.cc. */
+export class MemStagedRows implements StagedRows {
+  readonly #port: StagingPort
+  readonly #start: Uint8Array
+  readonly #end: Uint8Array
+  readonly #rows: BatchRecord[] = []
+  readonly #jobs: (() => void)[] = []
+  #mistake: string | undefined
+  #isSealed = false
+
+  constructor(port: StagingPort, start: Uint8Array, end: Uint8Array) {
+    this.#port = port
+    this.#start = copyBytes(start)
+    this.#end = copyBytes(end)
+  }
+
+  add(batch: Uint8Array, done: StageDone): void {
+    const own = copyBytes(batch)
+    this.#queue(done, () => this.#isSealed ? 'the rows are sealed' : this.#mistake = this.#take(own))
+  }
+
+  seal(done: StageDone): void {
+    this.#queue(done, () => {
+      this.#isSealed = true
+      return undefined
+    })
+  }
+
+  ingest(done: StageDone): void {
+    this.#queue(done, () => {
+      if (!this.#isSealed) return 'the rows are not sealed'
+      this.#port.ingest(this.#rows)
+      this.#go()
+      return undefined
+    })
+  }
+
+  discard(): void { this.#queue(() => { this.#go() }, () => undefined) }
+
+  #go(): void {
+    this.#mistake = 'the rows are gone'
+    this.#port.onGone()
+  }
+
+  /** Jobs keep their order, whatever order the runs have. @param job  answers what is wrong */
+  #queue(done: StageDone, job: () => string | undefined): void {
+    this.#jobs.push(() => {
+      const mistake = this.#mistake ?? job()
+      done(mistake === undefined ? undefined : new StorageError('invalid', mistake))
+    })
+    this.#port.later(() => { this.#jobs.shift()?.() })
+  }
+
+  #take(batch: Uint8Array): string | undefined {
+    if (!isBatch(batch)) return 'rows are not a packed batch'
+    for (const row of readBatch(batch)) {
+      const { op, cf, key } = row
+      const last = this.#rows.at(-1)
+      if (op !== BatchOp.Put || cf === Cf.Raft) return 'an operation that is not a row'
+      const isBehind = this.#end.length > 0 && compareBytes(key, this.#end) >= 0
+      if (isBehind || compareBytes(key, this.#start) < 0) return 'a row outside the range'
+      if (last !== undefined && (cf - last.cf || compareBytes(key, last.key)) <= 0) return 'rows out of order'
+      this.#rows.push(row)
+    }
+    return undefined
+  }
+}
