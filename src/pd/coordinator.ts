@@ -24,6 +24,7 @@ import { createScheduler, needsAllRegions } from './core/schedule/schedulers.js'
 import type { SchedulerEntry, SchedulingChange } from './core/schedule/scheduling-state.js'
 import { StoreConditions } from './core/schedule/store-conditions.js'
 import { StoreProgresses } from './core/schedule/store-progress.js'
+import { isTuning } from './core/schedule/tuning.js'
 import { withdrawalReason } from './core/schedule/withdrawal.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { pollIntervalMs } from './operator-dispatch.js'
@@ -38,6 +39,8 @@ export interface CoordinatorPort extends Pick<Cluster, 'takeId' | 'isLed'> {
   readonly checker: ReplicaScheduler
   readonly merger: RegionMerger
   readonly state: () => ClusterState
+  /** A change of scheduling was applied. */
+  readonly onChanged: () => void
   readonly notLeader: () => ServerError
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
 }
@@ -54,6 +57,7 @@ const idleMs = 1_000
 const tellAllMs = 5_000
 
 export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, while some node of the cluster does not know it' }
+const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, while some node of the cluster is too old for it' }
 
 /** Runs the schedulers (core/schedule) on PD's leader, and tells them what heartbeats bring. */
 export class Coordinator {
@@ -88,6 +92,7 @@ export class Coordinator {
   }
 
   get nowMs(): number { return this.#port.env.clock.monotonicMs() }
+  get wallMs(): number { return Math.floor(this.#port.env.clock.wallMs()) }
   get isPossible(): boolean {
     const { features } = this.#port.state()
     return hasFeature(features, 'scheduling') && hasFeature(features, 'jointMembers')
@@ -135,6 +140,7 @@ export class Coordinator {
     this.#roundAtMs = nowMs
     cooldowns.expire(nowMs)
     this.#judgeSlowStores()
+    this.#endPauses()
     const first = this.round()
     const round = this.#withdraw(first) ? this.round() : first
     this.scatterer.run(round)
@@ -158,6 +164,12 @@ export class Coordinator {
     return operators.size < before
   }
 
+  #endPauses(): void {
+    const { wallMs: nowMs, cluster: { settings } } = this
+    // If it fails, the next round tries again.
+    if (settings().tuning.pausesOver(nowMs).length > 0) this.change({ kind: 'endPauses', nowMs }, () => {})
+  }
+
   #judgeSlowStores(): void {
     const { env, liveness, config } = this.#port
     const { conditions: { slow }, settings } = this.cluster
@@ -173,8 +185,10 @@ export class Coordinator {
   /** @param done  gets undefined when it holds */
   change(change: SchedulingChange, done: (error: ServerError | undefined) => void): void {
     if (!this.isPossible) return done(schedulingOff)
+    if (isTuning(change) && !hasFeature(this.#port.state().features, 'tuning')) return done(tuningOff)
     this.#port.propose({ kind: 'changeScheduling', change }, result => {
       this.#isBusy = true
+      this.#port.onChanged()
       done(result === undefined ? this.#port.notLeader() : result.ok ? undefined : result.error)
     })
   }

@@ -78,7 +78,8 @@ export class Leadership {
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
   readonly #port: LeadershipPort
-  readonly #config: PdConfig
+  /** The member's own, with what was set at run time over it. */
+  readonly config: PdConfig
   readonly #ids: IdAllocator
   readonly #tso: TsoOracle
   readonly #waitingTso: WaitQueue<Waiting<TsoBatch>>
@@ -90,13 +91,12 @@ export class Leadership {
   constructor(port: LeadershipPort, readonly term: Term, inherited?: RegionTree) {
     this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
     this.#port = port
-    this.#config = port.config
     const nowMs = this.#nowMs
-    this.liveness = new StoreLiveness(port.config, nowMs)
     const { env, state, notLeader, propose } = port
-    const { tree, liveness } = this
     this.placement = new PlacementKeeper({ config: port.config, state, notLeader, propose })
-    const { config } = this.placement
+    const config = this.config = this.placement.config
+    this.liveness = new StoreLiveness(config, nowMs)
+    const { tree, liveness } = this
     this.scheduler = new ReplicaScheduler({
       env, config, tree, liveness, stores: () => state().stores, idBound: () => state().idBound, takeId: () => this.#takeId(),
       hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
@@ -117,7 +117,7 @@ export class Leadership {
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
       env, config, tree, liveness, state, propose, notLeader, checker: this.scheduler, merger: this.merger, takeId: () => this.#takeId(),
-      isLed: region => this.health.leaderOf(region) !== undefined,
+      isLed: region => this.health.leaderOf(region) !== undefined, onChanged: () => { this.placement.reconfigure() },
     })
     this.features = new FeatureSurvey(port.ownFeatures)
     this.#ids = new IdAllocator(port.config.idWindowIds)
@@ -170,6 +170,7 @@ export class Leadership {
     const nowMs = this.#nowMs
     this.#expire(this.#waitingIds, nowMs)
     if (this.#waitingIds.length > 0) this.#askIds(0)
+    this.placement.reconfigure()
     this.health.onTick()
     this.silent.onTick(nowMs, this.#circumstances)
     this.heat.onTick()
@@ -177,7 +178,7 @@ export class Leadership {
     this.dispatch.onTick(nowMs)
     this.#enableFeatures()
     if (nowMs < this.#patrolAtMs) return
-    this.#patrolAtMs = nowMs + this.#config.patrolMs
+    this.#patrolAtMs = nowMs + this.config.patrolMs
     this.scheduler.patrol(nowMs)
     this.merger.patrol(nowMs, this.#port.state().scheduling.isPaused)
     this.routes.patrol()
@@ -212,7 +213,7 @@ export class Leadership {
         return
       }
     }
-    const deadlineMs = this.#nowMs + this.#config.waitMsMax
+    const deadlineMs = this.#nowMs + this.config.waitMsMax
     if (!this.#waitingTso.push({ count, deadlineMs, done })) {
       done(err({ kind: 'ServerIsBusy', reason: 'too many requests wait for a timestamp', backoffMs: 50 }))
     }
@@ -273,7 +274,7 @@ export class Leadership {
     const first = this.#waitingIds.length === 0 ? this.#ids.take(count) : undefined
     if (first !== undefined) {
       done(ok(first))
-    } else if (!this.#waitingIds.push({ count, deadlineMs: this.#nowMs + this.#config.waitMsMax, done })) {
+    } else if (!this.#waitingIds.push({ count, deadlineMs: this.#nowMs + this.config.waitMsMax, done })) {
       done(err({ kind: 'ServerIsBusy', reason: 'too many requests wait for ids', backoffMs: 50 }))
     }
     this.#askIds(count)

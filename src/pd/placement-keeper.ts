@@ -10,7 +10,7 @@ import type { PdCommand } from './core/commands.js'
 import { Layout } from './core/rules/layout.js'
 import { bundlesJson, parsePlacement } from './core/rules/placement-json.js'
 import type { PlacementChange, PlacementState } from './core/rules/placement-state.js'
-import { ruleName } from './core/rules/rule.js'
+import { defaultRule, ruleName } from './core/rules/rule.js'
 import { changedLabels, labelsMistake, strictMistake } from './core/store-labels.js'
 
 export interface PlacementPorts {
@@ -30,14 +30,26 @@ const textLengthMax = 8 << 20
 /** What people say of where replicas and stores stand: read, judged and passed on by PD's leader. */
 export class PlacementKeeper {
   readonly #ports: PlacementPorts
-  /** With the rules that hold at the moment. */
+  /** With the settings and rules that hold at the moment. */
   readonly config: PdConfig
+  #settings: object | undefined
   #known: { readonly state: PlacementState; readonly layout: Layout } | undefined
 
   constructor(ports: PlacementPorts) {
     this.#ports = ports
     const rules = (): Layout => this.rules
     this.config = { ...ports.config, get rules() { return rules() } }
+    this.reconfigure()
+  }
+
+  /** Takes over what was set at run time. In place: checkers and schedulers hold this one object, and read it for each region. */
+  reconfigure(): void {
+    const { settings } = this.#ports.state().scheduling.tuning
+    if (settings === this.#settings) return
+    this.#settings = settings
+    const before = JSON.stringify(defaultRule(this.config))
+    Object.assign(this.config, this.#ports.config, settings)
+    if (JSON.stringify(defaultRule(this.config)) !== before) this.#known = undefined
   }
 
   get #state(): PlacementState { return this.#ports.state().placement }
@@ -45,7 +57,7 @@ export class PlacementKeeper {
   get rules(): Layout {
     const state = this.#state
     if (this.#known?.state === state) return this.#known.layout
-    const layout = Layout.of(state.effective(this.#ports.config), state.groups)
+    const layout = Layout.of(state.effective(this.config), state.groups)
     assert(layout.ok, 'what is in the state was looked at before')
     this.#known = { state, layout: layout.value }
     return layout.value
@@ -54,7 +66,7 @@ export class PlacementKeeper {
   /** PD's JSON of all groups. */
   describe(): string {
     const state = this.#state
-    return JSON.stringify(bundlesJson(state.effective(this.#ports.config), state.groups))
+    return JSON.stringify(bundlesJson(state.effective(this.config), state.groups))
   }
 
   change({ rules }: Requests['SetPlacement'], done: Done): void {
@@ -69,7 +81,7 @@ export class PlacementKeeper {
 
   /** Whoever takes away what is not there has misspelt it. */
   #missing(changes: readonly PlacementChange[]): string | undefined {
-    const all = this.#state.effective(this.#ports.config)
+    const all = this.#state.effective(this.config)
     for (const change of changes) {
       if (change.kind !== 'removeRule' || all.some(rule => ruleName(rule) === ruleName(change))) continue
       const there = all.slice(0, 20).map(ruleName).join(', ')
@@ -88,7 +100,7 @@ export class PlacementKeeper {
 
   /** Why a store with these labels is not taken. */
   strictMistake(labels: Readonly<Record<string, string>>): string | undefined {
-    const { strictlyMatchLabel, locationLabels } = this.#ports.config
+    const { strictlyMatchLabel, locationLabels } = this.config
     return strictlyMatchLabel ? strictMistake(labels, locationLabels) : undefined
   }
 

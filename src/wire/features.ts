@@ -25,6 +25,8 @@ export const features = {
   placement: 1n << 7n,
   /** PD keeps which schedulers run; stores tell their load and poll for operators. */
   scheduling: 1n << 12n,
+  /** PD keeps settings, weights of stores and ends of pauses that were set at run time. */
+  tuning: 1n << 16n,
   /** Regions become part of their neighbours. */
   merge: 1n << 6n,
   /** Members are added to PD and removed from it; before, one could only take the place of another. */

@@ -21,9 +21,9 @@ export type CommandResult = Result<number, RequestError>
 
 /**
  * 2: members that were replaced, lives of stores; 3: features; 4: PD was made anew; 5: safe point and barriers; 6: placement rules, and
- * labels that people gave; 7: schedulers. States without any are written as before, and older versions are read.
+ * labels that people gave; 7: schedulers; 8: tuning. States without any are written as before, and older versions are read.
  */
-const stateVersions = { first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7 } as const
+const stateVersions = { first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
 
@@ -294,7 +294,7 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = !this.scheduling.isUntouched ? stateVersions.scheduling
+    const version = !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
       : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
       : this.#features !== 0n ? stateVersions.features
@@ -330,6 +330,7 @@ export class ClusterState {
       this.#labels.write(writer)
     }
     if (version >= stateVersions.scheduling) this.scheduling.write(writer)
+    if (version >= stateVersions.tuning) this.scheduling.tuning.write(writer)
     return writer.finish()
   }
 
@@ -337,7 +338,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.scheduling)
+    const version = reader.version(stateVersions.tuning)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -372,6 +373,7 @@ export class ClusterState {
       state.#labels.read(reader)
     }
     if (version >= stateVersions.scheduling) state.scheduling.read(reader)
+    if (version >= stateVersions.tuning) state.scheduling.tuning.read(reader)
     reader.end()
     return state
   }

@@ -10,6 +10,7 @@ import type { Round, Scheduler } from './round.js'
 import { isInRange } from './scatter-range.js'
 import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
+import type { StoreWeights } from './tuning.js'
 
 /** Balancing begins where two stores differ by more than this share of the higher one, and goes on down to that one. */
 const beginShare = 0.05
@@ -33,12 +34,17 @@ function regionRefusal({ cluster, ranges, nowMs }: Round, region: RegionRecord):
   return range === undefined ? cluster.cooldowns.refusal(region.regionId, 'split', nowMs, share) : `it is left to ${range.name}`
 }
 
+const weightsOf = ({ cluster }: Round, { storeId }: StoreSums): StoreWeights => cluster.settings().tuning.weightsOf(storeId)
+const weightText = (weight: number): string => weight === 1 ? '' : ` at weight ${weight}`
+const leaderScore = (round: Round, store: StoreSums, added = 0): number => (store.leaders + added) / weightsOf(round, store).leader
+
 export const balanceLeader = (): Scheduler => new Leveller(transferLeader, (round): Measure => ({
   name: 'leaders',
   stores: round.leading,
-  score: (store, added) => store.leaders + added,
+  score: (store, added) => leaderScore(round, store, added),
   weight: () => 1,
-  isUneven: (from, to, isLevelling) => exceedsTolerance(round, from.leaders, to.leaders, 1, isLevelling),
+  isUneven: (from, to, isLevelling) =>
+    exceedsTolerance(round, leaderScore(round, from), leaderScore(round, to), 1 / weightsOf(round, to).leader, isLevelling),
   // Among many stores few regions of the source have a replica on the lowest one.
   candidates: (from, lowest) => {
     const followed = round.sample(lowest, 'followed', sampleSize)
@@ -47,7 +53,7 @@ export const balanceLeader = (): Scheduler => new Leveller(transferLeader, (roun
   },
   regionRefusal: region => regionRefusal(round, region),
   refusal: heatGuard(round, 'requests'),
-  text: store => `${store.leaders} leaders`,
+  text: store => `${store.leaders} leaders${weightText(weightsOf(round, store).leader)}`,
 }))
 
 /** 1 up to high-space-ratio, then ever more steeply: disks of any size fill alike at first, and reach the low-space line together. */
@@ -66,11 +72,12 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
   const factors = new Map(stores.map(store => [store, spaceFactor(round, store, 0)]))
   const factorOf = (store: StoreSums): number => factors.get(store) ?? 1
   const score: Measure['score'] = (store, added) =>
-    (store.weight + added) * (added === 0 ? factorOf(store) : spaceFactor(round, store, added))
+    (store.weight + added) * (added === 0 ? factorOf(store) : spaceFactor(round, store, added)) / weightsOf(round, store).region
   const heatRefusal = heatGuard(round, 'writtenBytes')
   return {
     name: 'replicas', stores, score, weight: weightOf,
-    isUneven: (from, to, isLevelling) => exceedsTolerance(round, score(from, 0), score(to, 0), regionWeight * factorOf(to), isLevelling),
+    isUneven: (from, to, isLevelling) =>
+      exceedsTolerance(round, score(from, 0), score(to, 0), regionWeight * factorOf(to) / weightsOf(round, to).region, isLevelling),
     // Followers first: no client notices their move.
     candidates: from => [...round.sample(from, 'followed', sampleSize), ...round.sample(from, 'led', sampleSize)],
     regionRefusal: region => regionRefusal(round, region),
@@ -78,6 +85,7 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
     refusal: (region, to, from) => factorOf(from) === 1 && spaceFactor(round, to, weightOf(region)) > 1 && 2 * score(to, 0) > score(from, 0)
       ? `store ${to.storeId} would be beyond high-space-ratio` : heatRefusal(region, to, from),
     moved: (from, to) => { for (const store of [from, to]) factors.set(store, spaceFactor(round, store, 0)) },
-    text: store => `${Math.round(store.weight / 2 ** 20)} MiB${factorOf(store) > 1 ? ' on a disk beyond high-space-ratio' : ''}`,
+    text: store => `${Math.round(store.weight / 2 ** 20)} MiB${factorOf(store) > 1 ? ' on a disk beyond high-space-ratio' : ''}`
+      + weightText(weightsOf(round, store).region),
   }
 })

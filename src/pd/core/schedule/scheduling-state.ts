@@ -8,6 +8,8 @@ import type { Result } from '../../../common/result.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 import { defaultSchedulers, parseSchedulerName, schedulerKinds } from './scheduler-names.js'
 import type { SchedulerName } from './scheduler-names.js'
+import { isTuning, readTuningChange, Tuning, tuningKinds, writeTuningChange } from './tuning.js'
+import type { TuningChange } from './tuning.js'
 
 /** Each may be repeated. */
 export type SchedulingChange =
@@ -17,6 +19,7 @@ export type SchedulingChange =
   /** 0: as configured. */
   | { readonly kind: 'limit'; readonly storeId: StoreId; readonly limit: number }
   | { readonly kind: 'slow' | 'recovered'; readonly storeId: StoreId }
+  | TuningChange
 
 export interface SchedulerEntry extends SchedulerName {
   readonly start: string
@@ -26,7 +29,7 @@ export interface SchedulerEntry extends SchedulerName {
 
 /** In pause and resume: all schedulers, and the checkers. */
 export const everything = 'all'
-const changeKinds = ['add', 'remove', 'pause', 'resume', 'limit', 'slow', 'recovered'] as const
+const changeKinds = ['add', 'remove', 'pause', 'resume', 'limit', 'slow', 'recovered', ...tuningKinds] as const
 const rangesMax = 8
 
 type Stores = ReadonlyMap<StoreId, StoreMeta>
@@ -35,6 +38,8 @@ type Stores = ReadonlyMap<StoreId, StoreMeta>
 export class SchedulingState {
   readonly #schedulers = new Map<string, SchedulerEntry>(defaultSchedulers.map(name => [name, entryOf(name, '', '')]))
   readonly #limits = new Map<StoreId, number>()
+  /** Written and read by itself: it came with a later version of the state. */
+  readonly tuning = new Tuning()
   #isPaused = false
   #slowStore: StoreId | undefined
   #isUntouched = true
@@ -60,7 +65,15 @@ export class SchedulingState {
       : 'storeId' in change ? storeMistake(change.storeId, stores) : undefined
     if (reason !== undefined) return err({ kind: 'InvalidArgument', reason })
     this.#isUntouched = false
+    if ('name' in change) this.tuning.pausedUntilMs.delete(change.name)
     switch (change.kind) {
+      case 'configure': this.tuning.configure(change.settings); break
+      case 'weigh': this.tuning.weights.set(change.storeId, change.weights); break
+      case 'endPauses': for (const name of this.tuning.pausesOver(change.nowMs)) this.apply({ kind: 'resume', name }, stores); break
+      case 'pauseUntil':
+        this.#pause(change.name, true)
+        this.tuning.pausedUntilMs.set(change.name, change.untilMs)
+        break
       case 'add': this.#schedulers.set(change.name, entryOf(change.name, change.start, change.end)); break
       case 'remove': this.#schedulers.delete(change.name); break
       case 'pause': case 'resume': this.#pause(change.name, change.kind === 'pause'); break
@@ -97,6 +110,7 @@ export class SchedulingState {
   forget(store: StoreId): void {
     for (const one of this.#schedulers.values()) if (one.storeId === store) this.#schedulers.delete(one.name)
     this.#limits.delete(store)
+    this.tuning.weights.delete(store)
     if (this.#slowStore === store) this.#slowStore = undefined
   }
 
@@ -137,6 +151,7 @@ export function storeMistake(id: StoreId, stores: Stores): string | undefined {
 
 export function writeSchedulingChange(writer: ByteWriter, change: SchedulingChange): void {
   writer.u8(changeKinds.indexOf(change.kind))
+  if (isTuning(change)) return writeTuningChange(writer, change)
   if ('name' in change) writer.text(change.name)
   else writer.uint(change.storeId)
   if (change.kind === 'add') writer.text(change.start).text(change.end)
@@ -150,5 +165,6 @@ export function readSchedulingChange(reader: ByteReader): SchedulingChange {
     case 'remove': case 'pause': case 'resume': return { kind, name: reader.text() }
     case 'limit': return { kind, storeId: storeId(reader.uint()), limit: reader.uint() }
     case 'slow': case 'recovered': return { kind, storeId: storeId(reader.uint()) }
+    case 'configure': case 'weigh': case 'pauseUntil': case 'endPauses': return readTuningChange(reader, kind)
   }
 }

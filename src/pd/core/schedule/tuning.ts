@@ -1,0 +1,83 @@
+import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import { storeId } from '../../../common/ids.js'
+import type { StoreId } from '../../../common/ids.js'
+
+export type Setting = number | boolean | string | readonly string[]
+
+/** Balance gives a store of weight 2 twice as much as one of weight 1. */
+export interface StoreWeights {
+  readonly leader: number
+  readonly region: number
+}
+
+/** Of feature `tuning`. Each may be repeated. Times are ms of the wall clock. */
+export type TuningChange =
+  /** By their names in PdConfig, which are therefore durable. null: as the member's own configuration says. */
+  | { readonly kind: 'configure'; readonly settings: Readonly<Record<string, Setting | null>> }
+  | { readonly kind: 'weigh'; readonly storeId: StoreId; readonly weights: StoreWeights }
+  | { readonly kind: 'pauseUntil'; readonly name: string; readonly untilMs: number }
+  | { readonly kind: 'endPauses'; readonly nowMs: number }
+
+export const tuningKinds = ['configure', 'weigh', 'pauseUntil', 'endPauses'] as const
+export const isTuning = (change: { readonly kind: string }): change is TuningChange => tuningKinds.some(kind => kind === change.kind)
+
+const even: StoreWeights = { leader: 1, region: 1 }
+
+/** Settings, weights of stores and ends of pauses that operators have set at run time: a part of SchedulingState. */
+export class Tuning {
+  #settings: Readonly<Record<string, Setting>> = {}
+  readonly weights = new Map<StoreId, StoreWeights>()
+  /** By the name of a scheduler. */
+  readonly pausedUntilMs = new Map<string, number>()
+
+  /** They win over each member's configuration. Another object after each change. */
+  get settings(): Readonly<Record<string, Setting>> { return this.#settings }
+  get isEmpty(): boolean { return Object.keys(this.#settings).length + this.weights.size + this.pausedUntilMs.size === 0 }
+
+  weightsOf(store: StoreId): StoreWeights { return this.weights.get(store) ?? even }
+  pausesOver(nowMs: number): readonly string[] { return [...this.pausedUntilMs].filter(([, ms]) => ms <= nowMs).map(([name]) => name) }
+
+  configure(changes: Readonly<Record<string, Setting | null>>): void {
+    const all = sorted(Object.entries({ ...this.#settings, ...changes }))
+    this.#settings = Object.fromEntries(all.flatMap(([name, value]) => value === null ? [] : [[name, value]]))
+  }
+
+  write(writer: ByteWriter): void {
+    writer.text(JSON.stringify(this.#settings)).uint(this.weights.size)
+    for (const [store, weights] of sorted(this.weights)) writeWeights(writer.uint(store), weights)
+    writer.uint(this.pausedUntilMs.size)
+    for (const [name, untilMs] of sorted(this.pausedUntilMs)) writer.text(name).uint(untilMs)
+  }
+
+  read(reader: ByteReader): void {
+    this.configure(readSettings(reader))
+    for (let left = reader.uint(); left > 0; left--) this.weights.set(storeId(reader.uint()), readWeights(reader))
+    for (let left = reader.uint(); left > 0; left--) this.pausedUntilMs.set(reader.text(), reader.uint())
+  }
+}
+
+const sorted = <K, V>(entries: Iterable<[K, V]>): [K, V][] => [...entries].sort(([left], [right]) => left < right ? -1 : 1)
+const readSettings = (reader: ByteReader): Record<string, Setting | null> => JSON.parse(reader.text()) as Record<string, Setting | null>
+
+/** In thousandths. */
+const writeWeights = (writer: ByteWriter, { leader, region }: StoreWeights): ByteWriter =>
+  writer.uint(Math.round(1_000 * leader)).uint(Math.round(1_000 * region))
+const readWeights = (reader: ByteReader): StoreWeights => ({ leader: reader.uint() / 1_000, region: reader.uint() / 1_000 })
+
+export function writeTuningChange(writer: ByteWriter, change: TuningChange): void {
+  switch (change.kind) {
+    case 'configure': writer.text(JSON.stringify(change.settings)); break
+    case 'weigh': writeWeights(writer.uint(change.storeId), change.weights); break
+    case 'pauseUntil': writer.text(change.name).uint(change.untilMs); break
+    case 'endPauses': writer.uint(change.nowMs)
+  }
+}
+
+export function readTuningChange(reader: ByteReader, kind: TuningChange['kind']): TuningChange {
+  switch (kind) {
+    case 'configure': return { kind, settings: readSettings(reader) }
+    case 'weigh': return { kind, storeId: storeId(reader.uint()), weights: readWeights(reader) }
+    case 'pauseUntil': return { kind, name: reader.text(), untilMs: reader.uint() }
+    case 'endPauses': return { kind, nowMs: reader.uint() }
+  }
+}
