@@ -41,6 +41,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new PdProcess({
       settings, log, secret, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
+      setLogLevel: level => { log.reopen(config.withLogLevel(level)) },
       openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),
     }),
     onReady: member => {

@@ -43,8 +43,8 @@ export interface PdDoorOptions {
 export interface PdDoor {
   readonly server: GrpcServer
   readonly announce: () => void
-  /** undefined: nobody is known to lead, or this member does. Never rejects. */
-  readonly leaderUrl: () => Promise<string | undefined>
+  /** Of all members that have told of a door, by name. Never rejects. */
+  readonly urls: () => Promise<ReadonlyMap<string, string>>
 }
 
 /** Where doors are told of is looked up no more often than this, and for no longer. */
@@ -89,9 +89,7 @@ export function pdDoor(options: PdDoorOptions): PdDoor {
       return { header: { clusterId: pd.clusterId, memberId: BigInt(options.memberId()), revision: 1n, raftTerm: 1n }, members: etcd }
     },
   }, {})
-  const leaderUrl = (): Promise<string | undefined> =>
-    members.now().then(({ leader }) => leader.name === options.name ? undefined : leader.clientUrls?.[0], () => undefined)
-  return { server, announce: () => { void members.announce() }, leaderUrl }
+  return { server, announce: () => { void members.announce() }, urls: () => members.urls() }
 }
 
 type Splits = Pick<UnaryCalls<PDService>, 'SplitRegions' | 'SplitAndScatterRegions'>
@@ -156,11 +154,15 @@ class DoorMembers {
     this.#kept = kept
   }
 
+  async urls(): Promise<ReadonlyMap<string, string>> {
+    await this.#look()
+    return new Map([...this.#doors, [this.#options.name, this.#options.url()]])
+  }
+
   /** A member that has told of no door is left out; this one always answers. */
   async now(): Promise<MembersNow> {
     const { client: { pd }, name: ownName, memberId: ownId, url } = this.#options
-    const [members] = await Promise.all([pd.getMembers(), this.#look()])
-    const doors = new Map([...this.#doors, [ownName, url()]])
+    const [members, doors] = await Promise.all([pd.getMembers(), this.urls()])
     const own = { name: ownName, memberId: BigInt(ownId()), clientUrls: [url()], peerUrls: [url()] }
     const all = members.flatMap(({ name, memberId, peerUrls, isLeader }) => {
       const door = doors.get(name)

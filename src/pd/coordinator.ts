@@ -8,6 +8,7 @@ import type { StoreLoad } from '../wire/schedule-messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import { MoveHistory } from './core/move-history.js'
 import { noteOf, OperatorHistory } from './core/operator-history.js'
 import type { OperatorPlan } from './core/operator-steps.js'
 import type { EndListener } from './core/operators.js'
@@ -63,6 +64,7 @@ const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, whil
 export class Coordinator {
   readonly cluster: Cluster
   readonly history = new OperatorHistory()
+  readonly moves = new MoveHistory()
   readonly scatterer = new Scatterer(this.history)
   readonly progress = new StoreProgresses()
   readonly #port: CoordinatorPort
@@ -225,6 +227,7 @@ export class Coordinator {
     if (before === undefined || (before.leaderId === after.leaderId && before.confVer === after.confVer)) return
     const { nowMs, cluster: { cooldowns, conditions, heat, operators } } = this
     const [regionId, from, to] = [after.regionId, before.leaderStore, after.leaderStore]
+    this.moves.observe(before, after, nowMs)
     if (before.confVer !== after.confVer) cooldowns.changed(regionId, 'replica', nowMs)
     if (from === to || from === undefined || to === undefined) return
     heat.leaderMoved(regionId, from, to, nowMs)

@@ -11,6 +11,7 @@ import type { PdConfig } from './config.js'
 import { Coordinator } from './coordinator.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import { Flows } from './core/flows.js'
 import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
 import { IdAllocator } from './core/id-allocator.js'
@@ -67,6 +68,7 @@ export class Leadership {
   readonly routes: Routes
   readonly lockout = new Lockout()
   readonly liveness: StoreLiveness
+  readonly flows = new Flows(store => this.liveness.of(store, this.#nowMs) === 'up')
   readonly scheduler: ReplicaScheduler
   readonly silent: SilentRegions
   readonly merger: RegionMerger
@@ -353,6 +355,7 @@ export class Leadership {
     }
     const { wallMs, monotonicMs } = this.#now()
     const { load, traffic, ...rest } = stats
+    this.flows.heard(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
     this.liveness.heard(rest, monotonicMs, wallMs)
     this.coordinator.onStoreBeat(stats.storeId, load)
@@ -422,6 +425,7 @@ export class Leadership {
     for (const { state, storeId } of this.#port.state().stores.values()) {
       if (state !== 'tombstone') continue
       this.liveness.forget(storeId)
+      this.flows.forget(storeId)
       this.features.forget(storeId)
       this.heat.forget(storeId)
       this.coordinator.forget(storeId)

@@ -200,6 +200,11 @@ export class PdNode implements MemberNode {
     return this.#state.awaitedMembers.get(id) === 0 ? 'awaited' : 'learner'
   }
 
+  /** undefined: no other member is known to lead. */
+  channelToLeader(): RpcChannel | undefined {
+    return this.#isStopped || this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
+  }
+
   notLeader(): ServerError {
     const { leaderId } = this.#group
     const isOther = leaderId !== 0 && leaderId !== this.#deps.memberId

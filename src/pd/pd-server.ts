@@ -3,7 +3,7 @@ import { limits } from '../common/limits.js'
 import { err, ok } from '../common/result.js'
 import type { StoreId } from '../common/ids.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../transport/api.js'
-import type { Operator, RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta } from '../wire/messages.js'
+import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta } from '../wire/messages.js'
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/region-record.js'
 import { logicalMax } from './core/tso.js'
@@ -277,22 +277,6 @@ export class PdServer {
   /** All but tombstones. */
   liveStores(): readonly StoreMeta[] {
     return [...this.#node.state.stores.values()].filter(store => store.state !== 'tombstone')
-  }
-
-  /** The operator's wish: up ⇄ offline → tombstone. @param done gets undefined when it is so now */
-  setStoreState(storeId: StoreId, state: StoreMeta['state'], done: (error: ServerError | undefined) => void): void {
-    if (!this.#node.isLeader) {
-      this.#node.env.defer(() => { done(this.#node.notLeader()) })
-      return
-    }
-    this.#propose({ kind: 'setStoreState', storeId, state }, () => { done(undefined) }, done)
-  }
-
-  /** The same as the AddOperator RPC, for the HTTP face. */
-  addOperator(operator: Operator, done: (error: ServerError | undefined) => void): void {
-    const { leadership } = this.#node
-    if (leadership === undefined) this.#node.env.defer(() => { done(this.#node.notLeader()) })
-    else leadership.addOperator(operator, result => { done(result.ok ? undefined : result.error) })
   }
 }
 

@@ -25,7 +25,6 @@ const get = path => fetch('/pd/api/v1/' + path).then(async r => { const b = awai
 const node = (tag, text, name) => { const e = document.createElement(tag); e.textContent = text; if (name) e.className = name; return e }
 const row = cells => { const tr = document.createElement('tr'); for (const c of cells) { const td = document.createElement('td')
   td.append(...(Array.isArray(c) ? c : [c])); tr.append(td) } return tr }
-const bytes = n => n > 1e9 ? (n / 1e9).toFixed(1) + ' GB' : n > 1e6 ? (n / 1e6).toFixed(1) + ' MB' : Math.round(n / 1e3) + ' kB'
 const fill = (id, rows) => document.getElementById(id).replaceChildren(...rows)
 // Boundaries are memcomparable: groups of 8 bytes and a marker. Mode byte and keyspace come before the user's key.
 function keyText(hex) {
@@ -38,15 +37,17 @@ function keyText(hex) {
 async function refresh() {
   const note = document.getElementById('note')
   try {
-    const [stores, regions, members, cluster] = await Promise.all(['stores', 'regions?limit=200', 'members', 'cluster'].map(get))
-    note.textContent = 'cluster ' + cluster.id + ' · ' + stores.count + ' stores · ' + regions.count + ' regions'
+    const [stores, regions, members, all] = await Promise.all(['stores', 'regions/key?limit=200', 'members', 'regions/count'].map(get))
+    // JSON.parse would round the id.
+    const [id] = (await (await fetch('/pd/api/v1/cluster')).text()).match(/[0-9]+/)
+    note.textContent = 'cluster ' + id + ' · ' + stores.count + ' stores · ' + all.count + ' regions'
     fill('stores', stores.stores.map(({ store, status }) => row([String(store.id), node('code', store.address),
       [node('span', '', 'dot ' + store.state_name), store.state_name], String(status.leader_count), String(status.region_count),
-      bytes(status.used_size), store.labels.map(l => l.key + '=' + l.value).join(', ')])))
+      status.used_size, store.labels.map(l => l.key + '=' + l.value).join(', ')])))
     fill('regions', regions.regions.map(r => row([String(r.id), node('code', r.start_key === '' ? '-∞' : keyText(r.start_key)),
       node('code', keyText(r.end_key)), r.epoch.conf_ver + ':' + r.epoch.version,
       [...r.peers].sort((a, b) => (b.id === r.leader?.id) - (a.id === r.leader?.id)).map(p => node('span', 'store ' + p.store_id,
-        'peer' + (p.id === r.leader?.id ? ' leader' : '') + (r.pending_peers.some(o => o.id === p.id) ? ' pending' : ''))),
+        'peer' + (p.id === r.leader?.id ? ' leader' : '') + (r.pending_peers?.some(o => o.id === p.id) ? ' pending' : ''))),
       r.approximate_size + ' MiB'])))
     fill('members', members.members.map(m => row([m.name, node('code', m.client_urls.join(' ')),
       m.name === members.leader?.name ? 'leader' : ''])))

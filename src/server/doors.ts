@@ -13,8 +13,8 @@ import type { LogSink } from './logging.js'
 export interface Door {
   /** What clients are told. */
   readonly address: string
-  /** Of PD: the URL of the leader's door, if that is another one. */
-  readonly leaderUrl?: () => Promise<string | undefined>
+  /** Of PD: the doors of its members, by name. */
+  readonly urls?: () => Promise<ReadonlyMap<string, string>>
   close(): void
 }
 
@@ -73,13 +73,13 @@ export async function openPdDoor(place: Place, { pdAddresses, log, ...options }:
   const [{ pdDoor }, { keptKeyspace }] = await Promise.all([import('../gateway/pd-door.js'), import('../gateway/kept.js')])
   const { client, channel, close } = openConnection({ name: options.name, log, pdAddresses, keyspace: keptKeyspace })
   const told = { address: '' }
-  const { server, announce, leaderUrl } = pdDoor({ ...options, client, channel, url: () => `http://${told.address}` })
+  const { server, announce, urls } = pdDoor({ ...options, client, channel, url: () => `http://${told.address}` })
   try {
     const door = await open(server, place)
     told.address = door.address
     announce()
     return {
-      address: door.address, leaderUrl, close: () => {
+      address: door.address, urls, close: () => {
         door.close()
         close()
       },

@@ -104,9 +104,9 @@ export class PdAssembly {
     return this.node
   }
 
-  serve(): void {
+  serve(more: RpcHandlers = {}): void {
     this.node!.start()
-    for (const door of [this.#door, this.#peerDoor]) door.open(this.node!.server.handlers)
+    for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, ...more })
   }
 
   metrics(): Record<string, number> { return this.#links?.metrics() ?? {} }

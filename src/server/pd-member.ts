@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net'
 import { ignore } from '../common/assert.js'
-import type { Env } from '../common/env.js'
+import type { Env, LogLevel } from '../common/env.js'
 import { createPdClient } from '../client/pd-client.js'
 import { LockCleaner } from '../client/txn/lock-cleaner.js'
 import { parseInitialCluster } from '../pd/config.js'
 import type { PdMember } from '../pd/config.js'
 import { OutdatedPdError, RemovedMemberError } from '../pd/pd-node.js'
 import type { PdNode } from '../pd/pd-node.js'
-import type { RpcChannel, RpcHandler } from '../transport/api.js'
+import type { RpcChannel, RpcHandler, RpcHandlers } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import { whoAnswers } from '../transport/knock.js'
 import { openChannel } from '../transport/rpc-channel.js'
@@ -19,6 +19,7 @@ import { Closers } from './closers.js'
 import { readSecretFile } from './cluster-secret.js'
 import { withoutScheme } from './config/fields.js'
 import type { PdSettings } from './config/pd-schema.js'
+import { runtimeValues } from './config/runtime-keys.js'
 import { openPdDoor } from './doors.js'
 import type { Door } from './doors.js'
 import { GcWorker } from './gc-worker.js'
@@ -31,7 +32,7 @@ import { PdAssembly } from './pd-assembly.js'
 import { MemberBirth } from './pd-birth.js'
 import { PdIdentityKeeper } from './pd-identity.js'
 import type { PdIdentity } from './pd-identity.js'
-import { withLeaderPages } from './leader-pages.js'
+import { LeaderPages } from './leader-pages.js'
 import { pdPages } from './pd-pages.js'
 import type { PdFace } from './pd-pages.js'
 import { StartupError } from './startup-error.js'
@@ -48,7 +49,8 @@ export interface PdMemberOptions {
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
   /** Everything in force, for /config. */
-  readonly config?: () => unknown
+  readonly config?: () => object
+  readonly setLogLevel?: (level: LogLevel) => void
 }
 
 const handOverMsMax = 5_000
@@ -108,7 +110,9 @@ export class PdProcess implements PdFace {
   get statusAddress(): string { return this.#status?.address ?? '' }
   /** Where clients of TiKV reach it; '': nowhere. */
   get grpcAddress(): string { return this.#door?.address ?? '' }
-  readonly config = (): unknown => this.#options.config?.() ?? {}
+  readonly config = (): unknown => ({ ...this.#options.config?.(), ...runtimeValues(this.node.state.scheduling.tuning.settings) })
+  get doorUrls(): PdFace['doorUrls'] { return this.#door?.urls }
+  get setLogLevel(): PdFace['setLogLevel'] { return this.#options.setLogLevel }
 
   /** Requests are answered when the group has a leader: here, or by sending them there. */
   get isServing(): boolean { return this.#state === 'serving' && this.#leaderName !== undefined }
@@ -182,9 +186,9 @@ export class PdProcess implements PdFace {
       ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
     })
-    await this.#openStatus(isGroup)
+    const forwarded = await this.#openStatus(isGroup)
     this.#goOn()
-    this.#assembly.serve()
+    this.#assembly.serve(forwarded)
     await this.#openDoor()
     this.#collectVersions(node)
     this.#state = 'serving'
@@ -253,22 +257,25 @@ export class PdProcess implements PdFace {
     this.#closers.add(() => { door.close() })
   }
 
-  async #openStatus(isGroup: boolean): Promise<void> {
+  /** @returns what answers the requests that other members forward */
+  async #openStatus(isGroup: boolean): Promise<RpcHandlers> {
     const { settings } = this.#options
     const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
-    if (address === undefined) return
+    if (address === undefined) return {}
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketFigures)
-    const pages = withLeaderPages(pdPages(this, metrics), () => this.#door?.leaderUrl?.())
+    const pages = pdPages(this, metrics)
+    const { page, answer } = new LeaderPages(this.node, pages)
     const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
-    const status = await StatusServer.listen(address, pages, token).catch((error: unknown) => {
+    const status = await StatusServer.listen(address, { ...pages, page }, token).catch((error: unknown) => {
       throw new StartupError('addressInUse',
         `${(error as Error).message}. This is for HTTP: give it another --status-addr.`, { cause: error })
     })
     this.#status = status
     this.#closers.add(() => { status.close() })
+    return { ForwardHttp: answer }
   }
 
   /** Hands leadership over if somebody can take it, then closes everything. Idempotent. */

@@ -1,44 +1,38 @@
-import { fromHex } from '../common/bytes.js'
-import type { Env } from '../common/env.js'
-import { regionId, storeId } from '../common/ids.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { PdNode } from '../pd/pd-node.js'
 import { scheduleFigures } from '../pd/schedule-views.js'
-import {
-  viewCluster, viewExplain, viewHealth, viewMembers, viewMinResolvedTs, viewOperators, viewRegion, viewRegions, viewStatus, viewStore,
-  viewStores,
-} from '../pd/status-views.js'
-import type { Json } from '../pd/status-views.js'
+import { viewCluster, viewStatus } from '../pd/status-views.js'
 import { dashboardHtml } from './dashboard.js'
-import { askLeader } from './leader-pages.js'
 import type { NodeMetrics } from './metrics.js'
-import type { NodeState, ReadyCheck, StatusPage, StatusPages } from './status-http.js'
+import type { PdApi } from './pd-api/api.js'
+import type { ApiHost } from './pd-api/call.js'
+import type { NodeState, ReadyCheck, StatusPages } from './status-http.js'
 import { karstVersion } from './version.js'
 
 /** What the status pages of a member show. */
-export interface PdFace {
+export interface PdFace extends ApiHost {
   readonly name: string
-  readonly env: Env
   readonly state: NodeState
-  readonly node: PdNode
   readonly clientAddresses: readonly string[]
-  readonly startedAtWallMs: number
   /** On the monotonic clock: the wall may step back. */
   readonly startedAtMs: number
   readonly config: () => unknown
 }
 
-const prefix = '/pd/api/v1/'
-
 export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
   metrics.add(() => pdFigures(face.node))
+  let api: Promise<PdApi> | undefined
+  const loadApi = (): Promise<PdApi> => api ??= import('./pd-api/api.js').then(({ PdApi }) => new PdApi(face))
   return {
     metrics,
     status: () => pdStatus(face),
     ready: () => pdReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
     config: face.config,
-    page: ({ method, path, query }) => method === 'GET' ? pdPage(face.node, path, query) : undefined,
+    page: async request => {
+      if (request.path.startsWith('/pd/')) return await (await loadApi()).answer(request)
+      return request.method === 'GET' && ['/', '/dashboard'].includes(request.path) ? { kind: 'html', body: dashboardHtml } : undefined
+    },
   }
 }
 
@@ -122,52 +116,4 @@ function storeFigures(node: PdNode, { health }: Leadership): Record<string, numb
     pd_stores_low_space: stores.filter(store => store.isLowSpace).length,
     pd_stores_disk_full: stores.filter(store => store.stats.isDiskFull).length,
   }
-}
-
-/** PD's own pages, under the paths of TiKV's PD. */
-export function pdPage(node: PdNode, path: string, query: URLSearchParams): StatusPage | undefined {
-  if (path === '/' || path === '/dashboard') return { kind: 'html', body: dashboardHtml }
-  if (!path.startsWith(prefix)) return undefined
-  const [what = '', kind = '', rest = ''] = path.substring(prefix.length).replace(/\/$/, '').split('/')
-  switch (what) {
-    case 'members': return { kind: 'json', body: viewMembers(node) }
-    case 'version': return { kind: 'json', body: { version: karstVersion() } }
-    case 'status': return { kind: 'json', body: viewStatus(node) }
-    case 'health': return { kind: 'json', body: viewHealth(node) }
-    case 'cluster': return { kind: 'json', body: viewCluster(node) }
-    case 'stores': return ofLeader(viewStores(node))
-    case 'store': return byId(kind, id => ofLeader(viewStore(node, storeId(id))))
-    case 'operators': return ofLeader(viewOperators(node))
-    case 'regions': return ofLeader(regionsPage(node, query))
-    case 'region': return regionPage(node, kind, rest)
-    case 'min-resolved-ts': return ofLeader(viewMinResolvedTs(node))
-    default: return undefined
-  }
-}
-
-function regionsPage(node: PdNode, query: URLSearchParams): Json | undefined {
-  const start = fromHex(query.get('key') ?? '') ?? new Uint8Array(0)
-  const limit = Number(query.get('limit') ?? Number.NaN)
-  return Number.isSafeInteger(limit) && limit > 0 ? viewRegions(node, start, limit) : viewRegions(node, start)
-}
-
-function regionPage(node: PdNode, kind: string, rest: string): StatusPage | undefined {
-  if (kind === 'id') return byId(rest, id => ofLeader(viewRegion(node, { id: regionId(id) })))
-  if (kind === 'explain') return byId(rest, id => ofLeader(viewExplain(node, regionId(id))))
-  if (kind !== 'key') return undefined
-  const key = fromHex(rest)
-  return key === undefined ? bad('the key must be hex') : ofLeader(viewRegion(node, { key }))
-}
-
-const bad = (reason: string): StatusPage => ({ kind: 'json', code: 400, body: { error: reason } })
-
-function byId(text: string, page: (id: number) => StatusPage): StatusPage {
-  return /^\d{1,15}$/.test(text) ? page(Number(text)) : bad(`"${text}" is not an id`)
-}
-
-/** What only the leader knows: others say where it is. */
-function ofLeader(body: Json | undefined): StatusPage {
-  if (body === null) return { kind: 'json', code: 404, body: { error: 'not known to PD' } }
-  if (body !== undefined) return { kind: 'json', body }
-  return askLeader
 }

@@ -15,7 +15,7 @@ export const storeRequests = [
   'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'StoreVitals',
 ] as const satisfies readonly RpcName[]
 /** Between members of PD. */
-export const memberRequests = ['GreetMember', 'SyncRegions', 'SyncHeat'] as const satisfies readonly RpcName[]
+export const memberRequests = ['GreetMember', 'SyncRegions', 'SyncHeat', 'ForwardHttp'] as const satisfies readonly RpcName[]
 export const pdRequests = [
   'PollOperators', 'GetScheduling', 'ChangeScheduling', 'GetOperators', 'Explain', 'ScatterRegions', 'GetHotRegions',
   'GetMembers', 'IsBootstrapped', 'Bootstrap', 'AllocId', 'PutStore', 'GetStores', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit',

@@ -1,6 +1,7 @@
 import { createServer } from 'node:http'
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
+import { pipeline } from 'node:stream/promises'
 import { isLoopback } from './advertise.js'
 import { isCode } from './files.js'
 import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
@@ -35,24 +36,46 @@ export interface StatusRequest {
   readonly method: string
   /** Still percent-encoded. */
   readonly path: string
+  /** The query as it came, with its `?`: keys in it need not be UTF-8. */
+  readonly search: string
   readonly query: URLSearchParams
   /** Empty when another member has forwarded the request. */
   readonly headers: IncomingHttpHeaders
   /** At most `bodyBytesMax`; empty with GET. */
   readonly body: string
   readonly trust: Trust
+  /** The next piece of a long answer is wanted. It never comes from the sender. */
+  readonly cursor?: string
 }
 
 export type StatusPage =
   | { readonly kind: 'json'; readonly body: unknown; readonly code?: number }
   | { readonly kind: 'html'; readonly body: string }
-  | { readonly kind: 'elsewhere'; readonly url: string }
-  | {
-    readonly kind: 'bytes'; readonly body: Uint8Array; readonly contentType: string; readonly code?: number
-    /** They replace the default headers of the same names. */
-    readonly headers?: Readonly<Record<string, string>>
-  }
+  | BytesPage
 
+interface BytesPage {
+  readonly kind: 'bytes'
+  readonly body: Uint8Array
+  readonly contentType: string
+  readonly code?: number
+  /** They replace the default headers of the same names. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Not empty: this is a piece. When the client has taken it, the page is asked again with this cursor. */
+  readonly cursor?: string
+}
+
+export const jsonContentType = 'application/json; charset=utf-8'
+
+export function bytesPage(page: StatusPage): BytesPage {
+  if (page.kind === 'bytes') return page
+  if (page.kind === 'html') return { kind: 'bytes', contentType: 'text/html; charset=utf-8', body: Buffer.from(page.body) }
+  return { ...page, kind: 'bytes', contentType: jsonContentType, body: Buffer.from(`${toJson(page.body)}\n`) }
+}
+
+/** Pages that are being made or have not been read, for each kind of trust. Connections do not bound them: requests can be pipelined. */
+export const pagesOpenMax = 64
+/** A client that reads nothing for so long loses its place among them. */
+const stallMsMax = 60_000
 export const bodyBytesMax = 1 << 20
 const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
 const requestMsMax = 10_000
@@ -72,6 +95,8 @@ export class StatusServer {
   readonly #token: string | undefined
   /** Connections that came to another port, and the address that is listened on there. */
   readonly #accepted = new WeakMap<Socket, string>()
+  /** Each tells whether it is over. */
+  readonly #open: Record<Trust, (() => boolean)[]> = { loopback: [], token: [], none: [] }
 
   private constructor(pages: StatusPages, token: string | undefined) {
     this.#token = token
@@ -79,6 +104,7 @@ export class StatusServer {
     this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
       (request, response) => { this.#answer(request, response) })
     this.#server.maxConnections = connectionsMax
+    this.#server.timeout = stallMsMax
     this.#server.on('clientError', (_error, socket) => {
       if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n')
     })
@@ -129,13 +155,18 @@ export class StatusServer {
     } catch {
       return sendJson(response, 400, { error: 'the path cannot be read' })
     }
-    this.#admit(url, request, response).catch((error: unknown) => { sendJson(response, 500, { error: String(error) }) })
+    this.#admit(url, request, response).catch((error: unknown) => {
+      // Half an answer must not look like a whole one.
+      if (response.headersSent) response.destroy()
+      else sendJson(response, 500, { error: String(error) })
+    })
   }
 
-  async #admit({ pathname: path, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #admit({ pathname: path, search, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { headers, method = 'GET' } = request
     const trust = trustOf(request.socket.remoteAddress ?? '', headers, this.#token)
-    if (method === 'GET' || method === 'HEAD') return this.#route({ method: 'GET', path, query, headers, body: '', trust }, response)
+    const asked = { path, search, query, headers, trust }
+    if (method === 'GET' || method === 'HEAD') return this.#route({ ...asked, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path)) {
       return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} is read with GET, not with ${method}` })
     }
@@ -145,30 +176,49 @@ export class StatusServer {
     }
     const body = await readBody(request)
     if (body === undefined) return sendJson(response, 413, { error: `a body may have ${bodyBytesMax} bytes at most` })
-    return this.#route({ method, path, query, headers, body, trust }, response)
+    return this.#route({ ...asked, method, body }, response)
   }
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
-    const { method, path, query } = request
+    const { path, query } = request
     switch (path) {
       case '/status': return sendJson(response, 200, this.#pages.status())
       case '/config': return sendJson(response, 200, this.#pages.config())
       case '/ready': return sendChecks(response, 'ready', this.#pages.ready(), query.has('verbose'))
       case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
       case '/metrics': return this.#sendMetrics(response)
-      default: break
+      default: return this.#sendPage(request, response)
     }
-    const page = await this.#pages.page?.(request)
+  }
+
+  async #sendPage(request: StatusRequest, response: ServerResponse): Promise<void> {
+    const { method, path, trust } = request
+    const open = this.#open[trust] = this.#open[trust].filter(isOver => !isOver())
+    if (open.length >= pagesOpenMax) {
+      return sendJson(response.setHeader('retry-after', 1), 429, { error: `${pagesOpenMax} requests are in work, and no more may be` })
+    }
+    const { socket } = response.req
+    let isMade = false
+    open.push(() => isMade && (response.writableFinished || socket.destroyed))
+    const page = await this.#page(request).finally(() => { isMade = true })
     if (page === undefined) {
-      sendJson(response, 404, { error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /` })
-    } else if (page.kind === 'json') {
-      sendJson(response, page.code ?? 200, page.body)
-    } else if (page.kind === 'elsewhere') {
-      sendJson(response.setHeader('location', page.url), 307, { error: 'another member answers this', location: page.url })
-    } else if (page.kind === 'bytes') {
-      response.writeHead(page.code ?? 200, { 'content-type': page.contentType, ...page.headers }).end(page.body)
-    } else {
-      response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page.body)
+      return sendJson(response, 404, { error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /` })
+    }
+    response.writeHead(page.code ?? 200, { 'content-type': page.contentType, ...page.headers })
+    if (page.cursor && response.req.method !== 'HEAD') await pipeline(this.#pieces(request, page, socket), response)
+    else response.end(page.body)
+  }
+
+  async #page(request: StatusRequest): Promise<BytesPage | undefined> {
+    const page = await this.#pages.page?.(request)
+    return page && bytesPage(page)
+  }
+
+  async *#pieces(request: StatusRequest, first: BytesPage, socket: Socket): AsyncGenerator<Uint8Array> {
+    for (let page: BytesPage | undefined = first; ; page = await this.#page({ ...request, cursor: page.cursor })) {
+      if (page === undefined || (page.code ?? 200) !== 200 || socket.destroyed) throw new Error('the answer broke off')
+      yield page.body
+      if (!page.cursor) return
     }
   }
 
@@ -197,6 +247,6 @@ function sendChecks(response: ServerResponse, word: string, checks: readonly Rea
 }
 
 function sendJson(response: ServerResponse, code: number, body: unknown): void {
-  response.writeHead(code, { 'content-type': 'application/json; charset=utf-8' })
+  response.writeHead(code, { 'content-type': jsonContentType })
     .end(`${toJson(body)}\n`)
 }

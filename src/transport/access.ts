@@ -52,7 +52,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   AddMember: anybody, RemoveMember: anybody, TransferPdLeader: anybody, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
   SyncHeat: { roles: ['pd'] },
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
-  AllocId: stores,
+  AllocId: stores, ForwardHttp: { roles: ['pd'] },
   PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   GetScheduling: anybody, ChangeScheduling: anybody, GetOperators: anybody, Explain: anybody, ScatterRegions: anybody,
   GetHotRegions: anybody,

@@ -26,6 +26,7 @@ export interface MemberRequests {
     readonly isJoining: boolean
   }
   ReplaceMember: { readonly name: string; readonly peerUrls: readonly string[] }
+  ForwardHttp: Readonly<Record<'method' | 'path' | 'search' | 'body' | 'trust' | 'cursor', string>>
   AddMember: { readonly name: string }
   RemoveMember: { readonly memberId: number }
   TransferPdLeader: { readonly memberId: number }
@@ -41,6 +42,7 @@ export interface MemberResponses {
   }
   ReplaceMember: { readonly memberId: number }
   AddMember: { readonly memberId: number }
+  ForwardHttp: { readonly code: number; readonly contentType: string; readonly body: Uint8Array; readonly cursor: string }
   RemoveMember: Done
   TransferPdLeader: Done
   GreetMember: { readonly memberId: number; readonly members: readonly Member[]; readonly isRemoved: boolean }

@@ -470,7 +470,7 @@ export const FrameKind = {
   SyncHeat: 91,
   GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
   GetPlacement: 92, SetPlacement: 93, CheckPlacement: 94, SetStoreLabels: 95,
-  Ping: 96,
+  Ping: 96, ForwardHttp: 97,
   KvGet: 100, KvScan: 101, KvPrewrite: 102, KvPessimisticLock: 103, KvPessimisticRollback: 104, KvTxnHeartBeat: 105, KvCheckTxnStatus: 106,
   KvCheckSecondaryLocks: 107, KvCommit: 108, KvCleanup: 109, KvBatchRollback: 110, KvScanLock: 111, KvResolveLock: 112, KvFlush: 113,
   KvBufferGet: 114, KvInspect: 115, ReportWaits: 116, ListLockWaits: 117, KvDeleteRange: 118, SurveyLocks: 120,

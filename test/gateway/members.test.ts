@@ -8,7 +8,7 @@ import { GrpcClient } from './grpc-client.js'
 
 useSteadyClock()
 
-t.test('each door tells of all, and leads to the pages of the leader', async t => {
+t.test('each door tells of all, and answers for the leader', async t => {
   const cluster = await startCluster({ stores: 1, pd: 3, pdConfig: { 'grpc-addr': '127.0.0.1:0' } })
   t.teardown(() => cluster.close())
   for (const door of cluster.pdGrpcAddresses) {
@@ -20,5 +20,7 @@ t.test('each door tells of all, and leads to the pages of the leader', async t =
       return answer.ok ? await answer.json() : undefined
     })
     t.match(page, { count: Number, regions: Array })
+    const { members } = await (await fetch(`http://${door}/pd/api/v1/members`)).json() as { members: { client_urls: string[] }[] }
+    t.same(members.flatMap(member => member.client_urls).sort(), cluster.pdGrpcAddresses.map(one => `http://${one}`).sort())
   }
 })

@@ -10,6 +10,8 @@ import type { PdConfig, PdMember } from '../../src/pd/config.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
 import { clusterSecretOf } from '../../src/server/cluster-secret.js'
 import { IdentityKeeper } from '../../src/server/identity.js'
+import { LeaderPages } from '../../src/server/leader-pages.js'
+import { PdApi } from '../../src/server/pd-api/api.js'
 import { PdAssembly } from '../../src/server/pd-assembly.js'
 import { MemberBirth } from '../../src/server/pd-birth.js'
 import { PdIdentityKeeper } from '../../src/server/pd-identity.js'
@@ -53,6 +55,7 @@ export class Cluster implements SimWorld {
   readonly links: Links
   /** Those that run. */
   readonly members = new Map<string, PdNode>()
+  readonly pages = new Map<string, LeaderPages>()
   readonly stores = new Map<string, StoreApi>()
   readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
   readonly storeIds = new Map<string, StoreId>()
@@ -147,7 +150,10 @@ export class Cluster implements SimWorld {
     const members = [...peers.filter(one => one.name !== name).map(one => ({ ...one, clientUrls: [] })), { ...own, memberId }]
     const founderIds = this.#founders.map(one => one.memberId)
     this.members.set(name, assembly.create({ name, memberId, raftLog, members, founderIds, config: this.shape.pd ?? {}, onFatal }))
-    assembly.serve()
+    const api = new PdApi({ env, node: assembly.node!, startedAtWallMs: 0, setLogLevel: level => { this.logged.add(`${name} level ${level}`) } })
+    const pages = new LeaderPages(assembly.node!, { page: request => api.answer(request) })
+    this.pages.set(name, pages)
+    assembly.serve({ ForwardHttp: pages.answer })
     return assembly.node!
   }
 

@@ -1,10 +1,12 @@
 import { request } from 'node:http'
+import { connect } from 'node:net'
 import t from 'tap'
 import type { Test } from 'tap'
 import { trustOf } from '../../src/server/http-trust.js'
 import { NodeMetrics } from '../../src/server/metrics.js'
-import { bodyBytesMax, StatusServer } from '../../src/server/status-http.js'
-import type { ReadyCheck } from '../../src/server/status-http.js'
+import { bodyBytesMax, pagesOpenMax, StatusServer } from '../../src/server/status-http.js'
+import type { ReadyCheck, StatusPages } from '../../src/server/status-http.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 interface Answer { readonly code: number; readonly headers: Record<string, unknown>; readonly body: string }
 
@@ -117,4 +119,39 @@ t.test('trust needs both the address and the name of loopback, or the token', as
   t.equal(trustOf('10.0.0.1', { authorization: 'Bearer wor' }, 'word'), 'none')
   t.equal(trustOf('10.0.0.1', { authorization: 'Bearer undefined' }, undefined), 'none')
   t.equal(trustOf('10.0.0.1', { authorization: 'Bearer word' }, 'word'), 'token')
+})
+
+async function servePage(t: Test, page: NonNullable<StatusPages['page']>): Promise<string> {
+  const server = await StatusServer.listen('127.0.0.1:0', { metrics: new NodeMetrics({}), status: () => ({}), ready: () => [], config: () => ({}), page })
+  t.teardown(() => { server.close() })
+  return server.address
+}
+
+t.test('pieces make one answer, and one that fails breaks it', async t => {
+  const address = await servePage(t, ({ path, cursor = '' }) => path === '/broken' && cursor !== '' ? { kind: 'json', code: 503, body: {} }
+    : { kind: 'bytes', contentType: 'text/plain', body: Buffer.from(cursor), cursor: cursor.length < 3 ? `${cursor}${cursor.length}` : '' })
+  t.equal((await ask(address, '/whole')).body, '001012')
+  await t.rejects(fetch(`http://${address}/broken`).then(answer => answer.text()))
+})
+
+t.test('who pipelines endless answers and reads none holds a bounded number of pieces, and keeps no administrator out', async t => {
+  const body = new Uint8Array(1 << 20)
+  const asked = { first: 0, all: 0 }
+  const address = await servePage(t, ({ path, cursor }) => {
+    if (path !== '/endless') return { kind: 'html', body: '' }
+    asked.all++
+    asked.first += Number(cursor === undefined)
+    return { kind: 'bytes', contentType: 'text/plain', body, cursor: 'more' }
+  })
+  const socket = connect(Number(address.split(':')[1]), '127.0.0.1')
+  socket.write('GET /endless HTTP/1.1\r\nhost: localhost\r\nvia: proxy\r\n\r\n'.repeat(2 * pagesOpenMax))
+  const strangerGets = (code: number): Promise<true> =>
+    waitFor(String(code), patienceMs, async () => (await ask(address, '/', { headers: { via: 'proxy' } })).code === code || undefined)
+  await waitFor('the requests', patienceMs, async () => asked.first >= pagesOpenMax || undefined)
+  await strangerGets(429)
+  t.equal((await ask(address, '/')).code, 200)
+  t.equal(asked.first, pagesOpenMax)
+  t.ok(asked.all < 4 * pagesOpenMax, `${asked.all} pieces`)
+  socket.destroy()
+  await strangerGets(200)
 })

@@ -170,6 +170,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
   Salvage: [{ action: 'refound', regionId: regionId(9), lastIndex: 77, bounds: [new Uint8Array(0), Uint8Array.of(1)], version: 1_003 }],
+  ForwardHttp: [{ method: 'POST', path: '/a', search: '?b=%FF', body: '{}', trust: 'loopback', cursor: 'c' }],
   GreetMember: [{ peerUrls: ['http://a:1'], searchingStoreIds: [storeId(7)] }],
   ReplaceMember: [{ name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] }, { name: 'x', peerUrls: [] }],
   GetGcStatus: [{}],
@@ -262,6 +263,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SurveyReplicas: [{ storeId: storeId(7), replicas: [
     { region, peerId: peerId(3), lastTerm: 6, lastIndex: 77, hasTail: true, isLeader: false, isDamaged: true, mergesInto: regionId(9) }] }],
   Salvage: [{ regions: [region] }],
+  ForwardHttp: [{ code: 200, contentType: 'text/plain', body: Uint8Array.of(1), cursor: 'c' }],
   GreetMember: [{ memberId: 7, members: [], isRemoved: true }],
   GetGcStatus: [gcStatus],
   SetGcBarrier: [{ ...gcStatus, barriers: [], heldBy: '' }],

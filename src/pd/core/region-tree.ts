@@ -86,6 +86,13 @@ export class RegionTree {
     return 'accepted'
   }
 
+  /** The next digest of its leader's store differs then, and the store tells of it again. */
+  forget(id: RegionId): void {
+    const record = this.#byId.get(id)
+    if (record !== undefined) this.#drop(record)
+    this.changes++
+  }
+
   #drop(record: RegionRecord): void {
     this.#byStart.remove(record.start)
     this.#byId.delete(record.regionId)

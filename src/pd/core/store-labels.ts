@@ -12,9 +12,12 @@ const labelPattern = /^\$?[\w./-]+$/
 const isText = (text: string): boolean => labelPattern.test(text) && text.length <= ruleLimits.textLengthMax
 const shown = (text: string): string => JSON.stringify(text.length > 80 ? `${text.substring(0, 80)}…` : text)
 
+/** A store tells its door and its API version by such labels. */
+export const isOwnLabel = (name: string): boolean => name.startsWith('karst-')
+
 /** Labels that stand for something else than a place, PD's and ours, are nobody's mistake. */
 const isLocation = (name: string): boolean =>
-  !name.startsWith('$') && !name.startsWith('karst-') && name !== 'engine' && name !== 'exclusive'
+  !name.startsWith('$') && !isOwnLabel(name) && name !== 'engine' && name !== 'exclusive'
 
 /** Why labels are refused; undefined: they may be. @param changes  '' takes a label away */
 export function labelsMistake(changes: Labels): string | undefined {

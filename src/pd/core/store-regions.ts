@@ -10,6 +10,7 @@ export type Part = 'led' | 'followed'
 
 interface Held extends Record<Part, Set<RegionId>> {
   bytes: number
+  ledBytes: number
   /** The sum of weightOf. */
   weight: number
 }
@@ -19,6 +20,7 @@ export class StoreRegions {
   readonly #stores = new Map<StoreId, Held>()
 
   bytesOn(store: StoreId): number { return this.#stores.get(store)?.bytes ?? 0 }
+  ledBytesOn(store: StoreId): number { return this.#stores.get(store)?.ledBytes ?? 0 }
   weightOn(store: StoreId): number { return this.#stores.get(store)?.weight ?? 0 }
 
   *on(store: StoreId): Generator<RegionId> {
@@ -65,6 +67,7 @@ export class StoreRegions {
     for (let at = 0; at < region.peerCount; at++) {
       const held = this.#of(region.storeAt(at))
       held.bytes += by * region.approximateBytes
+      if (region.peerIdAt(at) === region.leaderId) held.ledBytes += by * region.approximateBytes
       held.weight += by * weightOf(region)
     }
   }
@@ -76,7 +79,7 @@ export class StoreRegions {
 
   #of(store: StoreId): Held {
     let held = this.#stores.get(store)
-    if (held === undefined) this.#stores.set(store, held = { led: new Set(), followed: new Set(), bytes: 0, weight: 0 })
+    if (held === undefined) this.#stores.set(store, held = { led: new Set(), followed: new Set(), bytes: 0, ledBytes: 0, weight: 0 })
     return held
   }
 }

@@ -24,6 +24,12 @@ export class LiveConfig {
 
   get log(): LogOptions { return logOptions(this.#values) }
 
+  /** Until the next reload. @returns how to log from now on */
+  withLogLevel(level: LogOptions['level']): LogOptions {
+    this.#values = this.#values.with('log.level', level)
+    return this.log
+  }
+
   /**
    * @param take  carries out what changed
    * @throws what `read` or `take` throws; nothing has changed then

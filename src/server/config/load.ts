@@ -51,6 +51,10 @@ export class ConfigValues {
   labels(key: string): Readonly<Record<string, string>> { return this.value(key) as Readonly<Record<string, string>> }
   isGiven(key: string): boolean { return this.#given.has(key) }
 
+  with(key: string, value: Value): ConfigValues {
+    return new ConfigValues([...this.#fields.values()], new Map(this.#given).set(key, { value, where: key }))
+  }
+
   /** These, and of `next` what needs no restart. Both are of one schema. */
   turnedInto(next: ConfigValues): ConfigValues {
     const isLive = (key: string): boolean => this.#fields.get(key)?.isLive === true

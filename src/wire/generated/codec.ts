@@ -1884,6 +1884,49 @@ export function readSyncHeatResponse(r: BodyReader, t: number): Responses['SyncH
   }
 }
 
+export function writeForwardHttpRequest(w: FrameWriter, v: Requests['ForwardHttp']): number {
+  const t = w.table(layouts.forwardHttpRequestLayout)
+  w.string(t + 4, v.method)
+  w.string(t + 8, v.path)
+  w.string(t + 12, v.search)
+  w.string(t + 16, v.body)
+  w.string(t + 20, v.trust)
+  w.string(t + 24, v.cursor)
+  return t
+}
+
+export function readForwardHttpRequest(r: BodyReader, t: number): Requests['ForwardHttp'] {
+  const vt = r.vtable(t)
+  return {
+    method: r.string(t, vt, 4),
+    path: r.string(t, vt, 6),
+    search: r.string(t, vt, 8),
+    body: r.string(t, vt, 10),
+    trust: r.string(t, vt, 12),
+    cursor: r.string(t, vt, 14),
+  }
+}
+
+export function writeForwardHttpResponse(w: FrameWriter, v: Responses['ForwardHttp']): number {
+  const t = w.table(layouts.forwardHttpResponseLayout)
+  w.absent(t, 4)
+  w.setU32(t + 8, v.code)
+  w.string(t + 12, v.contentType)
+  w.bytes(t + 16, v.body)
+  w.string(t + 20, v.cursor)
+  return t
+}
+
+export function readForwardHttpResponse(r: BodyReader, t: number): Responses['ForwardHttp'] {
+  const vt = r.vtable(t)
+  return {
+    code: r.fieldU32(t, vt, 6),
+    contentType: r.string(t, vt, 8),
+    body: r.bytes(t, vt, 10),
+    cursor: r.string(t, vt, 12),
+  }
+}
+
 export function writeRaftBatch(w: FrameWriter, v: { readonly envelopes: readonly RaftEnvelope[] }): number {
   const t = w.table(layouts.raftBatchLayout)
   raftBlock.writeEnvelopes(w, t + 4, v.envelopes)
@@ -4156,6 +4199,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.pingRequestLayout, responseLayout: layouts.pingResponseLayout,
     writeRequest: writePingRequest, readRequest: readPingRequest,
     writeResponse: writePingResponse, readResponse: readPingResponse,
+  },
+  ForwardHttp: {
+    name: 'ForwardHttp', kind: 97,
+    requestLayout: layouts.forwardHttpRequestLayout, responseLayout: layouts.forwardHttpResponseLayout,
+    writeRequest: writeForwardHttpRequest, readRequest: readForwardHttpRequest,
+    writeResponse: writeForwardHttpResponse, readResponse: readForwardHttpResponse,
   },
   KvGet: {
     name: 'KvGet', kind: 100,

@@ -1111,6 +1111,29 @@ export const syncHeatResponseLayout: Layout = {
   ],
 }
 
+export const forwardHttpRequestLayout: Layout = {
+  name: 'ForwardHttpRequest', isResponse: false, tableBytes: 28, vtable: [16, 28, 4, 8, 12, 16, 20, 24],
+  fields: [
+    { path: 'method', slot: 4, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'path', slot: 6, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'search', slot: 8, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'body', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'trust', slot: 12, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'cursor', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const forwardHttpResponseLayout: Layout = {
+  name: 'ForwardHttpResponse', isResponse: true, tableBytes: 24, vtable: [14, 24, 4, 8, 12, 16, 20],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'code', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'contentType', slot: 8, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'body', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'cursor', slot: 12, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const raftBatchLayout: Layout = {
   name: 'RaftBatch', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
   fields: [

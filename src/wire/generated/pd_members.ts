@@ -671,3 +671,233 @@ static deserialize(buffer: Uint8Array):SyncHeatResponse {
   return SyncHeatResponse.getRootAsSyncHeatResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class ForwardHttpRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ForwardHttpRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsForwardHttpRequest(bb:flatbuffers.ByteBuffer, obj?:ForwardHttpRequest):ForwardHttpRequest {
+  return (obj || new ForwardHttpRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsForwardHttpRequest(bb:flatbuffers.ByteBuffer, obj?:ForwardHttpRequest):ForwardHttpRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ForwardHttpRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+method():string|null
+method(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+method(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+path():string|null
+path(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+path(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+search():string|null
+search(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+search(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+body():string|null
+body(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+body(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+trust():string|null
+trust(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+trust(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+cursor():string|null
+cursor(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+cursor(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startForwardHttpRequest(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addMethod(builder:flatbuffers.Builder, methodOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, methodOffset, 0);
+}
+
+static addPath(builder:flatbuffers.Builder, pathOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, pathOffset, 0);
+}
+
+static addSearch(builder:flatbuffers.Builder, searchOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, searchOffset, 0);
+}
+
+static addBody(builder:flatbuffers.Builder, bodyOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, bodyOffset, 0);
+}
+
+static addTrust(builder:flatbuffers.Builder, trustOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, trustOffset, 0);
+}
+
+static addCursor(builder:flatbuffers.Builder, cursorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, cursorOffset, 0);
+}
+
+static endForwardHttpRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createForwardHttpRequest(builder:flatbuffers.Builder, methodOffset:flatbuffers.Offset, pathOffset:flatbuffers.Offset, searchOffset:flatbuffers.Offset, bodyOffset:flatbuffers.Offset, trustOffset:flatbuffers.Offset, cursorOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ForwardHttpRequest.startForwardHttpRequest(builder);
+  ForwardHttpRequest.addMethod(builder, methodOffset);
+  ForwardHttpRequest.addPath(builder, pathOffset);
+  ForwardHttpRequest.addSearch(builder, searchOffset);
+  ForwardHttpRequest.addBody(builder, bodyOffset);
+  ForwardHttpRequest.addTrust(builder, trustOffset);
+  ForwardHttpRequest.addCursor(builder, cursorOffset);
+  return ForwardHttpRequest.endForwardHttpRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ForwardHttpRequest {
+  return ForwardHttpRequest.getRootAsForwardHttpRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ForwardHttpResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ForwardHttpResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsForwardHttpResponse(bb:flatbuffers.ByteBuffer, obj?:ForwardHttpResponse):ForwardHttpResponse {
+  return (obj || new ForwardHttpResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsForwardHttpResponse(bb:flatbuffers.ByteBuffer, obj?:ForwardHttpResponse):ForwardHttpResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ForwardHttpResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+code():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+contentType():string|null
+contentType(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+contentType(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+body(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+bodyLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+bodyArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+cursor():string|null
+cursor(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+cursor(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startForwardHttpResponse(builder:flatbuffers.Builder) {
+  builder.startObject(5);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addCode(builder:flatbuffers.Builder, code:number) {
+  builder.addFieldInt32(1, code, 0);
+}
+
+static addContentType(builder:flatbuffers.Builder, contentTypeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, contentTypeOffset, 0);
+}
+
+static addBody(builder:flatbuffers.Builder, bodyOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, bodyOffset, 0);
+}
+
+static createBodyVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startBodyVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addCursor(builder:flatbuffers.Builder, cursorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, cursorOffset, 0);
+}
+
+static endForwardHttpResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createForwardHttpResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, code:number, contentTypeOffset:flatbuffers.Offset, bodyOffset:flatbuffers.Offset, cursorOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ForwardHttpResponse.startForwardHttpResponse(builder);
+  ForwardHttpResponse.addError(builder, errorOffset);
+  ForwardHttpResponse.addCode(builder, code);
+  ForwardHttpResponse.addContentType(builder, contentTypeOffset);
+  ForwardHttpResponse.addBody(builder, bodyOffset);
+  ForwardHttpResponse.addCursor(builder, cursorOffset);
+  return ForwardHttpResponse.endForwardHttpResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ForwardHttpResponse {
+  return ForwardHttpResponse.getRootAsForwardHttpResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}

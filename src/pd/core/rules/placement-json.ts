@@ -47,12 +47,13 @@ export function ruleJson(rule: PlacementRule): RuleJson {
 
 /** In the order in which they hold. */
 export function bundlesJson(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): readonly BundleJson[] {
-  const sorted = [...rules].sort((left, right) => compareRules(left, right, groups))
   const ids = [...new Set([...rules.map(rule => rule.group), ...groups.keys()])]
+  const byGroup = new Map(ids.map((id): [string, RuleJson[]] => [id, []]))
+  for (const rule of [...rules].sort((left, right) => compareRules(left, right, groups))) byGroup.get(rule.group)?.push(ruleJson(rule))
   const indexOf = (id: string): number => groups.get(id)?.index ?? 0
   return ids.sort((left, right) => indexOf(left) - indexOf(right) || (left < right ? -1 : 1)).map(id => ({
     group_id: id, group_index: indexOf(id), group_override: groups.get(id)?.isOverride ?? false,
-    rules: sorted.filter(rule => rule.group === id).map(ruleJson),
+    rules: byGroup.get(id) ?? [],
   }))
 }
 
@@ -184,12 +185,17 @@ function ruleOf(value: Readonly<Record<string, unknown>>, group: string | undefi
   return rule
 }
 
+function groupOf(fields: Fields): RuleGroup {
+  const id = fields.text('group_id', names)
+  fields.where = `group ${id}`
+  return { id, index: fields.whole('group_index', 0, ruleLimits.indexMax, 0), isOverride: fields.flag('group_override') }
+}
+
 function bundleOf(value: Readonly<Record<string, unknown>>, mistakes: string[]): PlacementChange[] {
   const fields = new Fields(value, 'a group of rules', mistakes)
   fields.only(['group_id', 'group_index', 'group_override', 'rules'])
-  const id = fields.text('group_id', names)
-  fields.where = `group ${id}`
-  const group = { id, index: fields.whole('group_index', 0, ruleLimits.indexMax, 0), isOverride: fields.flag('group_override') }
+  const group = groupOf(fields)
+  const { id } = group
   const rules = fields.list('rules', ruleLimits.rulesMax).map(one => ruleOf(one, id, mistakes))
   const isPlain = group.index === 0 && !group.isOverride
   return [
@@ -198,9 +204,10 @@ function bundleOf(value: Readonly<Record<string, unknown>>, mistakes: string[]):
   ]
 }
 
-/** `{"group_id": …, "id": …, "action": "del"}`, or "add" with a rule, as in PD's batches. */
+/** `{"group_id": …, "id": …, "action": "del"}`, or "add" with a rule, as in PD's batches; "group" sets a group alone. */
 function actionOf({ action, ...value }: Readonly<Record<string, unknown>>, mistakes: string[]): PlacementChange {
   const fields = new Fields({ action, ...value }, 'a change', mistakes)
+  if (action === 'group') return { kind: 'putGroup', group: groupOf(fields) }
   if (fields.choice('action', ['add', 'del']) === 'add') return { kind: 'putRule', rule: ruleOf(value, undefined, mistakes) }
   return { kind: 'removeRule', group: fields.text('group_id', names), id: fields.text('id', names) }
 }

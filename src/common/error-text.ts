@@ -1,0 +1,22 @@
+import { toHex } from './bytes.js'
+import type { ServerError } from './errors.js'
+
+const namedMax = 20
+
+/** What there is, for a message about what there is not. */
+export const listText = (all: readonly (string | number)[]): string =>
+  all.length === 0 ? 'none' : `${all.slice(0, namedMax).join(', ')}${all.length > namedMax ? ', …' : ''}`
+
+export const noRegionText = (id: number): string => `PD knows no region ${id}; \`karst ctl region\` lists them`
+
+/** A refusal of an operator's request, in words. */
+export function errorText(error: ServerError): string {
+  if ('reason' in error) return error.reason
+  if (error.kind === 'LimitExceeded') return `${error.limit} is ${error.max}, and this request has ${error.actual}`
+  if (error.kind === 'Unimplemented') return `not supported: ${error.what}`
+  if (error.kind === 'RegionNotFound') return noRegionText(error.regionId)
+  if (error.kind === 'EpochNotMatch') return 'the region has changed meanwhile (EpochNotMatch): look again'
+  if (error.kind !== 'KeyNotInRegion') return error.kind
+  const [key, start, end] = [error.key, error.startKey, error.endKey].map(bytes => `x'${toHex(bytes.subarray(0, 64))}'`)
+  return `${key} is not in region ${error.regionId}, whose keys are [${start}, ${end})`
+}

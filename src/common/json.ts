@@ -1,0 +1,18 @@
+import { err, ok } from './result.js'
+import type { Result } from './result.js'
+
+/** JSON.parse takes any depth, but JSON.stringify and all else that recurses would overflow the stack. */
+const depthMax = 16
+
+const isDeeperThan = (depth: number, value: unknown): boolean =>
+  typeof value === 'object' && value !== null && (depth === 0 || Object.values(value).some(one => isDeeperThan(depth - 1, one)))
+
+/** JSON of a stranger. @returns the value, or what is wrong with the text */
+export function parseJson(text: string): Result<unknown, string> {
+  try {
+    const value: unknown = JSON.parse(text)
+    return isDeeperThan(depthMax, value) ? err(`it is nested more than ${depthMax} deep`) : ok(value)
+  } catch (error) {
+    return err(error instanceof Error ? error.message : String(error))
+  }
+}

@@ -1,0 +1,59 @@
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { measures, rowLength, trafficRowsMax } from '../../common/traffic.js'
+import type { Measure, Traffic } from '../../common/traffic.js'
+import { busiestMax } from '../../wire/schedule-messages.js'
+import type { RegionRecord } from './region-record.js'
+
+/** Per second. */
+export type Rates = Readonly<Record<Measure, number>>
+
+interface Report {
+  readonly total: Rates
+  readonly busiest: ReadonlyMap<RegionId, Rates>
+}
+
+const idle: Report = { total: { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0 }, busiest: new Map() }
+
+/** What each store served between its last two heartbeats, in all and of its busiest regions. For people: no scheduler reads it. */
+export class Flows {
+  readonly #reports = new Map<StoreId, Report>()
+  readonly #isUp: (store: StoreId) => boolean
+
+  constructor(isUp: (store: StoreId) => boolean) { this.#isUp = isUp }
+
+  heard(store: StoreId, traffic: Traffic | undefined): void { this.#reports.set(store, traffic === undefined ? idle : reportOf(traffic)) }
+  forget(store: StoreId): void { this.#reports.delete(store) }
+
+  ofStore(store: StoreId): Rates { return this.#of(store).total }
+  busiestOn(store: StoreId): Report['busiest'] { return this.#of(store).busiest }
+
+  /** At its leader. undefined: it is not among the busiest there. */
+  ofRegion({ regionId, leaderStore }: RegionRecord): Rates | undefined { return leaderStore && this.busiestOn(leaderStore).get(regionId) }
+
+  #of(store: StoreId): Report { return this.#isUp(store) ? this.#reports.get(store) ?? idle : idle }
+}
+
+function reportOf({ rows, ms }: Traffic): Report {
+  // A region stands out by the measure of which it has the largest share.
+  const shares = new Float64Array(Math.min(trafficRowsMax, Math.floor(rows.length / rowLength)))
+  const totals = measures.map((_measure, at) => {
+    let total = 0
+    for (let row = 0; row < shares.length; row++) total += rows[row * rowLength + 1 + at]!
+    for (let row = 0; row < shares.length; row++) shares[row] = Math.max(shares[row]!, rows[row * rowLength + 1 + at]! / (total || 1))
+    return total
+  })
+  const plus = (rates: Rates, counts: readonly number[], from: number): Rates => {
+    const sum = { ...rates }
+    for (const [at, measure] of measures.entries()) sum[measure] += Math.ceil(1_000 * counts[from + at]! / Math.max(1, ms))
+    return sum
+  }
+  const bar = Float64Array.from(shares).sort().at(-busiestMax) ?? 0
+  const chosen = [...shares.keys()].filter(row => shares[row]! >= bar).sort((left, right) => shares[right]! - shares[left]!)
+  const busiest = new Map<RegionId, Rates>()
+  for (const row of chosen.slice(0, busiestMax)) {
+    // A sampled report has a row for each measure of a region.
+    const region = rows[row * rowLength] as RegionId
+    busiest.set(region, plus(busiest.get(region) ?? idle.total, rows, row * rowLength + 1))
+  }
+  return { total: plus(idle.total, totals, 0), busiest }
+}

@@ -1,0 +1,21 @@
+import { errorText } from '../../common/error-text.js'
+import type { ServerError } from '../../common/errors.js'
+
+const statusCodes = { InvalidArgument: 400, PermissionDenied: 403, NotFound: 404, MethodNotAllowed: 405, NotLeader: 503, Unavailable: 503 }
+
+/** Ends a request of PD's HTTP API. `NotLeader` is never sent: the request goes to the leader instead. */
+export class ApiError extends Error {
+  override readonly name = 'ApiError'
+  constructor(readonly code: keyof typeof statusCodes, message: string) { super(message) }
+  get status(): number { return statusCodes[this.code] }
+}
+
+export const invalid = (message: string): ApiError => new ApiError('InvalidArgument', message)
+export const notFound = (message: string): ApiError => new ApiError('NotFound', message)
+
+const codes: Partial<Record<ServerError['kind'], ApiError['code']>> = {
+  InvalidArgument: 'InvalidArgument', LimitExceeded: 'InvalidArgument', KeyNotInRegion: 'InvalidArgument', RegionNotFound: 'NotFound',
+  NotLeader: 'NotLeader',
+}
+
+export const apiErrorOf = (error: ServerError): ApiError => new ApiError(codes[error.kind] ?? 'Unavailable', errorText(error))

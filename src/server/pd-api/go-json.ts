@@ -1,0 +1,30 @@
+/** Values as PD writes them, and as its clients in Go parse them. */
+import { isObject } from './input.js'
+
+/** As JSON.stringify, but a bigint is a number with all its digits: cluster ids and timestamps are uint64. */
+export function goJson(value: unknown): string {
+  if (typeof value === 'bigint') return value.toString()
+  if (Array.isArray(value)) return `[${value.map(goJson).join()}]`
+  if (!isObject(value)) return JSON.stringify(value ?? null)
+  const fields = Object.entries(value).filter(([, one]) => one !== undefined)
+  return `{${fields.map(([name, one]) => `${JSON.stringify(name)}:${goJson(one)}`).join()}}`
+}
+
+export const mebibyte = 1 << 20
+export const mibOf = (bytes: number): number => Math.ceil(bytes / mebibyte)
+export const secondsOf = (ms: number): number => Math.floor(ms / 1_000)
+export const timeText = (wallMs: number): string => new Date(wallMs).toISOString()
+
+/** `1.5GiB` */
+export function sizeText(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  return `${Number((bytes / 1024 ** power).toPrecision(4))}${units[power]}`
+}
+
+/** `1h0m30s` */
+export function durationText(ms: number): string {
+  if (ms < 1_000) return ms <= 0 ? '0s' : `${Math.round(ms)}ms`
+  const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000)]
+  return `${hours > 0 ? `${hours}h` : ''}${minutes > 0 ? `${minutes % 60}m` : ''}${Math.floor(ms % 60_000) / 1_000}s`
+}
