@@ -152,7 +152,10 @@ export class ReplicaScheduler {
     if (pending === undefined || pending.source === 'checker') return
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
-    const refusal = isBegun(operator, record) ? this.#stuckText(record)
+    // A learner that had caught up may lag for a moment, and nobody would repeat a wish of people. The region's leader waits for it, too.
+    const isLagging = pending.source === 'manual' && pending.at > 0 && record.down.length === 0
+      && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
+    const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)
       : operatorRefusal(operator, record, views.value, this.#port.config, this.#port.idBound(), isForced)
     if (refusal === undefined) return
     const reason = 'reason' in refusal ? refusal.reason : refusal.kind
