@@ -4,6 +4,7 @@ import { PdUnavailableError } from '../pd/api.js'
 import { openConnection } from '../server/connection.js'
 import type { Connection } from '../server/connection.js'
 import { quietLog } from '../server/logging.js'
+import type { ClusterSecret } from '../transport/handshake.js'
 import { CommandError } from './output.js'
 
 const probeMsMax = 1_000
@@ -12,13 +13,14 @@ export interface ConnectOptions {
   readonly pd: readonly string[]
   readonly timeoutMs: number
   readonly keyspace?: number
+  readonly secret?: ClusterSecret
 }
 
 /** Opens a connection for one command, closes it whatever happens. */
 export async function withConnection<T>(options: ConnectOptions, run: (connection: Connection) => Promise<T>): Promise<T> {
-  const { keyspace, timeoutMs } = options
+  const { keyspace, timeoutMs, secret } = options
   const connection = openConnection({ name: 'cli', log: quietLog(), pdAddresses: options.pd, timeoutMs,
-    ...(keyspace !== undefined && { keyspace }) })
+    ...(keyspace !== undefined && { keyspace }), ...(secret && { secret }) })
   try {
     return await run(connection)
   } catch (error) {

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { engineKeyOf, wireKey } from '../rawkv/codec.js'
+import { openClusterSecret } from '../server/cluster-secret.js'
 import type { Connection } from '../server/connection.js'
 import { bytesArgument, integerOption } from './arguments.js'
 import { withConnection } from './connection.js'
@@ -8,6 +9,8 @@ export interface CtlOptions {
   readonly pd: readonly string[]
   readonly timeout: number
   readonly json?: true
+  /** '': the default place. */
+  readonly clusterSecretFile?: string
 }
 
 export const idOption = integerOption(1, Number.MAX_SAFE_INTEGER)
@@ -26,7 +29,9 @@ export const engineKey = (text: string, { keyspace, hex }: KeyOptions): Uint8Arr
 /** Options may stand before or behind the inner command's name. */
 export async function onCluster<T>(command: Command, run: (connection: Connection, options: CtlOptions) => Promise<T>): Promise<T> {
   const options = command.optsWithGlobals<CtlOptions>()
-  return await withConnection({ pd: options.pd, timeoutMs: options.timeout }, connection => run(connection, options))
+  const { pd, timeout: timeoutMs, clusterSecretFile: file } = options
+  const proof = file !== undefined && { secret: openClusterSecret(file) }
+  return await withConnection({ pd, timeoutMs, ...proof }, connection => run(connection, options))
 }
 
 /** Every region PD knows, in key order. */

@@ -61,6 +61,7 @@ Examples:
   karst ctl resolved                                up to when followers answer alone, and which lock holds that back
   karst ctl tso
 
+Commands that change something in PD need --cluster-secret-file, unless its leader is reached over loopback.
 Exit codes: 0 done, 1 refused, not found or not well (status), 2 wrong usage.`
 
 export function register(program: Command): void {
@@ -89,6 +90,8 @@ function addCommonOptions(command: Command): void {
       .option('--pd <addresses>', 'client addresses of PD members, host:port', addressesOption, ['127.0.0.1:2379'])
       .option('--timeout <duration>', 'how long to try', durationOption, 10_000)
       .option('--json', 'one JSON object on stdout')
+    if (child.options.some(option => option.long === '--cluster-secret-file')) continue
+    child.option('--cluster-secret-file <path>', 'as the nodes have it; changes need it unless PD is reached over loopback')
   }
 }
 

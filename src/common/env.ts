@@ -64,6 +64,8 @@ export interface Listener {
 
 export interface Connection {
   readonly remote: string
+  /** Accepted over loopback, from a program that is no browser and no proxy. */
+  readonly isLocal?: boolean
   /** What onMessage brings is the handler's for good, not lent. */
   readonly isGiving?: boolean
   /** Queues one message; bytes are copied or written before it returns, so the caller may reuse them.

@@ -7,6 +7,7 @@ import { PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { AbortWatch } from '../transport/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
+import type { ClusterSecret } from '../transport/handshake.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
@@ -26,6 +27,8 @@ export interface ConnectionOptions {
   readonly readFrom?: ReadFrom
   /** Where it stands (client/client.ts). */
   readonly labels?: Labels
+  /** With it PD takes administrative requests from another machine. */
+  readonly secret?: ClusterSecret
 }
 
 /** A program's way into a cluster: the client, PD, and channels to single stores for operators' requests. */
@@ -40,16 +43,16 @@ export interface Connection {
 
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
-  const { keyspace, timeoutMs, readFrom, labels, pdAddresses } = options
+  const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret } = options
   const node = openNodeEnv({ name: options.name, log: options.log })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   // The first greeting goes to PD and tells no cluster: which one it is, PD says.
-  const greet = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
+  const greet = (): Hello => ({ protocolVersion, clusterId: 0n, role: secret === undefined ? 'client' : 'pd', nodeId: 0 })
   const pd: PdClient = createPdClient({
-    env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello: greet }),
+    env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello: greet, secret }),
     ...(timeoutMs !== undefined && { deadlineMs: timeoutMs }),
   })
   const channels = new Map<string, RpcChannel>()

@@ -1,12 +1,11 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
+import { isFromLoopback } from '../transport/loopback.js'
 
 /** Why the sender of an HTTP request may do more than read: it is on this machine, or it knows the status token. */
 export type Trust = 'loopback' | 'token' | 'none'
 
-const loopbackAddress = /^((::ffff:)?127\.|::1$)/
 const loopbackName = /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i
-const proxyHeaders = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 
 /** A web page can point a name of its own at 127.0.0.1 (DNS rebinding), but the browser then sends that name as the host. */
 export const isCalledLoopback = (headers: IncomingHttpHeaders): boolean => loopbackName.test(headers.host ?? '')
@@ -19,8 +18,7 @@ export function isCrossSite({ origin, host, 'sec-fetch-site': site }: IncomingHt
 
 /** @param token  undefined: none is configured */
 export function trustOf(remoteAddress: string, headers: IncomingHttpHeaders, token: string | undefined): Trust {
-  const isProxied = proxyHeaders.some(name => headers[name] !== undefined)
-  if (loopbackAddress.test(remoteAddress) && isCalledLoopback(headers) && !isProxied) return 'loopback'
+  if (isFromLoopback(remoteAddress, name => name in headers) && isCalledLoopback(headers)) return 'loopback'
   const shown = /^Bearer (.+)$/i.exec(headers.authorization ?? '')?.[1]
   return token !== undefined && shown !== undefined && timingSafeEqual(digest(shown), digest(token)) ? 'token' : 'none'
 }

@@ -140,6 +140,8 @@ class End implements Connection {
   wasFull = false
   readonly queue: { bytes: Uint8Array; at: number }[] = []
   isPumping = false
+  /** The simulator has no strangers: each of its clients may act as an operator. */
+  readonly isLocal = true
 
   constructor(readonly stream: Stream, readonly env: SimEnv, readonly remote: string) {}
 

@@ -18,6 +18,7 @@ export interface LowerSocket {
 /** A connection made to us, whoever speaks WebSocket for it. Its end reaches the handler once. */
 export class AcceptedSocket implements Connection {
   handler: ConnectionHandler | undefined
+  isLocal = false
   #standing: Standing = 'stranger'
   readonly #env: Env
   readonly #admission: Admission

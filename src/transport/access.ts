@@ -1,3 +1,4 @@
+import type { Connection } from '../common/env.js'
 import type { RequestError } from '../common/errors.js'
 import type { Hello, RaftEnvelope, Requests, RpcName } from '../wire/messages.js'
 import { raftTypesOf } from '../wire/raft-rules.js'
@@ -8,12 +9,15 @@ export type NodeRole = Hello['role']
 
 interface Rule<N extends RpcName> {
   readonly roles: readonly NodeRole[]
+  /** A client must be on this machine; the other roles have proved the cluster secret. */
+  readonly isAdmin?: true
   /** A store may speak for itself alone. @returns why not; asked of connections that name a store */
   readonly refuses?: (request: Requests[N], nodeId: number, role: NodeRole) => string | undefined
 }
 
-/** Reads, and what people and tools ask for: a role more would add nothing to what a client may do. */
+/** Reads, data, and what TiKV's clients ask for in their ordinary work: splits, scatter, safe points. */
 const anybody = 'anybody'
+const admins = { roles: ['store', 'pd', 'client'], isAdmin: true } as const
 const stores = { roles: ['store'] } as const
 const isOther = (what: string, storeId: number, nodeId: number): string | undefined =>
   storeId === nodeId ? undefined : `${what} of store ${storeId} came from store ${nodeId}`
@@ -45,20 +49,20 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   SnapshotChunk: { ...stores, refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId) },
   SnapshotEnd: { ...stores, refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId) },
   GetMembers: anybody, IsBootstrapped: anybody, GetStores: anybody, GetRegion: anybody, GetPreviousRegion: anybody,
-  GetRegionById: anybody, ScanRegions: anybody, Tso: anybody, AddOperator: anybody, GetHealth: anybody, Ping: anybody,
+  GetRegionById: anybody, ScanRegions: anybody, Tso: anybody, AddOperator: admins, GetHealth: anybody, Ping: anybody,
   GetGcStatus: anybody, SetGcBarrier: anybody, RaiseSafePoint: anybody,
-  GetPlacement: anybody, SetPlacement: anybody, CheckPlacement: anybody, SetStoreLabels: anybody,
-  ReplaceMember: anybody, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
-  AddMember: anybody, RemoveMember: anybody, TransferPdLeader: anybody, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
+  GetPlacement: anybody, SetPlacement: admins, CheckPlacement: anybody, SetStoreLabels: admins,
+  ReplaceMember: admins, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
+  AddMember: admins, RemoveMember: admins, TransferPdLeader: admins, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
   SyncHeat: { roles: ['pd'] },
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
   AllocId: stores, ForwardHttp: { roles: ['pd'] },
   PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
-  GetScheduling: anybody, ChangeScheduling: anybody, GetOperators: anybody, Explain: anybody, ScatterRegions: anybody,
+  GetScheduling: anybody, ChangeScheduling: admins, GetOperators: anybody, Explain: anybody, ScatterRegions: anybody,
   GetHotRegions: anybody,
   PutStore: {
     // An operator says what shall become of a store, and says nothing else of it.
-    roles: ['store', 'client'], refuses: ({ store, force }, nodeId, role) => {
+    ...admins, refuses: ({ store, force }, nodeId, role) => {
       if (role === 'store') return isOtherButNew('PutStore', store.storeId, nodeId)
       return store.state === 'up' && !force ? 'only a store can say of itself that it is up' : undefined
     },
@@ -75,18 +79,25 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
 }
 
 /** Whose requests of a kind are carried out, for docs/PROTOCOL.md. */
-export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anybody {
+export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anybody | 'admins' {
   const rule = rules[name]
-  return rule === anybody ? rule : rule.roles
+  return rule === anybody ? rule : rule.isAdmin ? 'admins' : rule.roles
 }
 
 /** @returns why this request is not carried out for whoever sent it */
-export function accessRefusal<N extends RpcName>(name: N, request: Requests[N], from: Hello): RequestError | undefined {
+export function accessRefusal<N extends RpcName>(
+  name: N, request: Requests[N], from: Hello, connection: Pick<Connection, 'isLocal'>,
+): RequestError | undefined {
   const rule = rules[name] as Rule<N> | typeof anybody
   if (rule === anybody) return undefined
   const { role, nodeId } = from
   if (!rule.roles.includes(role)) {
     return { kind: 'PermissionDenied', reason: `${name} is for ${rule.roles.join(' and ')} connections, this one is a ${role}'s` }
+  }
+  if (rule.isAdmin && role === 'client' && connection.isLocal !== true) {
+    const reason = `${name} changes the cluster, and needs a connection over loopback or the cluster secret: run karst ctl with `
+      + '--cluster-secret-file FILE (that of the nodes, by default ~/.karst/cluster-secret on their machines)'
+    return { kind: 'PermissionDenied', reason }
   }
   const reason = rule.refuses?.(request, nodeId, role)
   return reason === undefined ? undefined : { kind: 'PermissionDenied', reason }

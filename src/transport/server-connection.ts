@@ -292,7 +292,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       this.#answerBusy(name, frame.requestId, frameBytes, busy)
       return undefined
     }
-    const refusal = accessRefusal(name, request, this.#peer!)
+    const refusal = accessRefusal(name, request, this.#peer!, this.#connection)
     if (refusal !== undefined) {
       counters.add('transport_denied_requests_total')
       this.#answer(name, frame.requestId, err(refusal), frameBytes, 0)

@@ -12,6 +12,7 @@ import type { HostAndPort } from './address.js'
 import { Admission, provingMax } from './admission.js'
 import type { DoorLimits } from './admission.js'
 import { transportLimits } from './limits.js'
+import { isLocalUpgrade } from './loopback.js'
 import { messageToClient } from './ws-message.js'
 
 /** Whoever does not answer our close is cut off after this. */
@@ -89,14 +90,15 @@ export class WsListener implements Listener {
     tcp.once('close', () => { if (!isOpen) this.#admission.goes(address, 'stranger') })
     this.#ws.handleUpgrade(request, tcp, head, ws => {
       isOpen = true
-      this.#onOpen(ws, tcp, address)
+      this.#onOpen(ws, tcp, { address, isLocal: isLocalUpgrade(address, name => name in request.headers) })
     })
   }
 
-  #onOpen(ws: WebSocket, tcp: Socket, address: string): void {
+  #onOpen(ws: WebSocket, tcp: Socket, { address, isLocal }: { readonly address: string; readonly isLocal: boolean }): void {
     this.#accepted++
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, address, `${address}#${this.#accepted}`)
+    accepted.isLocal = isLocal
     this.#sockets.add(socket)
     tcp.setNoDelay(true)
     tcp.on('drain', () => accepted.onDrain())

@@ -9,6 +9,7 @@ import type { HostAndPort } from './address.js'
 import { Admission } from './admission.js'
 import type { DoorLimits } from './admission.js'
 import { transportLimits } from './limits.js'
+import { isLocalUpgrade } from './loopback.js'
 import { openFiles } from './ws-network-files.js'
 
 type Uws = typeof uwebsockets
@@ -24,7 +25,7 @@ const filesLookMs = { min: 50, max: 1_000, files: 50 } as const
 /** How many must be free again before the door opens. */
 const filesFreeShare = 0.95
 
-interface UserData { accepted: AcceptedSocket | undefined; readonly address: string }
+interface UserData { accepted: AcceptedSocket | undefined; readonly address: string; readonly isLocal: boolean }
 
 /** Closed with answers unread: a close frame would only queue behind them. */
 const politeCloseBytesMax = 1 << 20
@@ -123,7 +124,8 @@ export class UwsListener implements Listener {
           response.writeStatus('503 Service Unavailable').writeHeader('retry-after', '1').end('too many connections', true)
           return
         }
-        response.upgrade({ accepted: undefined, address }, request.getHeader('sec-websocket-key'),
+        const isLocal = isLocalUpgrade(address, name => request.getHeader(name) !== '')
+        response.upgrade({ accepted: undefined, address, isLocal }, request.getHeader('sec-websocket-key'),
           request.getHeader('sec-websocket-protocol'), request.getHeader('sec-websocket-extensions'), context)
       },
       open: ws => this.#onOpen(ws as WebSocket<UserData>),
@@ -136,8 +138,9 @@ export class UwsListener implements Listener {
 
   #onOpen(ws: WebSocket<UserData>): void {
     this.#accepted++
-    const { address } = ws.getUserData()
+    const { address, isLocal } = ws.getUserData()
     const accepted = new AcceptedSocket(this.#env, new UwsSocket(ws), this.#admission, address, `${address}#${this.#accepted}`)
+    accepted.isLocal = isLocal
     ws.getUserData().accepted = accepted
     accepted.handler = this.#accept(accepted)
   }

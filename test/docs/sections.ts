@@ -23,7 +23,7 @@ const kindNames: Readonly<Record<string, string>> = {
 
 function askedBy(name: string): string {
   const roles = rolesFor(name as RpcName)
-  return typeof roles === 'string' ? 'anybody' : roles.map(role => `\`${role}\``).join(', ')
+  return typeof roles === 'string' ? roles : roles.map(role => `\`${role}\``).join(', ')
 }
 
 function kinds(): string {

@@ -23,6 +23,8 @@ const peersOnly: readonly RpcName[] = [
   'SyncHeat',
   'PollOperators',
 ]
+const adminsOnly: readonly RpcName[] =
+  ['AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore']
 
 /** Every handler here answers StaleCommand: it was asked. */
 function answers(message: Uint8Array): string[] {
@@ -41,6 +43,7 @@ function answers(message: Uint8Array): string[] {
 
 class Door {
   readonly world = new FakeWorld()
+  isLocal = true
   readonly served: RpcName[] = []
   readonly raft: RaftEnvelope[] = []
   readonly #handlers = Object.fromEntries(names.map(name => [name, (_request: unknown, respond: (result: unknown) => void) => {
@@ -71,6 +74,7 @@ class Door {
     })
     const end = this.world.wires.at(-1)!.dialler
     this.world.run(5)
+    end.other.isLocal = this.isLocal
     end.send(greeting.frame)
     this.world.run(5)
     return heard
@@ -99,6 +103,16 @@ t.test('a client is served what clients ask for, and nothing of what stores say 
   t.equal(door.ask(hello('client'), 'PutStore', { store: meta, force: true, incarnation: 0, previous: [] }), 'ok', 'an operator takes a store back')
   t.equal(door.ask(hello('pd', 5), 'AllocId', { count: 1 }), 'PermissionDenied', 'PD is no store')
   t.equal(door.ask(hello('pd', 0), 'JoinMember', requests.JoinMember[0]!), 'ok', 'a member that has no id yet')
+})
+
+t.test('from another machine only who knows the cluster secret administers', async t => {
+  const door = await new Door('pd').listen()
+  door.isLocal = false
+  const removal = { store: { ...meta, state: 'offline' }, force: false, incarnation: 0, previous: [] }
+  const denied = (as: Hello): RpcName[] => names.filter(name => !peersOnly.includes(name)
+    && door.ask(as, name, (name === 'PutStore' ? removal : requests[name][0]) as never) !== 'ok').sort()
+  t.same(denied(hello('client')), [...adminsOnly].sort())
+  t.same(denied(hello('pd')), [])
 })
 
 t.test('a store speaks for itself alone', async t => {

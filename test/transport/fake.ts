@@ -139,6 +139,7 @@ export class FakeWire {
 export class FakeEnd implements Connection {
   handler: ConnectionHandler | undefined
   other!: FakeEnd
+  isLocal = false
   isOpen = false
   isEnded = false
   /** The other side does not read: what is sent stays here. */
