@@ -1,3 +1,4 @@
+import { errorText } from '../common/error-text.js'
 import { peerId } from '../common/ids.js'
 import type { Connection } from '../server/connection.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../wire/messages.js'
@@ -28,7 +29,7 @@ export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'K
     else if (answer.result.ok) return answer.result.value as Responses[N]
     else if (!transient.has(answer.result.error.kind)) {
       const { error } = answer.result
-      throw new CommandError(error.kind, `store ${leader.storeId} refuses: ${'reason' in error ? error.reason : error.kind}`)
+      throw new CommandError(error.kind, `store ${leader.storeId} refuses: ${errorText(error)}`)
     } else reason = 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
   }
   throw new CommandError('Timeout', `gave up: ${reason}`)

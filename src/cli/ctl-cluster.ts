@@ -1,9 +1,11 @@
 import type { Command } from 'commander'
+import { noStoreText } from '../common/error-text.js'
 import { engineKeyOf, wireKey } from '../rawkv/codec.js'
 import { openClusterSecret } from '../server/cluster-secret.js'
 import type { Connection } from '../server/connection.js'
 import { bytesArgument, integerOption } from './arguments.js'
 import { withConnection } from './connection.js'
+import { CommandError } from './output.js'
 
 export interface CtlOptions {
   readonly pd: readonly string[]
@@ -44,5 +46,12 @@ export async function allRegions(pd: Connection['pd']): Promise<Awaited<ReturnTy
     found.push(...page)
     start = page.at(-1)?.region.endKey ?? new Uint8Array(0)
   } while (page.length > 0 && start.length > 0)
+  return found
+}
+
+/** @throws CommandError NotFound, which names those that there are */
+export function mustStore<T extends { readonly storeId: number; readonly state: string }>(stores: readonly T[], id: number): T {
+  const found = stores.find(store => store.storeId === id)
+  if (found === undefined) throw new CommandError('NotFound', noStoreText(id, stores))
   return found
 }

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { physicalOf, storeId } from '../common/ids.js'
 import type { StoreMeta } from '../wire/messages.js'
 import { addressesOption, durationOption } from './arguments.js'
-import { allRegions, idOption, onCluster } from './ctl-cluster.js'
+import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addGc } from './ctl-gc.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
@@ -16,7 +16,7 @@ import { addScheduling } from './ctl-scheduler.js'
 import { addStatus, silentStores, stateText } from './ctl-status.js'
 import { addStoreLife, obstaclesOf } from './ctl-store-life.js'
 import { addUnsafeRecover } from './ctl-unsafe-recover.js'
-import { CommandError, printJson, printLine, printTable } from './output.js'
+import { printJson, printLine, printTable } from './output.js'
 
 const help = `
 Examples:
@@ -109,8 +109,7 @@ function addStores(ctl: Command): void {
       await onCluster(command, async (connection, options) => {
         const { pd } = connection
         const [all, regions] = await Promise.all([pd.getStores(), allRegions(pd)])
-        const stores = all.filter(one => id === undefined || one.storeId === id)
-        if (id !== undefined && stores.length === 0) throw new CommandError('NotFound', `there is no store ${id}`)
+        const stores = id === undefined ? all : [mustStore(all, id)]
         const silent = new Set<number>((await silentStores(connection, stores)).map(one => one.storeId))
         const rows = stores.map(one => ({
           ...storeJson(one), answers: one.state === 'tombstone' ? null : !silent.has(one.storeId),
@@ -135,8 +134,7 @@ function addStores(ctl: Command): void {
     child.action(async (text: string, given: { readonly force?: true }, command: Command) => {
       const id = idOption(text)
       await onCluster(command, async ({ pd }, options) => {
-        const known = (await pd.getStores()).find(one => one.storeId === id)
-        if (known === undefined) throw new CommandError('NotFound', `there is no store ${id}`)
+        const known = mustStore(await pd.getStores(), id)
         await pd.putStore({ ...known, storeId: storeId(id), state }, state === 'up' || given.force === true)
         const obstacles = state === 'offline' ? await obstaclesOf(pd, id) : []
         if (options.json) printJson({ ok: true, id, state, ...(obstacles.length > 0 && { obstacles }) })

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { noRegionText, noReplicaText } from '../common/error-text.js'
 import { peerId, regionId, storeId } from '../common/ids.js'
 import { peerOnStore } from '../common/region.js'
 import type { PeerRef, Region } from '../common/region.js'
@@ -30,7 +31,7 @@ export function addOperators(ctl: Command): void {
   addOperatorLists(operator)
   withPlace(operator.command('add <kind>').description(`one of ${Object.keys(kinds).join(', ')}`))
     .action(async (word: string, _given: unknown, command: Command) => {
-      const kind = kinds[word]
+      const kind = Object.hasOwn(kinds, word) ? kinds[word] : undefined
       if (kind === undefined) throw usageError(`"${word}" is no operator: ${Object.keys(kinds).join(', ')}`)
       await ask(command, kind, word)
     })
@@ -54,7 +55,7 @@ export function addMergeCommand(region: Command): void {
       const [from, target] = [idOption(source), idOption(into)]
       await onCluster(command, async ({ pd }, options) => {
         const route = await pd.getRegionById(regionId(from))
-        if (route === undefined) throw new CommandError('RegionNotFound', `PD knows no region ${from}`)
+        if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(from))
         await pd.addOperator({ kind: 'mergeRegion', regionId: regionId(from), epoch: route.region.epoch, target: regionId(target) })
         if (options.json) printJson({ ok: true, kind: 'mergeRegion', region: from, target })
         else printLine(`PD will have region ${from} become part of region ${target}`)
@@ -65,8 +66,9 @@ export function addMergeCommand(region: Command): void {
 async function move(command: Command): Promise<void> {
   const { region, store, to = 0, force } = command.optsWithGlobals<OperatorOptions>()
   await onCluster(command, async ({ pd }, options) => {
-    const { region: { regionId: id, epoch }, existing } = await find(pd, region, store)
-    if (existing === undefined) throw new CommandError('InvalidArgument', `region ${region} has no replica on store ${store}`)
+    const { region: found, existing } = await find(pd, region, store)
+    if (existing === undefined) throw new CommandError('InvalidArgument', noReplicaText(found, store))
+    const { regionId: id, epoch } = found
     const peers: PeerRef[] = [{ peerId: peerId(0), storeId: storeId(to), role: 'voter' }, { ...existing, role: 'learner' }]
     await pd.addOperator({ kind: 'changePeers', regionId: id, epoch, peers, ...(force === true && { isForced: true }) })
     if (options.json) printJson({ ok: true, kind: 'changePeers', region, store, to })
@@ -81,7 +83,7 @@ interface Found {
 
 async function find(pd: PdClient, region: number, store: number): Promise<Found> {
   const route = await pd.getRegionById(regionId(region))
-  if (route === undefined) throw new CommandError('RegionNotFound', `PD knows no region ${region}`)
+  if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(region))
   return { region: route.region, existing: peerOnStore(route.region, storeId(store)) }
 }
 
@@ -90,7 +92,7 @@ async function ask(command: Command, kind: Kind, word: string): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const { region, existing } = await find(pd, given.region, given.store)
     if (kind !== 'addLearner' && existing === undefined) {
-      throw new CommandError('InvalidArgument', `region ${given.region} has no replica on store ${given.store}`)
+      throw new CommandError('InvalidArgument', noReplicaText(region, given.store))
     }
     // PD gives a new replica its id.
     const peer: PeerRef = existing ?? { peerId: peerId(0), storeId: storeId(given.store), role: 'learner' }

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { fromUtf8, toHex } from '../common/bytes.js'
+import { noRegionText, noReplicaText } from '../common/error-text.js'
 import { regionId, storeId } from '../common/ids.js'
 import { decodeBytes } from '../common/memcomparable.js'
 import { peerOnStore } from '../common/region.js'
@@ -92,7 +93,7 @@ async function chosen(pd: Connection['pd'], given: RegionOptions): Promise<reado
 
 async function mustRegion(pd: Connection['pd'], id: number): Promise<RegionRoute> {
   const route = await pd.getRegionById(regionId(id))
-  if (route === undefined) throw new CommandError('RegionNotFound', `PD knows no region ${id}`)
+  if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(id))
   return route
 }
 
@@ -172,7 +173,7 @@ function addTransfer(region: Command): void {
       await onCluster(command, async (connection, options) => {
         const { region: found } = await mustRegion(connection.pd, id)
         if (peerOnStore(found, storeId(toStore)) === undefined) {
-          throw new CommandError('InvalidArgument', `region ${id} has no replica on store ${toStore}`)
+          throw new CommandError('InvalidArgument', noReplicaText(found, toStore))
         }
         await callLeader(connection, () => mustRegion(connection.pd, id), 'TransferLeader',
           context => ({ context, toStoreId: storeId(toStore) }))

@@ -6,7 +6,7 @@ import type { PdClient } from '../pd/api.js'
 import { storeLimitMax } from '../pd/core/schedule/config.js'
 import type { StoreStatus } from '../wire/schedule-messages.js'
 import { integerOption } from './arguments.js'
-import { idOption, onCluster } from './ctl-cluster.js'
+import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { CommandError, exitCodes, printJson, printLine, printTable } from './output.js'
 
 const lookMs = 1_000
@@ -50,9 +50,7 @@ async function showProgress(_given: unknown, command: Command): Promise<void> {
 }
 
 async function statusOf(pd: PdClient, id: number): Promise<StoreStatus> {
-  const status = (await pd.getScheduling()).stores.find(one => one.storeId === id)
-  if (status === undefined) throw new CommandError('NotFound', `there is no store ${id}`)
-  return status
+  return mustStore((await pd.getScheduling()).stores, id)
 }
 
 /** Why a store cannot be emptied. A PD of an earlier version names nothing. */
@@ -70,8 +68,7 @@ const infeasible = (id: number, obstacles: readonly string[], advice: string): C
 
 async function remove(id: number, { wait }: { readonly wait?: true }, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
-    const known = (await pd.getStores()).find(one => one.storeId === id)
-    if (known === undefined) throw new CommandError('NotFound', `there is no store ${id}`)
+    const known = mustStore(await pd.getStores(), id)
     await untilKnown(pd)
     const obstacles = await obstaclesOf(pd, id)
     if (obstacles.length > 0) throw infeasible(id, obstacles, `Nothing was changed; "store offline ${id}" moves what can be moved`)

@@ -1,11 +1,18 @@
 import { toHex } from './bytes.js'
 import type { ServerError } from './errors.js'
+import type { Region } from './region.js'
 
 const namedMax = 20
 
 /** What there is, for a message about what there is not. */
 export const listText = (all: readonly (string | number)[]): string =>
   all.length === 0 ? 'none' : `${all.slice(0, namedMax).join(', ')}${all.length > namedMax ? ', …' : ''}`
+
+export const noStoreText = (id: number, stores: Iterable<{ readonly storeId: number; readonly state: string }>): string =>
+  `there is no store ${id}; there are ${listText([...stores].filter(one => one.state !== 'tombstone').map(one => one.storeId))}`
+
+export const noReplicaText = ({ regionId, peers }: Region, store: number): string =>
+  `region ${regionId} has no replica on store ${store}; it has them on ${listText(peers.map(peer => peer.storeId))}`
 
 export const noRegionText = (id: number): string => `PD knows no region ${id}; \`karst ctl region\` lists them`
 

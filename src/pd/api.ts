@@ -1,3 +1,4 @@
+import { errorText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
@@ -19,7 +20,7 @@ export class PdUnavailableError extends Error {
 export class PdRefusedError extends Error {
   override readonly name = 'PdRefusedError'
   constructor(readonly request: string, readonly error: ServerError) {
-    super(`PD refuses ${request}: ${'reason' in error ? error.reason : error.kind}`)
+    super(`PD refuses ${request}: ${errorText(error)}`)
   }
 }
 

@@ -102,6 +102,7 @@ export class Membership {
     const old = members.find(member => member.name === name)
     const refuse = (reason: string): void => { respond(err({ kind: 'InvalidArgument', reason })) }
     if (old === undefined) return refuse(`PD has no member ${name}; it has ${members.map(member => member.name).join(', ')}`)
+    if (!peerUrls.every(url => /^(https?:\/\/)?[\w.:[\]-]{1,255}:\d{1,5}\/?$/.test(url))) return refuse('a peer URL is http://host:port')
     if (node.state.awaitedMembers.get(old.memberId) === 0) return respond(ok({ memberId: old.memberId }))
     if (members.length === 1) {
       return refuse(`${name} is PD alone: nobody else could let a new one in`)

@@ -228,7 +228,9 @@ export class PdServer {
         respond(ok({ routes, heardStoreIds, heardMsAgo }))
       }),
       AddOperator: this.#asLeader<'AddOperator'>((leadership, { operator }, respond) => {
+        const refusal = operator.kind === 'splitRegion' && outside(Math.max(1, operator.keys.length), 'splitCountMax', config.splitCountMax)
         if (operator.kind === 'other') respond(err(unknownOperator))
+        else if (refusal) respond(err(refusal))
         else leadership.addOperator(operator, result => { respond(result.ok ? ok(empty) : result) })
       }),
       GetHealth: this.#asLeader<'GetHealth'>((leadership, _request, respond) => { respond(ok(leadership.health.describe())) }),

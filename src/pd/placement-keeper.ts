@@ -1,4 +1,5 @@
 import { assert } from '../common/assert.js'
+import { listText, noStoreText } from '../common/error-text.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
@@ -84,16 +85,15 @@ export class PlacementKeeper {
     const all = this.#state.effective(this.config)
     for (const change of changes) {
       if (change.kind !== 'removeRule' || all.some(rule => ruleName(rule) === ruleName(change))) continue
-      const there = all.slice(0, 20).map(ruleName).join(', ')
-      return `there is no rule ${ruleName(change)}; there are ${there}${all.length > 20 ? ', …' : ''}`
+      return `there is no rule ${ruleName(change)}; there are ${listText(all.map(ruleName))}`
     }
     return undefined
   }
 
   labelStore({ storeId, labels }: Requests['SetStoreLabels'], done: Done): void {
     const store = this.#ports.state().stores.get(storeId)
-    const mistake = store === undefined ? `store ${storeId} is not known`
-      : labelsMistake(labels) ?? this.strictMistake(changedLabels(store.labels, labels))
+    const mistake = store === undefined ? noStoreText(storeId, this.#ports.state().stores.values())
+      : labelsMistake(labels, store.labels) ?? this.strictMistake(changedLabels(store.labels, labels))
     if (mistake !== undefined) return done(err(invalid(mistake)))
     this.#propose({ kind: 'labelStore', storeId, labels }, done)
   }

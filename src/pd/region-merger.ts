@@ -1,4 +1,5 @@
 import type { Env } from '../common/env.js'
+import { listText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
@@ -62,7 +63,9 @@ export class RegionMerger {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
     if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, while a node of the cluster is too old for it' }
     const mistake = this.#mistake(source, this.#port.tree.byId(target))
-    return mistake === undefined ? undefined : invalid(mistake)
+    const neighbours = this.#port.tree.neighboursOf(source).map(region => region.regionId)
+    const hint = neighbours.includes(target) ? '' : `; its neighbours are ${listText(neighbours)}`
+    return mistake === undefined ? undefined : invalid(mistake + hint)
   }
 
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {

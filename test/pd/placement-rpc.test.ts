@@ -115,7 +115,7 @@ t.test('a store is somewhere else from now on, and the rules are judged by that 
   cluster.beat()
   t.equal(cluster.leader.storeId, second)
   t.same(cluster.violations, [])
-  t.match(label(99, { zone: 'x' }), { kind: 'InvalidArgument', reason: 'store 99 is not known' })
+  t.match(label(99, { zone: 'x' }), { kind: 'InvalidArgument', reason: /^there is no store 99; there are \d/ })
   t.match(label(first!, {}), { reason: 'there is no label to set' })
   t.match(label(first!, { 'a b': 'x' }), { reason: /"a b"="x" is no label: names and values are of letters, digits and/ })
 })

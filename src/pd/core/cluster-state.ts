@@ -1,5 +1,6 @@
 import { unreachable } from '../../common/assert.js'
 import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import { noStoreText } from '../../common/error-text.js'
 import type { RequestError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
@@ -237,7 +238,7 @@ export class ClusterState {
   /** up ⇄ offline → tombstone. */
   #applyStoreState(id: StoreId, state: StoreMeta['state']): CommandResult {
     const known = this.#stores.get(id)
-    if (known === undefined) return invalid(`store ${id} is not known`)
+    if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))
     if (known.state === state) return ok(0)
     if (known.state === 'tombstone') return invalid(`store ${id} is a tombstone`)
     if (state === 'tombstone' && known.state === 'up') return invalid(`store ${id} must be offline before it is buried`)
@@ -256,7 +257,7 @@ export class ClusterState {
 
   #applyLabels(id: StoreId, labels: StoreMeta['labels']): CommandResult {
     const known = this.#stores.get(id)
-    if (known === undefined) return invalid(`store ${id} is not known`)
+    if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))
     if (known.state === 'tombstone') return invalid(`store ${id} is a tombstone`)
     this.#stores.set(id, this.#labels.changed(known, labels))
     return ok(0)

@@ -1,5 +1,6 @@
 import { boundaryMistake } from '../../common/boundary.js'
 import { compareBytes } from '../../common/bytes.js'
+import { noStoreText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import { isJoint, keepsVote, regionContains, votes } from '../../common/region.js'
@@ -17,6 +18,12 @@ type Stores = ReadonlyMap<StoreId, StoreView>
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 const forceText = 'say --force if that is wanted'
 
+const viewOf = ({ peerId, storeId }: PeerRef, views: readonly PeerView[]): PeerView | undefined =>
+  views.find(({ peer }) => peer.peerId === peerId && peer.storeId === storeId)
+const peerText = ({ peerId, storeId }: PeerRef): string => `peer ${peerId} on store ${storeId}`
+const noPeer = (peer: PeerRef, views: readonly PeerView[], region = 'the region'): ServerError =>
+  invalid(`${peerText(peer)} is not in ${region}; it has ${views.map(view => peerText(view.peer)).join(', ')}`)
+
 /**
  * The rules of the checker hold for wishes of people as well. What may be undone, or costs nothing, is carried out; what
  * costs a region its quorum or its last copy asks for force; what makes no sense is refused with or without.
@@ -31,8 +38,8 @@ export function operatorRefusal(
   const refusalOfNew = (peer: PeerRef): ServerError | undefined => addRefusal(peer, region, stores, config, idBound)
   if (asked.kind === 'addLearner') return refusalOfNew(asked.peer)
   if (asked.kind === 'changePeers') return jointRefusal(asked.peers, views, isForced, refusalOfNew)
-  const subject = views.find(({ peer }) => peer.peerId === asked.peer.peerId)
-  if (subject === undefined) return invalid(`peer ${asked.peer.peerId} is not in region ${region.regionId}`)
+  const subject = viewOf(asked.peer, views)
+  if (subject === undefined) return noPeer(asked.peer, views, `region ${region.regionId}`)
   switch (asked.kind) {
     case 'promoteLearner': return promotionRefusal(subject, views, isForced)
     case 'transferLeader': return transferRefusal(subject, region)
@@ -60,7 +67,7 @@ function addRefusal(
 ): ServerError | undefined {
   const { storeId, peerId } = peer
   const store = stores.get(storeId)
-  if (store === undefined) return invalid(`there is no store ${storeId}`)
+  if (store === undefined) return invalid(noStoreText(storeId, [...stores.values()].map(one => one.meta)))
   if (store.meta.state !== 'up') return invalid(`store ${storeId} is ${store.meta.state}`)
   if (store.liveness !== 'up') return invalid(`store ${storeId} is ${store.liveness}: it would not answer`)
   const there = region.peers()
@@ -92,9 +99,9 @@ function jointRefusal(
   const next = new Set(votersOf(views))
   let added = 0
   for (const peer of wanted) {
-    const subject = views.find(view => view.peer.peerId === peer.peerId)
+    const subject = viewOf(peer, views)
     if (peer.role !== 'voter' && peer.role !== 'learner') return invalid(`a peer becomes voter or learner, not ${peer.role}`)
-    if (subject === undefined && peer.peerId !== 0) return invalid(`peer ${peer.peerId} is not in the region`)
+    if (subject === undefined && peer.peerId !== 0) return noPeer(peer, views)
     const refusal = peer.role === 'voter' ? subject === undefined ? refusalOfNew(peer) : learnerRefusal(subject)
       : subject !== undefined && next.delete(subject) ? undefined : invalid(`there is no voter on store ${peer.storeId}`)
     if (refusal !== undefined) return refusal

@@ -3,7 +3,7 @@ import { markOf } from '../../common/led-regions.js'
 import type { LedSummary } from '../../common/led-regions.js'
 import type { Region } from '../../common/region.js'
 import type { RegionBeat } from '../../wire/messages.js'
-import { keyText } from './key-text.js'
+import { keyBytes, keyText } from './key-text.js'
 import { RegionHoles } from './region-holes.js'
 import { RegionIndex } from './region-index.js'
 import type { RegionRun } from './region-index.js'
@@ -154,6 +154,12 @@ export class RegionTree {
     const text = keyText(key)
     const found = this.#byStart.lower(text)
     return found !== undefined && (found.end === '' || found.end >= text) ? found : undefined
+  }
+
+  /** The left one first. None at a hole, or at an end of the keys. */
+  neighboursOf({ start, end }: RegionRecord): readonly RegionRecord[] {
+    return [start === '' ? undefined : this.previous(keyBytes(start)), end === '' ? undefined : this.byKey(keyBytes(end))]
+      .filter(region => region !== undefined)
   }
 
   /** Regions that touch [start, end), ascending. Empty end: no bound. */

@@ -20,10 +20,12 @@ const isLocation = (name: string): boolean =>
   !name.startsWith('$') && !isOwnLabel(name) && name !== 'engine' && name !== 'exclusive'
 
 /** Why labels are refused; undefined: they may be. @param changes  '' takes a label away */
-export function labelsMistake(changes: Labels): string | undefined {
+export function labelsMistake(changes: Labels, before: Labels): string | undefined {
   const entries = Object.entries(changes)
   if (entries.length === 0) return 'there is no label to set'
-  if (entries.length > labelsMax) return `${entries.length} labels are too many: at most ${labelsMax}`
+  const count = Math.max(entries.length, Object.keys(changedLabels(before, changes)).length)
+  if (count > labelsMax) return `${count} labels are too many: at most ${labelsMax}`
+  if (entries.some(([name]) => isOwnLabel(name))) return 'labels that begin with karst- are set by the store: choose another name'
   const wrong = entries.find(([name, value]) => !isText(name) || (value !== '' && !isText(value)))
   return wrong === undefined ? undefined : `${shown(wrong[0])}=${shown(wrong[1])} is no label: names and values are of letters, digits and `
     + `_ . / -, up to ${ruleLimits.textLengthMax} of them`

@@ -1,11 +1,10 @@
-import { noRegionText } from '../../common/error-text.js'
+import { noRegionText, noStoreText } from '../../common/error-text.js'
 import type { Env, LogLevel } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { regionId, storeId } from '../../common/ids.js'
 import { parseJson } from '../../common/json.js'
 import type { RegionRecord } from '../../pd/core/region-record.js'
 import type { RegionTree } from '../../pd/core/region-tree.js'
-import { storeMistake } from '../../pd/core/schedule/scheduling-state.js'
 import type { SchedulingChange } from '../../pd/core/schedule/scheduling-state.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
@@ -97,7 +96,7 @@ export class Call {
   store(input = this.param('id')): StoreMeta {
     const [{ stores }, id] = [this.node.state, storeId(input.id())]
     const store = stores.get(id)
-    if (store === undefined) throw notFound(storeMistake(id, stores) ?? '')
+    if (store === undefined) throw notFound(noStoreText(id, stores.values()))
     return store
   }
 

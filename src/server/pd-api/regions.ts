@@ -1,5 +1,4 @@
 import { keepsVote } from '../../common/region.js'
-import { keyBytes } from '../../pd/core/key-text.js'
 import { regionViolations } from '../../pd/core/placement.js'
 import type { RegionRecord } from '../../pd/core/region-record.js'
 import type { Leadership } from '../../pd/leadership.js'
@@ -44,12 +43,7 @@ export const ofStore: Handler = call => {
   return listRegions(call, { isWanted })
 }
 
-export const siblings: Handler = call => {
-  const { start, end } = call.region()
-  const left = start === '' ? undefined : call.tree.previous(keyBytes(start))
-  const right = end === '' ? undefined : call.tree.byKey(keyBytes(end))
-  return regionsJson(call, [left, right].filter(region => region !== undefined))
-}
+export const siblings: Handler = call => regionsJson(call, call.tree.neighboursOf(call.region()))
 
 type Of<T> = (region: RegionRecord, leader: Leadership) => T
 

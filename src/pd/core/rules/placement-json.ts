@@ -1,5 +1,6 @@
 import { boundaryMistake } from '../../../common/boundary.js'
 import { fromHex, toHex } from '../../../common/bytes.js'
+import { parseJson } from '../../../common/json.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'
 import { keyBytes, keyText } from '../key-text.js'
@@ -229,12 +230,9 @@ const mistakesTold = 10
  * list of these. @returns every mistake, a sentence each
  */
 export function parsePlacement(text: string): Result<readonly PlacementChange[], string> {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch (error) {
-    return err(`this is no JSON: ${error instanceof Error ? error.message : String(error)}`)
-  }
+  const parsed = parseJson(text)
+  if (!parsed.ok) return err(`this is no JSON: ${parsed.error}`)
+  const { value } = parsed
   const mistakes: string[] = []
   const changes = (Array.isArray(value) ? value : [value]).flatMap(one => changesOf(one, mistakes))
   if (changes.length === 0 && mistakes.length === 0) mistakes.push('there is no rule in it')

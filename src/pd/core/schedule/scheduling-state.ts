@@ -1,5 +1,6 @@
 import { assert } from '../../../common/assert.js'
 import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import { noStoreText } from '../../../common/error-text.js'
 import type { RequestError } from '../../../common/errors.js'
 import { storeId } from '../../../common/ids.js'
 import type { StoreId } from '../../../common/ids.js'
@@ -145,8 +146,7 @@ function entryOf(name: string, start: string, end: string): SchedulerEntry {
 export function storeMistake(id: StoreId, stores: Stores): string | undefined {
   const state = stores.get(id)?.state
   if (state !== undefined) return state === 'tombstone' ? `store ${id} is a tombstone` : undefined
-  const ids = [...stores.values()].filter(one => one.state !== 'tombstone').map(one => one.storeId)
-  return `there is no store ${id}; there are ${ids.slice(0, 20).join(', ')}${ids.length > 20 ? ', …' : ''}`
+  return noStoreText(id, stores.values())
 }
 
 export function writeSchedulingChange(writer: ByteWriter, change: SchedulingChange): void {
