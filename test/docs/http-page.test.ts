@@ -6,6 +6,9 @@ import { startCluster } from '../../src/server/cluster.js'
 import { runtimeFields } from '../../src/server/config/runtime-keys.js'
 import { absent, routes } from '../../src/server/pd-api/routes.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
 
 const path = new URL('../../../docs/HTTP.md', import.meta.url)
 const [written = ''] = readFileSync(path, 'utf8').split(/(?<=--rewrite -->)/)
