@@ -52,9 +52,10 @@ export class Hibernation {
 
   // --- leaders ------------------------------------------------------------------------------------------------------
 
-  /** After each tick of a replica. */
+  /** After each tick of a replica. While elections wait, heartbeats would take their time: groups sleep sooner. */
   look(peer: Peer, nowMs: number): void {
-    const isReady = peer.idleMs(nowMs) > this.#shared.config.hibernateAfterMs && this.#isSettled(peer)
+    const { config, elections } = this.#shared
+    const isReady = peer.idleMs(nowMs) * (elections.waiting > 0 ? 5 : 1) > config.hibernateAfterMs && this.#isSettled(peer)
     if (!isReady) peer.restIndex = 0
     else if (peer.restIndex !== peer.node.lastIndex) {
       peer.restIndex = peer.node.lastIndex
