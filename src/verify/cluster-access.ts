@@ -9,6 +9,9 @@ import { isAlive } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
 import { waitFor } from './waiting.js'
 
+/** Of each region, in the clusters of these runs. */
+export const replicas = 3
+
 export const engineKeyOfText = (key: string): Uint8Array => engineKeyOf(wireKey(0, utf8(key)))
 
 export function connectTo(pdAddresses: readonly string[], timeoutMs: number): Connection {
@@ -50,7 +53,7 @@ export async function storeIdOf(connection: Connection, node: NodeProcess): Prom
   return (await connection.pd.getStores()).find(store => store.address === node.address)?.storeId
 }
 
-/** The region of the first key has replicas on all stores and PD knows its leader. */
+/** The region of the first key has voters on so many stores and PD knows its leader. */
 export async function waitReplicated(connection: Connection, stores: number, timeoutMs: number): Promise<void> {
   await waitFor(`${stores} replicas of the first region`, timeoutMs, async () => {
     const route = await connection.pd.getRegion(engineKeyOfText('verify'))

@@ -1,23 +1,34 @@
+import { assert } from '../common/assert.js'
 import type { Connection } from '../server/connection.js'
-import { concatBytes, equalBytes, utf8 } from '../common/bytes.js'
-import { peerId } from '../common/ids.js'
-import { encodeBytes } from '../common/memcomparable.js'
-import { userKey } from '../mvcc/keys.js'
-import { leaderNode, storeIdOf, transferTo } from './cluster-access.js'
+import { hostOf, portOf } from '../server/advertise.js'
+import { leaderNode, storeIdOf } from './cluster-access.js'
 import type { HistoryRecorder } from './history.js'
 import { isAlive, isPaused } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
+import { seededRandom } from './random.js'
+import { regionFaultKinds, RegionFaults } from './region-faults.js'
+import { disturbances } from './relays.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
+/** These need relays in front of the stores. */
+export const relayFaultKinds = ['partition', 'partition-leader', ...disturbances] as const
+/** On loopback. */
 export const faultKinds = [
-  'kill', 'kill-leader', 'kill-all', 'kill-pd', 'pause', 'pause-leader', 'partition', 'partition-leader', 'transfer', 'split',
+  'kill', 'kill-leader', 'kill-all', 'kill-pd', 'pause', 'pause-leader', ...relayFaultKinds, ...regionFaultKinds,
 ] as const
-export type FaultKind = (typeof faultKinds)[number]
+/**
+ * One-way cuts, which need hosts. Lost are the packets of other nodes to the leading store; its packets to them; only those of connections
+ * that it has dialled to other stores; those of other nodes to PD's leader. Clients reach everybody.
+ */
+export const cutKinds = ['cut-in', 'cut-out', 'cut-dialled', 'cut-pd'] as const
+export type FaultKind = (typeof faultKinds)[number] | (typeof cutKinds)[number]
+
+export const isAmong = <K extends FaultKind>(kinds: readonly K[], kind: FaultKind): kind is K => kinds.some(one => one === kind)
 
 export interface FaultReport {
   readonly kind: FaultKind
   readonly nodes: readonly string[]
-  /** The system confirms it: the process died of our signal, stood still, or had bytes held up. */
+  /** The system confirms it: the process died of our signal, stood still, had bytes held up or dropped; the region has changed. */
   readonly bit: boolean
   /** By performance.now(): when the signals were sent. */
   readonly struckAtMs: number
@@ -32,75 +43,50 @@ export interface NemesisOptions {
   readonly keys: readonly Uint8Array[]
 }
 
-/** What takes longer did not bite. */
-const reshapeMsMax = 15_000
 /** Added to the drawn time: most partitions then outlast an election. */
 const partitionMsMin = 1_500
 
 /** Kills, pauses, cuts off and restarts the processes of one cluster, one fault at a time, and says whether it bit. */
 export class Nemesis {
   readonly #options: NemesisOptions
-  /** How often each of the keys was drawn for a split. */
-  readonly #cuts = new Map<Uint8Array, number>()
+  readonly #regions: RegionFaults
 
-  constructor(options: NemesisOptions) { this.#options = options }
+  constructor(options: NemesisOptions) {
+    this.#options = options
+    this.#regions = new RegionFaults(options.cluster, options.connection, options.random)
+  }
 
   /** @param outageMs how long what is hit stays down or still */
   async inflict(kind: FaultKind, outageMs: number): Promise<FaultReport> {
-    if (kind === 'transfer' || kind === 'split') return await this.#reshape(kind)
+    if (isAmong(regionFaultKinds, kind)) return await this.#reshape(kind)
     const nodes = await this.#targets(kind)
     const names = nodes.map(node => `${node.kind}-${node.index}`)
     this.#note(kind, names)
     const struckAtMs = performance.now()
-    const bit = kind.startsWith('pause') ? await this.#pause(nodes, outageMs)
-      : kind.startsWith('partition') ? await this.#partition(nodes[0]!, outageMs) : await this.#kill(nodes, outageMs)
+    const bit = await this.#strike(kind, nodes, outageMs)
     this.#note(`${kind}-over`, names)
     return { kind, nodes: names, bit, struckAtMs }
   }
 
-  /** Nothing ends; the regions of the workload are led by another store, or become more. */
-  async #reshape(kind: 'transfer' | 'split'): Promise<FaultReport> {
-    const { cluster, connection, random, keys } = this.#options
+  #strike(kind: FaultKind, nodes: readonly NodeProcess[], outageMs: number): Promise<boolean> {
+    if (isAmong(relayFaultKinds, kind)) return this.#disturb(kind, nodes[0]!, outageMs)
+    if (isAmong(cutKinds, kind)) return this.#cut(kind, nodes[0]!, outageMs)
+    return kind.startsWith('pause') ? this.#pause(nodes, outageMs) : this.#kill(nodes, outageMs)
+  }
+
+  async #reshape(kind: (typeof regionFaultKinds)[number]): Promise<FaultReport> {
+    const { random, keys } = this.#options
     const struckAtMs = performance.now()
-    const key = keys[Math.floor(random() * keys.length)]!
-    const leading = kind === 'transfer' ? await leaderNode(cluster, connection, key).catch(() => undefined) : undefined
-    const others = cluster.stores.filter(node => isAlive(node) && node !== leading)
-    const node = others[Math.floor(random() * others.length)]!
-    this.#note(kind, [`${node.kind}-${node.index}`])
-    try {
-      if (kind === 'transfer') await transferTo(connection, node, key, reshapeMsMax)
-      else await this.#split(this.#uncut(key))
-      return { kind, nodes: kind === 'transfer' ? [`${node.kind}-${node.index}`] : [], bit: true, struckAtMs }
-    } catch {
-      return { kind, nodes: [], bit: false, struckAtMs }
-    }
-  }
-
-  /** The key itself the first time, then keys right behind it: a cut where regions meet already would be none. */
-  #uncut(key: Uint8Array): Uint8Array {
-    const cuts = this.#cuts.get(key) ?? 0
-    this.#cuts.set(key, cuts + 1)
-    return cuts === 0 ? key : encodeBytes(concatBytes(userKey(key), utf8(`/${cuts}`)))
-  }
-
-  async #split(key: Uint8Array): Promise<void> {
-    const { cluster, connection } = this.#options
-    await waitFor('a split', reshapeMsMax, async () => {
-      const region = (await connection.pd.getRegion(key))?.region
-      if (region === undefined) return undefined
-      if (equalBytes(region.startKey, key)) return true
-      const leader = await leaderNode(cluster, connection, key)
-      const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs: 2_000 }
-      await connection.channel(leader?.address ?? '').call('SplitRegion', { context, keys: [key] }, { timeoutMs: 2_000 })
-      return undefined
-    }, 50)
+    this.#note(kind, [])
+    const bit = await this.#regions[kind](keys[Math.floor(random() * keys.length)]!).then(() => true, () => false)
+    return { kind, nodes: [], bit, struckAtMs }
   }
 
   async #targets(kind: FaultKind): Promise<readonly NodeProcess[]> {
     const { cluster, random } = this.#options
-    if (kind === 'kill-pd') return [await this.#pdLeader()]
+    if (kind.endsWith('-pd')) return [await this.#pdLeader()]
     if (kind === 'kill-all') return cluster.stores
-    if (kind.endsWith('-leader')) return [await this.leader()]
+    if (kind.endsWith('-leader') || isAmong([...cutKinds, ...disturbances], kind)) return [await this.leader()]
     const node = cluster.stores[Math.floor(random() * cluster.stores.length)]
     return node === undefined ? [] : [node]
   }
@@ -118,11 +104,27 @@ export class Nemesis {
     })
   }
 
-  async #partition(node: NodeProcess, outageMs: number): Promise<boolean> {
-    const { cluster: { relays }, connection } = this.#options
-    relays.isolate({ address: node.address, storeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node)) })
+  async #disturb(kind: FaultKind, node: NodeProcess, outageMs: number): Promise<boolean> {
+    const { cluster: { relays }, connection, random } = this.#options
+    const island = { address: node.address, nodeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node)) }
+    // Dice of their own: how often the relays draw is up to the machine.
+    if (isAmong(disturbances, kind)) relays.disturb(island, kind, seededRandom(Math.floor(random() * 2 ** 32)))
+    else relays.isolate(island)
     await sleep(partitionMsMin + outageMs)
     return relays.heal()
+  }
+
+  async #cut(kind: (typeof cutKinds)[number], node: NodeProcess, outageMs: number): Promise<boolean> {
+    const { hosts, nodes, stores } = this.#options.cluster
+    assert(hosts !== undefined, 'one-way cuts are made between hosts')
+    const own = hostOf(node.address)
+    hosts.cut((kind === 'cut-dialled' ? stores : nodes).filter(other => other !== node).map(({ address }) => {
+      if (kind === 'cut-dialled') return { from: own, to: hostOf(address), port: portOf(address) }
+      return kind === 'cut-out' ? { from: own, to: hostOf(address) } : { from: hostOf(address), to: own }
+    }))
+    // Some outlast the seconds of silence after which a connection is given up.
+    await sleep(partitionMsMin + 3 * outageMs)
+    return hosts.heal()
   }
 
   async #kill(nodes: readonly NodeProcess[], outageMs: number): Promise<boolean> {

@@ -2,7 +2,9 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { hostOf } from '../server/advertise.js'
 import { freePorts } from './free-ports.js'
+import type { Hosts } from './hosts.js'
 import { Relays } from './relays.js'
 
 const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
@@ -25,8 +27,10 @@ export interface ProcessClusterOptions {
   readonly stores: number
   /** Members of PD. Default 1. */
   readonly members?: number
-  /** Stores advertise the addresses of relays, which can cut them off from each other. */
+  /** Nodes advertise the addresses of relays, which can cut them off from each other. */
   readonly hasRelays?: boolean
+  /** Each node gets a host of its own there, instead of loopback. Not with relays. */
+  readonly hosts?: Hosts | undefined
   /** Extra flags of every store, and of PD. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
@@ -61,6 +65,7 @@ export class ProcessCluster {
   private constructor(
     readonly folder: string, readonly members: readonly NodeProcess[], readonly stores: readonly NodeProcess[],
     readonly environment: Readonly<Record<string, string>>, readonly program: string, readonly relays: Relays,
+    readonly hosts: Hosts | undefined,
   ) {
     process.on('exit', this.#endAll)
   }
@@ -75,8 +80,10 @@ export class ProcessCluster {
   static async prepare(options: ProcessClusterOptions): Promise<ProcessCluster> {
     mkdirSync(options.folder, { recursive: true })
     const { members: memberCount = 1, hasRelays = false } = options
-    const ports = await freePorts(memberCount * 3 + options.stores * 3)
-    const address = (at: number): string => `127.0.0.1:${ports[at]}`
+    const nodeCount = memberCount + options.stores
+    const ports = await freePorts(nodeCount * 3 + memberCount)
+    const ips = await Promise.all(Array.from({ length: nodeCount }, async () => await options.hosts?.add()))
+    const address = (at: number): string => `${ips[Math.floor(at / 3)] ?? '127.0.0.1'}:${ports[at]}`
     const node = (kind: 'pd' | 'store', index: number, at: number, args: readonly string[]): NodeProcess => {
       const dataDir = join(options.folder, `${kind}-${index}`)
       return {
@@ -84,12 +91,16 @@ export class ProcessCluster {
         args: [kind, ...args, '--data-dir', dataDir],
       }
     }
-    const group = Array.from({ length: memberCount }, (_, index) => `pd-${index}=http://${address(index * 3 + 2)}`)
+    const relays = new Relays()
+    const group = await Promise.all(Array.from({ length: memberCount }, async (_, index) => {
+      const [relay, own] = [address(nodeCount * 3 + index), address(index * 3 + 2)]
+      if (hasRelays) await relays.open(relay, own)
+      return `pd-${index}=http://${hasRelays ? relay : own}`
+    }))
     const members = group.map((_, index) => node('pd', index, index * 3, [
       '--name', `pd-${index}`, '--client-urls', `http://${address(index * 3)}`, '--peer-urls', `http://${address(index * 3 + 2)}`,
       '--status-addr', address(index * 3 + 1), ...(memberCount > 1 ? ['--initial-cluster', group.join()] : []),
       ...(options.pdFlags ?? [])]))
-    const relays = new Relays()
     const stores = await Promise.all(Array.from({ length: options.stores }, async (_, index) => {
       const at = memberCount * 3 + index * 3
       if (hasRelays) await relays.open(address(at), address(at + 2))
@@ -97,7 +108,7 @@ export class ProcessCluster {
       return node('store', index, at, [...door, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),
         ...(options.flags ?? [])])
     }))
-    return new ProcessCluster(options.folder, members, stores, options.environment ?? {}, options.program ?? program, relays)
+    return new ProcessCluster(options.folder, members, stores, options.environment ?? {}, options.program ?? program, relays, options.hosts)
   }
 
   /** The first member of PD. */
@@ -115,8 +126,9 @@ export class ProcessCluster {
     const log = openSync(this.logPath(node), 'a')
     // The cluster secret is made there by the first of them: this cluster has its own, and leaves nothing behind.
     // Standard input is a leash: it ends with us, however we end, and they end with it.
-    const args = ['--enable-source-maps', this.program, ...node.args, '--stop-with-stdin', ...(more.flags ?? [])]
-    const child = spawn(process.execPath, args,
+    const [command, ...args] = [...this.hosts?.enter(hostOf(node.address)) ?? [], process.execPath,
+      '--enable-source-maps', this.program, ...node.args, '--stop-with-stdin', ...(more.flags ?? [])]
+    const child = spawn(command!, args,
       { stdio: ['pipe', log, log], env: { ...process.env, HOME: this.folder, ...this.environment, ...more.environment } })
     closeSync(log)
     node.child = child

@@ -1,5 +1,5 @@
 import type { Connection } from '../server/connection.js'
-import { connectTo, engineKeyOfText, waitReplicated, waitServing } from './cluster-access.js'
+import { connectTo, engineKeyOfText, replicas, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import type { HistoryLine } from './history.js'
 import { checkRegister } from './linearizability/register.js'
@@ -65,7 +65,7 @@ export async function runRegisterCheck(options: RegisterRunOptions): Promise<Reg
   try {
     const first = connections[0] as Connection
     await waitServing(first, patienceMs)
-    if (options.cluster !== undefined) await waitReplicated(first, options.cluster.stores.length, patienceMs)
+    if (options.cluster !== undefined) await waitReplicated(first, replicas, patienceMs)
     const keys = registerKeys(options)
     const stop = new AbortController()
     const clientOf = (at: number): RegisterClient => overTxns === undefined
@@ -129,7 +129,7 @@ export async function faultsMeanwhile(
     if (kind === undefined) continue
     const report = await nemesis.inflict(kind, random() * 1_500)
     reports.push(report)
-    options.onProgress?.(`${report.kind} ${report.nodes.join(' ')}${report.bit ? '' : ' (did not bite)'}`)
+    options.onProgress?.(`${[report.kind, ...report.nodes].join(' ')}${report.bit ? '' : ' (did not bite)'}`)
   }
   return reports
 }

@@ -5,40 +5,55 @@ import { ignore } from '../common/assert.js'
 import { hostOf, portOf } from '../server/advertise.js'
 import { FrameDecoder } from '../wire/codec.js'
 import { FrameReader } from '../wire/frame.js'
+import { sleep } from './waiting.js'
 
-/** A store as the relays know it: by its advertised address where it is dialled, by the id in its Hello where it dials. */
+/** A node as the relays know it: by its advertised address where it is dialled, by the id in its Hello where it dials. */
 export interface Island {
   readonly address: string
-  readonly storeId: number
+  readonly nodeId: number
 }
 
 /** One connection through a relay. */
 interface Passage {
   readonly to: string
-  /** The store that dialled; undefined: a client, or nobody has said yet. */
+  /** The node that dialled; undefined: a client, or nobody has said yet. */
   from: number | undefined
 }
+
+/**
+ * What a bad network is to those who speak TCP. `delay`: everything is late. `loss`: a stream stands still now and then, as until a
+ * retransmission, or is reset. `half-frames`: bytes arrive in pieces that end anywhere, and sometimes the rest never comes.
+ */
+export const disturbances = ['delay', 'loss', 'half-frames'] as const
+export type Disturbance = (typeof disturbances)[number]
+
+const pauseMsMax: Readonly<Record<Disturbance, number>> = { delay: 150, loss: 1_000, 'half-frames': 5 }
+/** For each read of a connection. */
+const stallChance = 0.03
+const breakChance = 0.01
 
 /** The upgrade and a Hello are far shorter. */
 const greetingBytesMax = 4_096
 
 /**
- * TCP proxies in front of stores, which can cut one of them off from the others. Clients and PD still reach it: that is the partition
+ * TCP proxies in front of nodes, which can cut one off from the others of its kind. Everybody else still reaches it: that is the partition
  * in which a deposed leader could lie. As on a network that drops packets, nothing is reset; bytes wait, and arrive when it is healed.
  */
 export class Relays {
   readonly #servers: Server[] = []
   readonly #sockets = new Set<Socket>()
   #island: Island | undefined
+  #disturbed: { readonly island: Island; readonly kind: Disturbance; readonly random: () => number } | undefined
+  #hasBitten = false
   /** What lets each halted direction go on. */
-  #halted: (() => void)[] = []
+  readonly #halted: (() => void)[] = []
 
   /** Whoever connects to `address` speaks with `target`. */
   async open(address: string, target: string): Promise<void> {
     const server = createServer({ noDelay: true }, caller => {
       const callee = connect({ host: hostOf(target), port: portOf(target), noDelay: true })
       const passage: Passage = { to: address, from: undefined }
-      hearGreeting(caller, storeId => { passage.from = storeId })
+      hearGreeting(caller, nodeId => { passage.from = nodeId })
       this.#carry(caller, callee, passage)
       this.#carry(callee, caller, passage)
     })
@@ -48,13 +63,19 @@ export class Relays {
 
   isolate(island: Island): void { this.#island = island }
 
-  /** @returns whether anything was held up */
+  /** All connections to a node, those of clients too, and those that it has dialled to a relay. */
+  disturb(island: Island, kind: Disturbance, random: () => number): void { this.#disturbed = { island, kind, random } }
+
+  /** Was anything held up or broken since the last `heal`? */
+  get hasBitten(): boolean { return this.#hasBitten || this.#halted.length > 0 }
+
+  /** @returns `hasBitten` */
   heal(): boolean {
-    const halted = this.#halted
-    this.#island = undefined
-    this.#halted = []
-    for (const goOn of halted) goOn()
-    return halted.length > 0
+    const { hasBitten } = this
+    this.#island = this.#disturbed = undefined
+    this.#hasBitten = false
+    for (const goOn of this.#halted.splice(0)) goOn()
+    return hasBitten
   }
 
   close(): void {
@@ -63,31 +84,47 @@ export class Relays {
   }
 
   #isCut({ from, to }: Passage): boolean {
-    return this.#island !== undefined && from !== undefined && (from === this.#island.storeId) !== (to === this.#island.address)
+    return this.#island !== undefined && from !== undefined && (from === this.#island.nodeId) !== (to === this.#island.address)
   }
 
   #carry(source: Socket, target: Socket, passage: Passage): void {
-    const pass = (bytes: Buffer): void => {
-      if (target.write(bytes)) source.resume()
-      else source.pause()
-    }
+    let passing = Promise.resolve()
     this.#sockets.add(source)
-    target.on('drain', () => source.resume())
     source.on('error', error => { ignore(error, 'it closes next') })
     source.on('data', (bytes: Buffer) => {
-      if (!this.#isCut(passage)) return pass(bytes)
       source.pause()
-      this.#halted.push(() => { pass(bytes) })
+      passing = this.#pass(bytes, target, passage).then(() => { source.resume() })
     })
     source.on('close', () => {
       this.#sockets.delete(source)
-      target.destroySoon()
+      passing = passing.then(() => { target.destroySoon() })
     })
+  }
+
+  /** Never rejects. */
+  async #pass(bytes: Buffer, target: Socket, passage: Passage): Promise<void> {
+    if (this.#isCut(passage)) await new Promise<void>(goOn => this.#halted.push(goOn))
+    if (this.#disturbed === undefined) return await write(target, bytes)
+    const { island, kind, random } = this.#disturbed
+    const isHit = passage.to === island.address || passage.from === island.nodeId
+    const draw = random()
+    if (!isHit || (kind === 'loss' && draw >= breakChance + stallChance)) return await write(target, bytes)
+    this.#hasBitten = true
+    const early = kind === 'half-frames' ? Math.floor(random() * bytes.length) : 0
+    await write(target, bytes.subarray(0, early))
+    if (kind === 'delay' || draw >= breakChance) {
+      await sleep(random() * pauseMsMax[kind])
+      await write(target, bytes.subarray(early))
+    } else if (kind === 'loss' && target.readyState === 'open') target.resetAndDestroy()
+    else target.destroy()
   }
 }
 
+/** Resolves when the system has the bytes, or the socket has failed. */
+const write = (socket: Socket, bytes: Buffer): Promise<void> => new Promise(resolve => socket.write(bytes, () => { resolve() }))
+
 /** Reads along until the first WebSocket message, which is a Hello. Our own processes mask with zeroes (transport/ws-message.ts). */
-function hearGreeting(caller: Socket, onStore: (storeId: number) => void): void {
+function hearGreeting(caller: Socket, onNode: (nodeId: number) => void): void {
   let heard = Buffer.alloc(0)
   const hear = (bytes: Buffer): void => {
     heard = Buffer.concat([heard, bytes])
@@ -98,7 +135,7 @@ function hearGreeting(caller: Socket, onStore: (storeId: number) => void): void 
     if (frame.next() !== 'frame') return
     caller.off('data', hear)
     const hello = new FrameDecoder().decodeHello(frame)
-    if (hello.ok && hello.value.role === 'store') onStore(hello.value.nodeId)
+    if (hello.ok && hello.value.role !== 'client') onNode(hello.value.nodeId)
   }
   caller.on('data', hear)
 }

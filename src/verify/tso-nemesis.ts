@@ -5,7 +5,7 @@ import { isPaused } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
-export const tsoFaultKinds = ['kill', 'clock', 'pause', 'transfer', 'kill-all'] as const
+export const tsoFaultKinds = ['kill', 'clock', 'pause', 'transfer', 'kill-all', 'partition'] as const
 export type TsoFaultKind = (typeof tsoFaultKinds)[number]
 
 export interface TsoFault {
@@ -32,7 +32,7 @@ const clockShim = `
 
 export const settableClocks = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(clockShim)}` }
 
-/** Strikes the leader of a PD whose members run with `settableClocks`, one fault at a time, and heals it when timestamps are back. */
+/** Strikes the leader of a PD whose members have relays and `settableClocks`, one fault at a time, until timestamps are back. */
 export class TsoNemesis {
   constructor(readonly cluster: ProcessCluster, readonly pd: PdClient, readonly random: () => number) {}
 
@@ -55,8 +55,9 @@ export class TsoNemesis {
     const bit = await this.#strike(kind, leader)
     await waitFor(`a timestamp after ${kind}`, patienceMs, () => pd.tso(1))
     const backMs = Math.round(performance.now() - struckAtMs)
-    // A paused leader wakes to requests that came after its successor had begun.
-    if (kind === 'pause') await sleep(200)
+    // A paused leader wakes to requests that came after its successor had begun; one that is cut off gets them meanwhile.
+    if (kind === 'pause' || kind === 'partition') await sleep(200)
+    cluster.relays.heal()
     cluster.resume(leader)
     cluster.launch(leader)
     return { kind, leader: `pd-${leader.index}`, bit, backMs }
@@ -69,6 +70,7 @@ export class TsoNemesis {
       case 'pause':
         cluster.pause(leader)
         return await waitFor('the pause', patienceMs, () => isPaused(leader) || undefined)
+      case 'partition': return await this.#isolate(leader)
       case 'clock': return (await Promise.all(cluster.members.map(node => this.#setClock(node)))).every(Boolean)
       case 'transfer': {
         const { memberId } = this.#pick((await pd.getMembers()).filter(member => !member.isLeader))
@@ -80,6 +82,17 @@ export class TsoNemesis {
         return killed.every(Boolean)
       }
     }
+  }
+
+  /** From the other members, until one of them leads. Clients still reach it. */
+  async #isolate(leader: NodeProcess): Promise<boolean> {
+    const { cluster, pd } = this
+    const { memberId, peerUrls } = await waitFor('the members of PD', patienceMs, async () =>
+      (await pd.getMembers()).find(member => member.name === `pd-${leader.index}`))
+    cluster.relays.isolate({ address: new URL(peerUrls[0]!).host, nodeId: memberId })
+    await waitFor('bytes that are held up', patienceMs, () => cluster.relays.hasBitten || undefined)
+    return await waitFor('another leader of PD', patienceMs, async () =>
+      (await pd.getMembers()).some(member => member.isLeader && member.memberId !== memberId) || undefined)
   }
 
   async #setClock({ child }: NodeProcess): Promise<boolean> {

@@ -15,7 +15,7 @@ import type { Judgement } from './verdict.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
 export interface TsoRunOptions {
-  /** Of three members or more, with `settableClocks`. */
+  /** Of three members or more, with relays and `settableClocks`. */
   readonly cluster: ProcessCluster
   /** Faults, each kind in turn. */
   readonly rounds: number
@@ -36,7 +36,7 @@ const callers = 4
 /** Timestamps that are given between two faults, at least. */
 const okPerRound = 200
 
-/** Timestamps while PD's leader is killed, paused and changed and all clocks jump: through clients, and from each member directly. */
+/** Timestamps while PD's leader is killed, paused, cut off and changed and all clocks jump: through clients, and from each member. */
 export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgress }: TsoRunOptions): Promise<TsoRun> {
   const addresses = cluster.members.map(member => member.address)
   const connections = Array.from({ length: callers }, () => connectTo(addresses, operationMsMax))

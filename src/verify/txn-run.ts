@@ -1,4 +1,4 @@
-import { connectTo, waitReplicated, waitServing } from './cluster-access.js'
+import { connectTo, replicas, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import { checkBank } from './isolation/bank.js'
 import { checkExactReads } from './isolation/exact-reads.js'
@@ -78,7 +78,7 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
   const state = { isOver: false }
   try {
     await waitServing(connection, patienceMs)
-    if (options.cluster !== undefined) await waitReplicated(connection, options.cluster.stores.length, patienceMs)
+    if (options.cluster !== undefined) await waitReplicated(connection, replicas, patienceMs)
     if (workload instanceof BankWorkload) {
       await waitFor('an open bank', patienceMs, async () => await workload.open(source(0)) ? true : undefined)
     }

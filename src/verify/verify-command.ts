@@ -1,14 +1,16 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { InvalidArgumentError } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
+import { replicas } from './cluster-access.js'
+import { Hosts, HostsError, runInOwnNetwork } from './hosts.js'
 import { checkTransactions } from './isolation/any-history.js'
 import type { Finding } from './isolation/history.js'
 import { KillRoundsRun } from './kill-rounds.js'
 import { HistoryError, parseRegisterHistory } from './linearizability/operations.js'
 import { checkRegister } from './linearizability/register.js'
-import { faultKinds } from './nemesis.js'
+import { cutKinds, faultKinds, isAmong, relayFaultKinds } from './nemesis.js'
 import type { FaultKind, FaultReport } from './nemesis.js'
 import { ProcessCluster } from './process-cluster.js'
 import type { ProcessClusterOptions } from './process-cluster.js'
@@ -38,6 +40,12 @@ interface RegisterFlags extends CommonFlags {
   readonly keys: number
   readonly faults?: readonly FaultKind[]
   readonly transactions?: boolean
+  readonly hosts?: Hosts
+}
+
+interface HostsFlags extends RegisterFlags {
+  readonly workload: 'register' | 'append' | 'bank' | 'skew'
+  readonly inOwnNetwork?: boolean
 }
 
 interface KillFlags extends CommonFlags {
@@ -57,7 +65,9 @@ Examples:
   karst verify bank --faults none                           transactions that move money: none comes or goes
   karst verify skew --faults all                            write skew is seen, as snapshot isolation allows; long forks are not
   karst verify timestamps --faults kill-pd                  timestamps of PD only ever rise
-  karst verify tso --rounds 200                             the same of three members: kills, pauses, transfers, clock jumps
+  karst verify tso --rounds 200                             the same of three members: kills, pauses, partitions, clock jumps
+  karst verify bank --faults split,merge,move,loss          regions that change, on a bad network
+  karst verify hosts --workload append                      a network namespace for each node, and one-way cuts
   karst verify kills --rounds 1000                          SIGKILL under load; no acknowledged write may be lost
   karst verify check --history run.jsonl                    judge a history again
 
@@ -70,6 +80,9 @@ const defaultTargets: readonly FaultKind[] = ['kill', 'kill-leader', 'kill-all']
 const okPerSecondMin = 20
 /** A transaction is up to ten requests, and others stand in its way. */
 const txnsPerSecondMin = 5
+
+/** With it `verify hosts` starts itself again. */
+const inOwnNetwork = '--in-own-network'
 
 /** `karst verify` */
 export function register(program: Command): void {
@@ -91,13 +104,18 @@ export function register(program: Command): void {
   timed(verify.command('timestamps')
     .description('timestamps of PD: each is given once, and above all that were given before it was asked for'), ['kill-pd'], 32)
     .action(async (flags: RegisterFlags) => { process.exitCode = await timestampsCommand(flags) })
-  common(verify.command('tso').description('timestamps of three members of PD whose leader is killed and paused, and whose clocks jump'))
+  workload(verify.command('hosts').description('a workload with each node in a network namespace of its own, under one-way cuts (Linux)'),
+    cutKinds, 16, 64, [...cutKinds, ...faultKinds.filter(kind => !isAmong(relayFaultKinds, kind))])
+    .addOption(new Option('--workload <name>', 'as that command').choices(['register', 'append', 'bank', 'skew']).default('register'))
+    .addOption(new Option(inOwnNetwork).hideHelp())
+    .action(async (flags: HostsFlags) => { process.exitCode = await hostsCommand(flags) })
+  common(verify.command('tso').description('timestamps of three members of PD whose leader is killed, paused and cut off; clocks jump'))
     .option('--rounds <n>', `faults: ${tsoFaultKinds.join(', ')} in turn`, wholeNumber(tsoFaultKinds.length, 1_000), 10)
     .action(async (flags: CommonFlags & { rounds: number }) => { process.exitCode = await tsoCommand(flags) })
   common(verify.command('kills')
     .description('SIGKILL under load, again and again: acknowledged writes survive, registers stay linearizable'))
     .option('--rounds <n>', 'kills', wholeNumber(1, 1_000_000), 100)
-    .option('--targets <kinds>', 'in turn', faultList, defaultTargets)
+    .option('--targets <kinds>', 'in turn', faultList(faultKinds.filter(kind => kind !== 'move')), defaultTargets)
     .option('--writers <n>', 'writes in flight', wholeNumber(1, 1_000), 8)
     .action(async (flags: KillFlags) => { process.exitCode = await killsCommand(flags) })
   verify.command('check').description('judge a history of registers, lists or a bank (JSON lines)')
@@ -107,16 +125,18 @@ export function register(program: Command): void {
     .action((flags: { history: string; order: 'byTime' | 'byIndex'; json?: boolean }) => { process.exitCode = checkCommand(flags) })
 }
 
-const workload = (command: Command, faults: readonly FaultKind[], clients = 8, keys = 8): Command => timed(command, faults, clients)
-  .option('--keys <n>', 'keys', wholeNumber(1, 10_000), keys)
+const workload = (command: Command, faults: readonly FaultKind[], clients = 8, keys = 8, kinds?: readonly FaultKind[]): Command =>
+  timed(command, faults, clients, kinds).option('--keys <n>', 'keys', wholeNumber(1, 10_000), keys)
 
-const timed = (command: Command, faults: readonly FaultKind[], clients: number): Command => common(command)
+const timed = (
+  command: Command, faults: readonly FaultKind[], clients: number, kinds: readonly FaultKind[] = faultKinds,
+): Command => common(command)
   .option('--pd <addresses>', 'an existing cluster instead of own processes', addresses)
   .option('--seconds <n>', 'how long', wholeNumber(1, 86_400), 20)
   .option('--rounds <n>', 'end after so many faults', wholeNumber(1, 1_000_000))
   .option('--every <ms>', 'from one fault to the next (default: drawn)', wholeNumber(1, 3_600_000))
   .option('--clients <n>', 'clients, each with one operation at a time', wholeNumber(1, 1_000), clients)
-  .option('--faults <kinds>', `of ${faultKinds.join(', ')}; all or none (default: ${faults.join(',')})`, faultList)
+  .option('--faults <kinds>', `of ${kinds.join(', ')}; all or none (default: ${faults.join(',')})`, faultList(kinds))
 
 function common(command: Command): Command {
   return command
@@ -169,11 +189,27 @@ async function tsoCommand(flags: CommonFlags & { readonly rounds: number }): Pro
   const seed = flags.seed ?? freshSeed()
   const run = await withCluster(flags, true, cluster => runTsoCheck({
     cluster: cluster!, rounds: flags.rounds, seed, historyPath: flags.history, ...progress(flags),
-  }), { stores: 0, members: 3, environment: settableClocks })
+  }), { stores: 0, members: 3, hasRelays: true, environment: settableClocks })
   return conclude('tso', run, flags, seed, run, [
     `timestamps   ${run.operations.ok} given`,
     ...run.back.map(one => `${one.kind.padEnd(12)} ${one.count} times; back after median ${one.medianMs} ms, max ${one.maxMs} ms`),
   ])
+}
+
+async function hostsCommand(flags: HostsFlags): Promise<number> {
+  if (flags.pd !== undefined) return refuse('hosts are for own processes: leave --pd away', flags)
+  let hosts: Hosts | undefined
+  try {
+    if (flags.inOwnNetwork !== true) return await runInOwnNetwork([...process.execArgv, ...process.argv.slice(1), inOwnNetwork])
+    hosts = new Hosts()
+    const onHosts = { faults: cutKinds, ...flags, hosts }
+    return await (flags.workload === 'register' ? registerCommand(onHosts) : txnCommand(flags.workload, onHosts))
+  } catch (error) {
+    if (!(error instanceof HostsError)) throw error
+    return refuse(error.message, flags)
+  } finally {
+    hosts?.close()
+  }
 }
 
 const needsOwn = '--faults needs own processes: leave --pd away, or the faults'
@@ -235,22 +271,24 @@ function concludeTransactions(findings: readonly Finding[], flags: { readonly hi
   return findings.length === 0 ? 0 : 1
 }
 
-/** Old versions go while the histories are made. */
+/** Old versions go while the histories are made, and replicas move as often as they are asked to. */
 const collecting = {
   flags: ['--set', 'gc.check-interval=500ms', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms'],
-  pdFlags: ['--set', 'gc.life-time=5s'],
+  pdFlags: ['--set', 'gc.life-time=5s', '--set', 'schedule.store-limit=600'],
 }
 
-/** PD has somebody to fail over to where its death is asked for, and stores stand behind relays where they are to be cut off. */
-const shapeFor = ({ faults = [], targets = [] }: Partial<RegisterFlags & KillFlags>): Partial<ProcessClusterOptions> =>
-  ({ members: faults.includes('kill-pd') ? 3 : 1, hasRelays: [...faults, ...targets].some(kind => kind.startsWith('partition')) })
+/** What the faults need: a member for PD to fail over to, a store to move to, relays. */
+const shapeFor = ({ faults = [], targets = [], hosts }: Partial<RegisterFlags & KillFlags>): Omit<ProcessClusterOptions, 'folder'> => ({
+  members: faults.some(kind => kind.endsWith('-pd')) ? 3 : 1, stores: faults.includes('move') ? replicas + 1 : replicas, hosts,
+  hasRelays: [...faults, ...targets].some(kind => isAmong(relayFaultKinds, kind)),
+})
 
 async function withCluster<T>(
   flags: CommonFlags, isOwn: boolean, run: (cluster: ProcessCluster | undefined) => Promise<T>, shape?: Partial<ProcessClusterOptions>,
 ): Promise<T> {
   if (!isOwn) return await run(undefined)
   const folder = flags.folder ?? mkdtempSync(join(tmpdir(), 'karst-verify-'))
-  const cluster = await ProcessCluster.start({ folder, stores: 3, ...shapeFor(flags), ...collecting, ...shape })
+  const cluster = await ProcessCluster.start({ folder, ...shapeFor(flags), ...collecting, ...shape })
   const isKept = flags.keep === true || flags.folder !== undefined
   let isGood = false
   try {
@@ -265,7 +303,7 @@ async function withCluster<T>(
 }
 
 function conclude(what: string, run: Judgement, flags: CommonFlags, seed: number, facts: object, lines: readonly string[]): number {
-  const replay = `karst verify ${what} ${replayFlags(seed)}`
+  const replay = `karst verify ${replayFlags(seed)}`
   const { verdict, reasons } = run
   if (flags.json === true) printJson({ ...facts, verdict, reasons, seed, replay, ...(flags.history && { history: flags.history }) })
   else {
@@ -281,7 +319,8 @@ function conclude(what: string, run: Judgement, flags: CommonFlags, seed: number
 
 /** The command line as it was, with the seed that was drawn. */
 function replayFlags(seed: number): string {
-  const given = process.argv.slice(4).filter((arg, at, all) => !arg.startsWith('--seed') && all[at - 1] !== '--seed')
+  const given = process.argv.slice(3)
+    .filter((arg, at, all) => arg !== inOwnNetwork && !arg.startsWith('--seed') && all[at - 1] !== '--seed')
   return [...given, '--seed', String(seed)].join(' ')
 }
 
@@ -317,12 +356,12 @@ function addresses(text: string): readonly string[] {
   return list
 }
 
-function faultList(text: string): readonly FaultKind[] {
+const faultList = (kinds: readonly FaultKind[]) => (text: string): readonly FaultKind[] => {
   if (text === 'none') return []
-  if (text === 'all') return faultKinds
+  if (text === 'all') return kinds
   return text.split(',').map(word => {
-    const kind = faultKinds.find(one => one === word.trim())
-    if (kind === undefined) throw new InvalidArgumentError(`no fault "${word}"; there are ${faultKinds.join(', ')}.`)
+    const kind = kinds.find(one => one === word.trim())
+    if (kind === undefined) throw new InvalidArgumentError(`no fault "${word}"; there are ${kinds.join(', ')}.`)
     return kind
   })
 }

@@ -17,7 +17,7 @@ t.test('a leader that is cut off steps down, the others go on, and it catches up
   await waitCaughtUp(cluster, connection, patienceMs)
   await waitServing(connection, patienceMs, 'before')
   const old = await waitFor('a leader', patienceMs, () => leaderNode(cluster, connection, 'key'))
-  cluster.relays.isolate({ address: old.address, storeId: (await storeIdOf(connection, old))! })
+  cluster.relays.isolate({ address: old.address, nodeId: (await storeIdOf(connection, old))! })
   await waitServing(connection, patienceMs, 'during')
   const [behind] = await waitFor('that it steps down', patienceMs, async () => {
     const peers = await peersOn(connection, old, 0)

@@ -109,7 +109,7 @@ t.test('register with own processes and faults', async t => {
 })
 
 t.test('tso: each fault bites, and timestamps only rise', async t => {
-  const { code, out } = await karst('tso', '--rounds', '5', '--seed', '5', '--json')
-  t.match(JSON.parse(out), { verdict: 'passed', faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all'].map(kind => ({ kind, bit: true })) })
+  const { code, out } = await karst('tso', '--rounds', '6', '--seed', '5', '--json')
+  t.match(JSON.parse(out), { verdict: 'passed', faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all', 'partition'].map(kind => ({ kind, bit: true })) })
   t.equal(code, 0)
 })
