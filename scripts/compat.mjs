@@ -1,10 +1,11 @@
 #!/usr/bin/env node
 // Programs on the clients of others, against a cluster of this working tree:
-//   npm run compat -- client-go [--api 1] [--faults] [-run REGEXP] [-seconds N]
-//   npm run compat -- client-rust [--faults] [NAME …]
-//   npm run compat -- go-ycsb [--workload a…f] [-p KEY=VALUE]
+//   npm run compat -- client-go [--api 1] [--faults] [--moves] [-run REGEXP] [-seconds N]
+//   npm run compat -- client-rust [--faults] [--moves] [NAME …]
+//   npm run compat -- go-ycsb [--faults] [--moves] [--workload a…f] [-p KEY=VALUE]
 // It builds the program, starts a playground on free ports, runs every case, and ends with the program's exit code.
 // --faults: three members of PD; a store is killed every 10 s, PD's leader after 5 s and then once a minute; each is started again 3 s later.
+// --moves: four stores; regions split, merge, move and change leaders all the time. A run that has not seen each of these fails.
 // --api 1: on clusters without keyspaces, of 20 regions each, one for raw keys and one for transactions.
 import { execFile, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -15,12 +16,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { fail, judges } from './compat-judges.mjs'
+import { keepMoving, movingSettings } from './compat-moves.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 
-async function startPlayground(folder, members, settings) {
+async function startPlayground(folder, { members, stores: storeCount, settings }) {
   const args = ['playground', '--pd', String(members), '--pd-port', '0', '--data-dir', join(folder, 'data'), '--json',
-    ...settings.flatMap(one => ['--set', one])]
+    '--stores', String(storeCount), ...settings.flatMap(one => ['--set', one])]
   const playground = spawn(process.execPath, [join(root, 'bin', 'karst.mjs'), ...args], { stdio: ['ignore', 'pipe', members > 1 ? 'ignore' : 'inherit'] })
   const gone = new Promise(resolve => { playground.once('exit', resolve) })
   for await (const line of createInterface({ input: playground.stdout })) {
@@ -114,12 +116,15 @@ async function runWithRetries(one, playground) {
 }
 
 /** @returns the exit code of the first run that failed, or 0 */
-async function judgeOn({ settings = [], prepare = () => {}, runs }, withFaults) {
+async function judgeOn({ settings = [], prepare = () => {}, runs }, { withFaults, withMoves }) {
   const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))
   const remove = () => { rmSync(folder, { recursive: true, force: true }) }
   process.once('exit', remove)
-  const playground = await startPlayground(folder, withFaults ? 3 : 1, settings)
+  const playground = await startPlayground(folder, {
+    members: withFaults ? 3 : 1, stores: withMoves ? 4 : 3, settings: [...settings, ...(withMoves ? movingSettings : [])],
+  })
   await prepare(playground.gateway)
+  const endMoves = withMoves ? await keepMoving(playground) : () => true
   const endFaults = withFaults ? killInTurn(playground) : () => {}
   let code = 0
   for (const one of runs(playground.gateway)) {
@@ -128,6 +133,10 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, withFaults) 
     code ||= own
     if (isInterrupted) break
   }
+  if (!await endMoves()) {
+    console.log('# void: the run was too short for each kind of change')
+    code ||= 1
+  }
   await endFaults()
   await playground.stop()
   remove()
@@ -135,9 +144,10 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, withFaults) 
 }
 
 function optionsOf(given) {
-  const options = { withFaults: false, api: '2', workload: undefined, args: [] }
+  const options = { withFaults: false, withMoves: false, api: '2', workload: undefined, args: [] }
   for (let at = 0; at < given.length; at++) {
     if (given[at] === '--faults') options.withFaults = true
+    else if (given[at] === '--moves') options.withMoves = true
     else if (given[at] === '--api') options.api = given[++at]
     else if (given[at] === '--workload') options.workload = given[++at]
     else options.args.push(given[at])
@@ -155,7 +165,7 @@ const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))
 process.once('exit', () => { rmSync(folder, { recursive: true, force: true }) })
 let code = 0
 for (const cluster of judge.clusters(judge.build(folder), options)) {
-  code = await judgeOn(cluster, options.withFaults)
+  code = await judgeOn(cluster, options)
   if (code !== 0) break
 }
 process.exit(code)
