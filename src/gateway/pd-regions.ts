@@ -1,4 +1,5 @@
 import { status } from '@grpc/grpc-js'
+import { ignore } from '../common/assert.js'
 import { compareBytes } from '../common/bytes.js'
 import type { RegionId } from '../common/ids.js'
 import type { PdClient } from '../pd/api.js'
@@ -36,6 +37,15 @@ function storeOut({ storeId, address, statusAddress, labels, state, startedAtWal
   }
 }
 
+/** That a store is still being filled is known to the schedulers alone. */
+async function storesOut(pd: PdClient): Promise<readonly Sent<metapb.Store>[]> {
+  const [stores, scheduling] = await Promise.all([pd.getStores(), pd.getScheduling().catch((error: unknown) => {
+    ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
+  })])
+  const preparing = new Set(scheduling?.stores.filter(({ state }) => state === 'preparing').map(({ storeId }) => storeId))
+  return stores.map(store => ({ ...storeOut(store), ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }) }))
+}
+
 const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({ region: regionOut(region), leader: leader && peerOut(leader) })
 
 const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetRegionResponse> =>
@@ -43,12 +53,13 @@ const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetReg
 
 export const regionQueries = (pd: PdClient): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
-    const store = (await pd.getStores()).find(one => BigInt(one.storeId) === storeId)
+    const store = (await storesOut(pd)).find(one => one.id === storeId)
     // Clients look for these words to learn that a store is gone for good.
     if (store === undefined) throw new CallError(status.UNKNOWN, `invalid store ID ${storeId}, not found`)
-    return { header, store: storeOut(store) }
+    return { header, store }
   }),
-  GetAllStores: pdCall(pd, async (_request, header) => ({ header, stores: (await pd.getStores()).map(storeOut) })),
+  GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) =>
+    ({ header, stores: (await storesOut(pd)).filter(({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone) })),
   GetRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await pd.getRegion(regionKey))),
   GetPrevRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await previousRegion(pd, regionKey))),
   GetRegionByID: pdCall(pd, async ({ regionId }, header) =>

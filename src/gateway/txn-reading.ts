@@ -3,6 +3,7 @@ import type { Ts } from '../common/ids.js'
 import type { KeyError, LockInfo } from '../common/key-error.js'
 import { limits } from '../common/limits.js'
 import type { Isolation, ReadAt } from '../mvcc/read.js'
+import { describeKeyError } from '../mvcc/text.js'
 import type { Responses } from '../wire/messages.js'
 import { IsolationLevel } from './generated/kvrpcpb.js'
 import type * as kvrpcpb from './generated/kvrpcpb.js'
@@ -10,11 +11,11 @@ import type { TikvService } from './generated/tikvpb.js'
 import type { Caller, UnaryCalls } from './grpc-server.js'
 import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from './proto-codec.js'
-import { answered, checkAnswerBytes, inKeyError } from './store-calls.js'
+import { answered, checkAnswerBytes, inKeyError, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys } from './txn-keys.js'
 
-type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet'>
+type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 
 const isolations = new Map<number, Isolation>([
@@ -47,7 +48,26 @@ export const readCommands = (calls: StoreCalls): Reads => ({
   KvScan: answered(inKeyError, (request, caller) => scan(calls, request, caller)),
   KvScanLock: answered(inKeyError, (request, caller) => scanLock(calls, request, caller)),
   KvBufferBatchGet: answered(inKeyError, (request, caller) => bufferGet(calls, request, caller)),
+  ReadIndex: answered(inRegionError, (request, caller) => readIndex(calls, request, caller)),
 })
+
+/** Each is looked for among the locks in memory, in one turn. */
+const readIndexRangesMax = 1_024
+
+/** What a follower asks its leader, so only a leader answers, whatever the context says of replicas. */
+async function readIndex(
+  calls: StoreCalls, { context, startTs, ranges }: kvrpcpb.ReadIndexRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.ReadIndexResponse>> {
+  if (ranges.length > readIndexRangesMax) return inRegionError(`a read index is for at most ${readIndexRangesMax} ranges`)
+  const at = readAt(context, startTs)
+  const inRanges = ranges.map(({ startKey, endKey }) => ({ at, keys: [boundOf(startKey), boundOf(endKey)], isRange: true }))
+  // Without ranges the timestamp still counts as read.
+  const reads = startTs === 0n ? [] : [{ at, keys: [], isRange: false }, ...inRanges]
+  const { index, blocked } = await calls.ask('KvReadIndex', { context: { ...calls.contextOf(context), extras: undefined }, reads }, caller)
+  const error = blocked[0]?.errors[0]
+  if (error === undefined) return { readIndex: BigInt(index) }
+  return error.kind === 'Locked' ? { locked: lockOut(error.lock) } : inRegionError(describeKeyError(error))
+}
 
 async function bufferGet(
   calls: StoreCalls, { context: asked, keys, version }: kvrpcpb.BufferBatchGetRequest, caller: Caller,

@@ -4,17 +4,21 @@ import type { Env } from '../../src/common/env.js'
 import { isRegionError, regionErrorKinds } from '../../src/common/errors.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { peerId, regionId, storeId, ts } from '../../src/common/ids.js'
+import type { KeyError } from '../../src/common/key-error.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { err, ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/rows.js'
 import type * as errorpb from '../../src/gateway/generated/errorpb.js'
 import { CommandPri } from '../../src/gateway/generated/kvrpcpb.js'
+import { NodeState } from '../../src/gateway/generated/metapb.js'
+import { regionQueries } from '../../src/gateway/pd-regions.js'
 import { codecOf } from '../../src/gateway/proto-codec.js'
 import { rawCommands } from '../../src/gateway/raw-commands.js'
 import { regionErrorOut } from '../../src/gateway/region-errors.js'
 import { bounded } from '../../src/gateway/store-door.js'
 import { StoreCalls } from '../../src/gateway/store-calls.js'
 import { readCommands } from '../../src/gateway/txn-reading.js'
+import type { PdClient } from '../../src/pd/api.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { noExtras } from '../../src/wire/context.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
@@ -194,3 +198,32 @@ t.test('each refusal has its place', async t => {
   await t.rejects(answer({ kind: 'Undetermined', reason: 'lost' }), /the outcome is not known: lost/)
 })
 
+
+t.test('a read index is asked of the leader, and a lock in its memory is answered instead', async t => {
+  const locked = { kind: 'Locked', lock: { key: key('x', 'b'), lockType: 'Put' } } as unknown as KeyError
+  const { ReadIndex } = readCommands(callsOn({
+    KvReadIndex: ({ context: { extras }, reads }, respond) => {
+      t.equal(extras, undefined)
+      respond(ok({ index: 12, blocked: reads.flatMap(({ isRange }, at) => isRange ? [{ at, errors: [locked] }] : []) }))
+    },
+  }))
+  const ask = (count: number): Promise<unknown> => ReadIndex({
+    context: { ...context, replicaRead: true }, startTs: 9n,
+    ranges: Array.from({ length: count }, () => ({ startKey: key('x', 'a'), endKey: key('x', 'c') })),
+  }, caller)
+  t.same(await ask(0), { readIndex: 12n })
+  t.match(await ask(1), { locked: { key: key('x', 'b') }, readIndex: undefined })
+  t.match(await ask(2_000), { regionError: { message: /at most 1024 ranges/ } })
+})
+
+t.test('stores are preparing, serving, removing or removed, and the removed are left out on request', async t => {
+  const { GetAllStores } = regionQueries({
+    clusterId: 5n,
+    getStores: async () => ['up', 'up', 'offline', 'tombstone'].map((state, at) => ({ storeId: at + 1, state, labels: {}, startedAtWallMs: 0 })),
+    getScheduling: async () => ({ stores: [{ storeId: 1, state: 'preparing' }, { storeId: 2, state: 'serving' }] }),
+  } as unknown as PdClient)
+  const states = async (excludeTombstoneStores: boolean): Promise<unknown> =>
+    (await GetAllStores({ header: undefined, excludeTombstoneStores }, caller)).stores?.map(store => store.nodeState)
+  t.same(await states(false), [NodeState.Preparing, NodeState.Serving, NodeState.Removing, NodeState.Removed])
+  t.same(await states(true), [NodeState.Preparing, NodeState.Serving, NodeState.Removing])
+})

@@ -35,6 +35,15 @@ t.test('members and stores have the addresses of their doors, and these are well
   t.same((await pd.call('GetClusterInfo', {})).serviceModes, [1])
 })
 
+t.test('a read index is behind what was written before it', async t => {
+  const context = await contextOf(raw('index'))
+  const index = async (): Promise<bigint> => (await tikv.call('ReadIndex', { context, startTs: await timestamp() })).readIndex
+  const before = await index()
+  await tikv.call('RawPut', { context, key: raw('index'), value: raw('index') })
+  await tikv.call('RawDelete', { context, key: raw('index') })
+  t.ok(await index() > before)
+})
+
 t.test('PD has its pages at the same port; a store has none', async t => {
   const page = async (path: string): Promise<Record<string, unknown>> =>
     await (await fetch(`http://${door}/pd/api/v1/${path}`)).json() as Record<string, unknown>

@@ -605,6 +605,18 @@ export interface RawChecksumResponse {
   readonly totalBytes: bigint
 }
 
+export interface ReadIndexRequest {
+  readonly context: Context | undefined
+  readonly startTs: bigint
+  readonly ranges: readonly KeyRange[]
+}
+
+export interface ReadIndexResponse {
+  readonly regionError: errorpb.Error | undefined
+  readonly readIndex: bigint
+  readonly locked: LockInfo | undefined
+}
+
 export interface SplitRegionRequest {
   readonly context: Context | undefined
   readonly splitKey: Uint8Array

@@ -35,6 +35,7 @@ export interface TikvService {
   RawChecksum: { readonly request: kvrpcpb.RawChecksumRequest; readonly response: kvrpcpb.RawChecksumResponse; readonly isStream: false }
   RawCompareAndSwap: { readonly request: kvrpcpb.RawCASRequest; readonly response: kvrpcpb.RawCASResponse; readonly isStream: false }
   SplitRegion: { readonly request: kvrpcpb.SplitRegionRequest; readonly response: kvrpcpb.SplitRegionResponse; readonly isStream: false }
+  ReadIndex: { readonly request: kvrpcpb.ReadIndexRequest; readonly response: kvrpcpb.ReadIndexResponse; readonly isStream: false }
   GetHealthFeedback: { readonly request: kvrpcpb.GetHealthFeedbackRequest; readonly response: kvrpcpb.GetHealthFeedbackResponse; readonly isStream: false }
   GetStoreSafeTS: { readonly request: kvrpcpb.StoreSafeTSRequest; readonly response: kvrpcpb.StoreSafeTSResponse; readonly isStream: false }
   BatchCommands: { readonly request: BatchCommandsRequest; readonly response: BatchCommandsResponse; readonly isStream: true }
