@@ -308,6 +308,10 @@ export interface RaftLog {
   term(regionId: RegionId, index: LogIndex): Term | undefined
   /** [low, high): at least one entry, then while they fit into bytesMax. All must be present. */
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[]
+  /** Of a region that has a log: from this index on `entries` reads no file. */
+  firstCached(regionId: RegionId): LogIndex
+  /** Keeps consecutive entries in memory as if they were new, if they are still the log's and reach up to `firstCached`. */
+  cache(regionId: RegionId, entries: readonly Entry[]): void
   /** Regions whose entries keep the oldest segments alive, oldest first: for log GC. */
   oldestRegions(limit: number): readonly RegionId[]
   readonly space: LogSpace

@@ -1,5 +1,6 @@
 import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
+import { logIndex } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry } from '../raft/types.js'
 import type { LogBatch, LogSpace, LogStateKind, RaftLog, RegionLog } from './api.js'
@@ -110,6 +111,10 @@ export class MemRaftLog implements RaftLog {
     this.#visible.takeCached(regionId, low, high, bytesMax, entries, 0)
     return entries
   }
+
+  /** All entries are in memory. */
+  firstCached(regionId: RegionId): LogIndex { return logIndex((this.region(regionId)?.truncatedIndex ?? 0) + 1) }
+  cache(): void {}
 
   oldestRegions(limit: number): readonly RegionId[] { return this.#visibleSpace.oldestRegions(limit) }
   get space(): LogSpace { return this.#visibleSpace.figures }

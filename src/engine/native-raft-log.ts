@@ -1,5 +1,6 @@
 import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
+import { logIndex } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry } from '../raft/types.js'
 import type { LogBatch, LogSpace, LogStateKind, RaftLog, RegionLog } from './api.js'
@@ -136,6 +137,9 @@ export class NativeRaftLog implements RaftLog {
     this.#index.takeCached(regionId, low + entries.length, high, bytesMax, entries, bytes)
     return entries
   }
+
+  firstCached(regionId: RegionId): LogIndex { return logIndex(this.#index.firstCached(regionId)) }
+  cache(regionId: RegionId, entries: readonly Entry[]): void { this.#index.cache(regionId, entries) }
 
   oldestRegions(limit: number): readonly RegionId[] {
     this.#assertOpen()

@@ -133,6 +133,24 @@ export class RegionIndex {
     return region.lastIndex + 1 - (region.cached.length - region.head)
   }
 
+  /** See RaftLog.cache. */
+  cache(regionId: RegionId, entries: readonly Entry[]): void {
+    const region = this.#regions.get(regionId)
+    if (region === undefined) return
+    const end = this.firstCached(regionId)
+    const older = entries.filter(({ index }) => index > region.truncatedIndex && index < end)
+    if (older.at(-1)?.index !== end - 1 || older.some(({ index, term }) => this.term(regionId, index) !== term)) return
+    region.cached = [...older, ...region.cached.slice(region.head)]
+    region.head = 0
+    for (const { data } of older) this.#cachedBytes += data.length + entryOverheadBytes
+    this.#cachedEntries += older.length
+    // The region goes to the end of the queue: the eviction of any earlier append would take these entries with it.
+    this.#appended = this.#appended.filter((one, at) => at >= this.#appendedHead && one.regionId !== regionId)
+    this.#appendedHead = 0
+    this.#appended.push({ regionId, lastIndex: region.lastIndex })
+    this.#evict()
+  }
+
   assertHas(regionId: RegionId, low: number, high: number): void {
     const region = this.#regions.get(regionId)
     assert(region !== undefined && low > region.truncatedIndex && low < high && high <= region.lastIndex + 1,

@@ -11,7 +11,7 @@ export const storeRequests = [
   'KvGet', 'KvScan', 'KvPrewrite', 'KvPessimisticLock', 'KvPessimisticRollback', 'KvTxnHeartBeat', 'KvCheckTxnStatus',
   'KvCheckSecondaryLocks', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvScanLock', 'KvResolveLock', 'KvFlush', 'KvBufferGet', 'KvInspect',
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
-  'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Ping',
+  'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'WarmLog', 'Ping',
   'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'StoreVitals',
 ] as const satisfies readonly RpcName[]
 /** Between members of PD. */

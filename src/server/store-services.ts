@@ -32,6 +32,7 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns): RpcHandler
     TransferLeader: ({ context, toStoreId }, respond) => {
       store.transferLeader(context, toStoreId, error => { respond(error === undefined ? ok({}) : err(error)) })
     },
+    WarmLog: ({ regionId, fromIndex }, respond) => { store.warmLog(regionId, fromIndex, () => { respond(ok({})) }) },
     SurveyReplicas: store.salvage.survey,
     Salvage: store.salvage.carryOut,
     ListPeers: ({ regionId }, respond) => { respond(ok({ peers: store.peers(regionId) })) },

@@ -316,6 +316,8 @@ class WatchedLog implements RaftLog {
     this.#mustRead()
     return this.#inner.entries(regionId, low, high, bytesMax)
   }
+  firstCached(regionId: RegionId): LogIndex { return this.#inner.firstCached(regionId) }
+  cache(): void { this.#inner.cache() }
   oldestRegions(limit: number): readonly RegionId[] { return this.#inner.oldestRegions(limit) }
   get space(): LogSpace { return this.#inner.space }
   close(): Promise<void> { return this.#inner.close() }

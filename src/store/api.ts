@@ -373,6 +373,8 @@ export interface StoreApi extends RegionStore {
   onSafePoint(safePoint: Ts): void
   /** PD tells what every node of the cluster understands. */
   onFeatures(features: bigint): void
+  /** This replica is about to lead, and a follower lacks its entries from `fromIndex` on: they are read into memory, within a limit. */
+  warmLog(regionId: RegionId, fromIndex: number, done: () => void): void
   /** Incoming raft snapshot stream (handlers of the Snapshot* RPCs). */
   readonly snapshots: {
     begin(snapshotId: string, envelope: RaftEnvelope, totalBytes: number, done: (error: ServerError | undefined) => void): void

@@ -5,6 +5,7 @@ import { keepsVote, peerOnStore } from '../common/region.js'
 import type { PeerRef } from '../common/region.js'
 import type { RequestContext } from '../wire/messages.js'
 import { storeLimits } from './config.js'
+import { LogWarming } from './log-warming.js'
 import { transferMistake } from './operator-guard.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from './shared.js'
@@ -17,10 +18,12 @@ const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', rea
 export class HandOver {
   readonly #shared: StoreShared
   readonly #turn: Turn
+  readonly warming: LogWarming
 
   constructor(shared: StoreShared, turn: Turn) {
     this.#shared = shared
     this.#turn = turn
+    this.warming = new LogWarming(shared)
   }
 
   /** A replica that was not heard for longer does not count. */
@@ -53,8 +56,11 @@ export class HandOver {
     this.#shared.later(5, look)
   }
 
-  /** @returns false when it would only stop writes: the other is too far behind, or members are changing */
-  handOver(peer: Peer, to: PeerRef): boolean {
+  /**
+   * @param isUrgent  the target's log is not warmed first
+   * @returns false when it would only stop writes: the other is too far behind, or members are changing
+   */
+  handOver(peer: Peer, to: PeerRef, { isUrgent = false } = {}): boolean {
     const progress = peer.node.status().progress.get(to.peerId)
     const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
     if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
@@ -62,6 +68,12 @@ export class HandOver {
     if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
     if (peer.isPreparing) return true
     peer.isPreparing = true
+    const { term } = peer.node
+    const isWarming = !isUrgent && this.warming.ask(peer, to, this.silentMsMax, () => {
+      peer.isPreparing = false
+      if (peer.isLeader && !peer.isRemoved && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
+    })
+    if (isWarming) return true
     let isAccepted = true
     this.#shared.observers.before('transfer', peer, () => {
       peer.isPreparing = false
@@ -83,7 +95,7 @@ export class HandOver {
     const heirs = voters.filter(one => progress.get(one.peerId)?.recentActive === true && (orAny || isDamaged(one) === 0))
       .sort((left, right) => isDamaged(left) - isDamaged(right)
         || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0))
-    return heirs.find(heir => this.handOver(peer, heir))?.peerId
+    return heirs.find(heir => this.handOver(peer, heir, { isUrgent: true }))?.peerId
   }
 }
 

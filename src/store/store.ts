@@ -388,6 +388,10 @@ class Store implements StoreApi {
     this.#shared.guarded(() => { this.#handOver.transfer(context, to, done) })
   }
 
+  warmLog(id: RegionId, fromIndex: number, done: () => void): void {
+    this.#shared.guarded(() => { this.#handOver.warming.warm(id, fromIndex, done) })
+  }
+
   // --- raft ---------------------------------------------------------------------------------------------------------
 
   onRaft(envelope: RaftEnvelope): void {

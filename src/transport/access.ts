@@ -42,6 +42,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SplitRegion: anybody, TransferLeader: anybody, ListPeers: anybody, StoreVitals: anybody,
   CheckRegion: anybody, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
+  WarmLog: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SnapshotBegin: {
     ...stores, refuses: ({ envelope, snapshotId }, nodeId) =>
       hasNoId(nodeId) ?? isOther('a snapshot', envelope.from.storeId, nodeId) ?? isOthersSnapshot(snapshotId, nodeId),

@@ -291,6 +291,7 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   SnapshotBegin: { readonly regionId: RegionId; readonly envelope: RaftEnvelope; readonly snapshotId: string; readonly totalBytes: number }
   SnapshotChunk: { readonly snapshotId: string; readonly sequence: number; readonly rows: Uint8Array; readonly crc32c: number }
   SnapshotEnd: { readonly snapshotId: string; readonly chunks: number; readonly crc32c: number }
+  WarmLog: { readonly regionId: RegionId; readonly fromIndex: number }
   // PD
   GetMembers: Empty
   IsBootstrapped: Empty
@@ -361,6 +362,7 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
   SnapshotBegin: Empty
   SnapshotChunk: Empty
   SnapshotEnd: Empty
+  WarmLog: Empty
   /** `generation`: higher each time that PD was made anew from what the stores knew. */
   GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
   IsBootstrapped: { readonly bootstrapped: boolean }
@@ -460,7 +462,7 @@ export const FrameKind = {
   Hello: 1, Raft: 2, ProtocolError: 3, Cancel: 4, Proof: 5,
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
-  SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, SurveyStore: 48,
+  SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49,
   PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,
   GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,

@@ -368,3 +368,20 @@ function randomOp(random: ReturnType<typeof dice>, model: RaftLog, id: ReturnTyp
     ops.push(batch => batch.remove(id))
   }
 }
+
+void t.test('entries that are cached again push out those of others, unless they leave a gap or were replaced', async t => {
+  const subject = native(1 << 20, 25_000)
+  const log = subject.log()
+  const [one, other] = [region(1), region(2)]
+  await durable(log, batch => batch.entries(one, entries(1, 10, 1, 1_000)))
+  await durable(log, batch => batch.entries(one, entries(11, 12, 1, 1_000)))
+  await durable(log, batch => batch.entries(other, entries(1, 20, 1, 1_000)))
+  const before = describeLog(log)
+  log.cache(one, entries(3, 9, 1, 1_000))
+  log.cache(one, entries(3, 10, 2, 1_000))
+  t.same([log.firstCached(one), log.firstCached(other)], [11, 1])
+  log.cache(one, log.entries(one, at(3), at(12), Infinity))
+  t.same([log.firstCached(one), log.firstCached(other)], [3, 21])
+  t.equal(describeLog(log), before)
+  await subject.end()
+})

@@ -55,7 +55,7 @@ export interface Machine {
 
 /** Stores on virtual time, with links that can be cut and a PD that only hands out ids and operators. */
 export class StoreCluster implements Pick<StorePd, 'askSplit'> {
-  /** How each call of a raft snapshot fails when the store that has it is killed. */
+  /** How each call between stores fails when the store that has it is killed. */
   readonly #unanswered = new Map<() => void, StoreId>()
   readonly world: World
   readonly machines: Machine[]
@@ -176,7 +176,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     const send = <N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void => {
       const target = this.machines[to - 1]?.store
       const answer = (result: CallResult<N>): void => {
-        this.#unanswered.delete(lose)
+        if (!this.#unanswered.delete(lose)) return
         machine.env.setTimer(0.5, () => { done(result) })
       }
       const reply = (error: ServerError | undefined): void => {
@@ -184,8 +184,13 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
         answer({ answered: true, result })
       }
       const lose = (): void => { answer({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'cut' } }) }
-      if (target === undefined || this.isCut(machine.id, to) || this.world.nowMs < brokenUntilMs) return lose()
       this.#unanswered.set(lose, to)
+      if (target === undefined || this.isCut(machine.id, to) || this.world.nowMs < brokenUntilMs) return lose()
+      if (name === 'WarmLog') {
+        const { regionId: id, fromIndex } = request as Requests['WarmLog']
+        machine.env.setTimer(options.timeoutMs, lose)
+        return target.warmLog(id, fromIndex, () => { reply(undefined) })
+      }
       if (name === 'SnapshotBegin') this.snapshots++
       const asked = request as Requests['SnapshotBegin'] & Requests['SnapshotChunk'] & Requests['SnapshotEnd']
       if (name === 'SnapshotBegin') target.snapshots.begin(asked.snapshotId, asked.envelope, asked.totalBytes, reply)

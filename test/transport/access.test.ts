@@ -18,7 +18,7 @@ import { hello, secret } from './real.js'
 const names = Object.keys(requests) as RpcName[]
 const peersOnly: readonly RpcName[] = [
   'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Bootstrap', 'AllocId', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit', 'ReportSplit',
-  'ForwardHttp',
+  'ForwardHttp', 'WarmLog',
   'JoinMember', 'SurveyStore', 'ReportWaits', 'TellSafeTs', 'KvReadIndex', 'GreetMember', 'SyncRegions', 'GetDigest', 'SurveyReplicas', 'Salvage',
   'SyncHeat',
   'PollOperators',

@@ -132,6 +132,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SnapshotBegin: [{ regionId: regionId(7), envelope: envelopes[4]!, snapshotId: '7-90-1', totalBytes: 2 ** 40 }],
   SnapshotChunk: [{ snapshotId: '7-90-1', sequence: 3, rows: bytes(5_000, 5), crc32c: 0xffff_ffff }],
   SnapshotEnd: [{ snapshotId: '7-90-1', chunks: 4, crc32c: 1 }],
+  WarmLog: [{ regionId: regionId(7), fromIndex: 90 }],
   GetMembers: [{}],
   IsBootstrapped: [{}],
   Bootstrap: [{ store, region }, { store: bareStore, region: wholeRegion }],
@@ -212,6 +213,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SnapshotBegin: [{}],
   SnapshotChunk: [{}],
   SnapshotEnd: [{}],
+  WarmLog: [{}],
   GetMembers: [{ clusterId: 2n ** 64n - 1n, members: [
     { name: 'pd-1', memberId: 1, clientUrls: ['127.0.0.1:2379', 'b'], peerUrls: [], isLeader: true, role: 'voter' }], generation: 2 ** 52 },
   { clusterId: 0n, members: [], generation: 0 }],

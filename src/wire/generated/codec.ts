@@ -2318,6 +2318,21 @@ export function readSnapshotEndRequest(r: BodyReader, t: number): Requests['Snap
   }
 }
 
+export function writeWarmLogRequest(w: FrameWriter, v: Requests['WarmLog']): number {
+  const t = w.table(layouts.warmLogRequestLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.fromIndex)
+  return t
+}
+
+export function readWarmLogRequest(r: BodyReader, t: number): Requests['WarmLog'] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    fromIndex: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
 export function writeSurveyStoreRequest(w: FrameWriter, v: Requests['SurveyStore']): number {
   const t = w.table(layouts.surveyStoreRequestLayout)
   w.setU64(t + 4, v.generation)
@@ -3946,6 +3961,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     name: 'SnapshotEnd', kind: 42,
     requestLayout: layouts.snapshotEndRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeSnapshotEndRequest, readRequest: readSnapshotEndRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  WarmLog: {
+    name: 'WarmLog', kind: 43,
+    requestLayout: layouts.warmLogRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeWarmLogRequest, readRequest: readWarmLogRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   SurveyStore: {

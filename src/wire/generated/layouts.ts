@@ -1331,6 +1331,14 @@ export const snapshotEndRequestLayout: Layout = {
   ],
 }
 
+export const warmLogRequestLayout: Layout = {
+  name: 'WarmLogRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'fromIndex', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const surveyStoreRequestLayout: Layout = {
   name: 'SurveyStoreRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
   fields: [

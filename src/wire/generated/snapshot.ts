@@ -288,3 +288,64 @@ static deserialize(buffer: Uint8Array):SnapshotEndRequest {
   return SnapshotEndRequest.getRootAsSnapshotEndRequest(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class WarmLogRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):WarmLogRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsWarmLogRequest(bb:flatbuffers.ByteBuffer, obj?:WarmLogRequest):WarmLogRequest {
+  return (obj || new WarmLogRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsWarmLogRequest(bb:flatbuffers.ByteBuffer, obj?:WarmLogRequest):WarmLogRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new WarmLogRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+regionId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+fromIndex():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startWarmLogRequest(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
+  builder.addFieldInt64(0, regionId, BigInt('0'));
+}
+
+static addFromIndex(builder:flatbuffers.Builder, fromIndex:bigint) {
+  builder.addFieldInt64(1, fromIndex, BigInt('0'));
+}
+
+static endWarmLogRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createWarmLogRequest(builder:flatbuffers.Builder, regionId:bigint, fromIndex:bigint):flatbuffers.Offset {
+  WarmLogRequest.startWarmLogRequest(builder);
+  WarmLogRequest.addRegionId(builder, regionId);
+  WarmLogRequest.addFromIndex(builder, fromIndex);
+  return WarmLogRequest.endWarmLogRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):WarmLogRequest {
+  return WarmLogRequest.getRootAsWarmLogRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
