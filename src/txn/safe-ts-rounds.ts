@@ -74,8 +74,11 @@ export class SafeTsRounds implements RegionObserver {
   /** Stores that did not answer in the last round. */
   #silent = ''
   #isBusy = false
-  /** PD's last word. */
+  /** PD's last word, and when it came. */
   #now = tsZero
+  #nowAtMs = 0
+  /** Of the round under way, which has taken these out of `resolved.moving`. */
+  #measured: readonly Measured[] = []
 
   constructor(ports: SafeTsPorts) {
     this.#ports = ports
@@ -146,15 +149,17 @@ export class SafeTsRounds implements RegionObserver {
         return
       }
       this.#now = now
+      this.#nowAtMs = this.#ports.env.clock.monotonicMs()
       resolved.moveLocked()
       resolved.checkLarge()
-      const measured = [...resolved.moving].map((led): Measured => ({
+      const measured = this.#measured = [...resolved.moving].map((led): Measured => ({
         led, version: led.region.epoch.version, index: led.index, ts: resolved.upTo(led, now), isLocked: led.locks.oldest !== undefined,
       }))
       // Whatever changes from now on is looked at in the next round.
       resolved.moving.clear()
       this.#ask(answered => {
         this.#conclude(now, measured, answered)
+        this.#measured = []
         this.#isBusy = false
       })
     })
@@ -265,7 +270,7 @@ export class SafeTsRounds implements RegionObserver {
   report(): { readonly resolvedTs: Ts; readonly heldBy: HoldingLock | undefined } {
     let resolvedTs = this.#closedTs
     let oldest: LedRegion | undefined
-    for (const led of this.#ports.resolved.moving) {
+    for (const led of [...this.#ports.resolved.moving, ...this.#measured.map(one => one.led)]) {
       const change = this.#told.get(led.region.regionId)?.change
       if (change === undefined || change.isOpen || change.ts >= resolvedTs) continue
       resolvedTs = change.ts
@@ -276,12 +281,17 @@ export class SafeTsRounds implements RegionObserver {
     return { resolvedTs, heldBy: sample && { key: sample.key, primary: sample.lock.primary, startTs: sample.lock.startTs } }
   }
 
+  /** By PD's clock, which goes on while PD is away. 0: not known, or nothing is led here. */
+  secondsSince(ts: Ts): number {
+    if (ts === tsZero || this.#now === tsZero || this.#told.size === 0) return 0
+    return Math.max(0, Number((this.#now - ts) >> 18n) + this.#ports.env.clock.monotonicMs() - this.#nowAtMs) / 1_000
+  }
+
   metrics(): Readonly<Record<string, number>> {
     const { resolvedTs, heldBy } = this.report()
-    const secondsBefore = (ts: Ts): number => ts === tsZero ? 0 : Number((this.#now - ts) >> 18n) / 1_000
     return {
-      txn_resolved_ts_lag_seconds: secondsBefore(resolvedTs),
-      txn_oldest_lock_seconds: heldBy === undefined ? 0 : secondsBefore(heldBy.startTs),
+      txn_resolved_ts_lag_seconds: this.secondsSince(resolvedTs),
+      txn_oldest_lock_seconds: heldBy === undefined ? 0 : this.secondsSince(heldBy.startTs),
       txn_regions_moving: this.#ports.resolved.moving.size,
     }
   }
