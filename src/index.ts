@@ -7,7 +7,7 @@
  *   const client = await connect({ pd: cluster.pdAddresses })
  *   await client.raw.put('hello', 'world')
  */
-export { connect } from './server/connection.js'
+export { clientMetrics, connect } from './server/connection.js'
 export type { ConnectOptions } from './server/connection.js'
 export { startCluster } from './server/cluster.js'
 export type { ClientSettings, Cluster, ClusterOptions, ClusterStore } from './server/cluster.js'

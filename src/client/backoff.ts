@@ -1,4 +1,5 @@
 import type { Random } from '../common/env.js'
+import type { RetryPauses } from './retry-pauses.js'
 
 /**
  * How long to wait before trying again, by what went wrong. Doubles from `baseMs` to `capMs` with each time of the same
@@ -27,11 +28,21 @@ export type BackoffKind = keyof typeof backoffKinds
 export class Backoff {
   readonly #random: Random
   readonly #times = new Map<BackoffKind, number>()
+  readonly #retries: RetryPauses | undefined
 
-  constructor(random: Random) { this.#random = random }
+  constructor(random: Random, retries?: RetryPauses) {
+    this.#random = random
+    this.#retries = retries
+  }
 
   /** How often this kind has been asked for. */
   times(kind: BackoffKind): number { return this.#times.get(kind) ?? 0 }
+
+  /** A retry that needs no pause. */
+  atOnce(kind: BackoffKind): 0 {
+    this.#retries?.add(kind, 0)
+    return 0
+  }
 
   /** @param leastMs what the server asked for; it is a lower bound, not jittered away */
   nextMs(kind: BackoffKind, leastMs = 0): number {
@@ -40,6 +51,8 @@ export class Backoff {
     this.#times.set(kind, times + 1)
     const fullMs = Math.min(capMs, baseMs * 2 ** Math.min(times, 20))
     const waitMs = jitter === 'none' ? fullMs : fullMs / 2 + this.#random.float() * fullMs / 2
-    return Math.max(waitMs, leastMs + (leastMs > 0 ? this.#random.float() * leastMs / 2 : 0))
+    const pauseMs = Math.max(waitMs, leastMs + (leastMs > 0 ? this.#random.float() * leastMs / 2 : 0))
+    this.#retries?.add(kind, pauseMs)
+    return pauseMs
   }
 }

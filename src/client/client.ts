@@ -112,6 +112,9 @@ export class KarstClient {
     return destroyRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs))
   }
 
+  /** Its retries, by the names of Prometheus' series. `clientMetrics` makes a page of them. */
+  metrics(): Readonly<Record<string, number>> { return this.#router.retries.metrics() }
+
   /** Learns the stores, so that the first request need not. Rejects with what PdClient rejects with. */
   warmUp(): Promise<void> { return this.#pool.refresh() }
 

@@ -19,6 +19,7 @@ import type { KarstError } from './errors.js'
 import type { RegionCache, Route } from './region-cache.js'
 import { reactTo } from './region-errors.js'
 import type { Reaction } from './region-errors.js'
+import type { RetryPauses } from './retry-pauses.js'
 import type { Place, RouteFinder } from './route-finder.js'
 import type { StorePool } from './store-pool.js'
 
@@ -55,6 +56,7 @@ export interface CallParts {
   readonly finder: RouteFinder
   readonly pool: StorePool
   readonly aborts: AbortWatch
+  readonly retries: RetryPauses
 }
 
 /** A read that hears nothing for this long asks another peer: its leader may be paused or cut off. */
@@ -253,12 +255,13 @@ export class RegionCall<N extends RpcName> {
     if (this.#hops % (hopsMax + 1) === 0) return this.#wait(pause, reason)
     this.#obstacle = reason
     if (this.#parts.env.clock.monotonicMs() >= this.#deadlineMs) return this.#expire()
+    this.#parts.retries.add(pause, 0)
     this.#attempt()
   }
 
   #wait(kind: BackoffKind, reason: string, leastMs = 0): void {
     this.#obstacle = reason
-    this.#backoff ??= new Backoff(this.#parts.env.random)
+    this.#backoff ??= new Backoff(this.#parts.env.random, this.#parts.retries)
     const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()
     if (leftMs <= attemptMsMin) return this.#expire()
     this.#arm()

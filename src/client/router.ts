@@ -10,6 +10,7 @@ import type { Build, CallParts, CallSettings, Outcome } from './region-call.js'
 import { Backoff } from './backoff.js'
 import { RegionCache } from './region-cache.js'
 import type { Route } from './region-cache.js'
+import { RetryPauses } from './retry-pauses.js'
 import { RouteFinder } from './route-finder.js'
 import type { Place } from './route-finder.js'
 import { StorePool } from './store-pool.js'
@@ -31,7 +32,7 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
   const pool = new StorePool({
     env, pd, openChannel, onLost: storeId => { cache.storeLost(storeId) }, isSucceeded: storeId => finder.isSucceeded(storeId), labels,
   })
-  return { pool, router: new Router({ env, cache, finder, pool, aborts }) }
+  return { pool, router: new Router({ env, cache, finder, pool, aborts, retries: new RetryPauses() }) }
 }
 
 /** Sends requests to whoever serves a place in the key space. */
@@ -40,6 +41,7 @@ export class Router {
 
   constructor(parts: CallParts) { this.#parts = parts }
 
+  get retries(): RetryPauses { return this.#parts.retries }
   get nowMs(): number { return this.#parts.env.clock.monotonicMs() }
 
   /** The hot way: one object and no promise. `done` runs once. */
@@ -59,7 +61,7 @@ export class Router {
   /** Cache, then PD until the deadline. @throws KarstError */
   async locate(place: Place, settings: CallSettings): Promise<Route> {
     const deadlineMs = this.nowMs + settings.timeoutMs
-    const backoff = new Backoff(this.#parts.env.random)
+    const backoff = new Backoff(this.#parts.env.random, this.retries)
     for (let pdError: unknown; ;) {
       const route = this.find(place) ?? await this.#load(place, deadlineMs, settings.signal).catch((error: unknown) => {
         if (error instanceof KarstError) throw error

@@ -30,12 +30,12 @@ export class Histogram {
   }
 
   /**
-   * As Prometheus' series; none before the first observation.
+   * As Prometheus' series. With labels there are none before the first observation: most kinds never come.
    * @param name  ends in `_seconds` @param labels  such as `kind="RawGet"`
    */
   figures(name: string, labels = ''): Record<string, number> {
     const { buckets, count, sumMs } = this.read()
-    if (count === 0) return {}
+    if (count === 0 && labels !== '') return {}
     const figures: Record<string, number> = {}
     let below = 0
     buckets.forEach((inBucket, at) => {

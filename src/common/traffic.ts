@@ -24,6 +24,8 @@ export class TrafficMeter {
   readonly #counts = new Map<RegionId, Counts>()
   #sequence = 0
   #sinceMs: number
+  /** Of all reports so far. */
+  readonly totals = { readBytes: 0, writtenBytes: 0 }
 
   constructor(nowMs: number) { this.#sinceMs = nowMs }
 
@@ -53,7 +55,11 @@ export class TrafficMeter {
     this.#sinceMs = nowMs
     if (this.#counts.size === 0) return undefined
     const rows: number[] = []
-    for (const [region, counts] of this.#counts) rows.push(region, ...counts)
+    for (const [region, counts] of this.#counts) {
+      rows.push(region, ...counts)
+      this.totals.readBytes += counts[1]
+      this.totals.writtenBytes += counts[3]
+    }
     this.#counts.clear()
     const traffic = { sequence: ++this.#sequence, ms, rows }
     return { ...traffic, rows: sampleRows(traffic, trafficRowsMax) }

@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
+import { Histogram } from '../common/histogram.js'
 import type { StoreId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { hasFeature } from '../wire/features.js'
@@ -67,6 +68,9 @@ export class Coordinator {
   readonly moves = new MoveHistory()
   readonly scatterer = new Scatterer(this.history)
   readonly progress = new StoreProgresses()
+  readonly roundTimes = new Histogram()
+  /** Of operators that were carried out, whoever made them. */
+  readonly operatorTimes = new Histogram()
   readonly #port: CoordinatorPort
   #running = new Map<string, Running>()
   readonly #firstDigestAtMs = new Map<StoreId, number>()
@@ -91,6 +95,7 @@ export class Coordinator {
       mergePlan: (source, target) => this.#mergePlan(source, target), start: (plan, reason) => { checker.addScheduled(plan, reason) },
     }
     operators.onEnd(this.#onEnd)
+    operators.onEnd(({ startedAtMs }, outcome) => { if (outcome === 'done') this.operatorTimes.observe(this.nowMs - startedAtMs) })
   }
 
   get nowMs(): number { return this.#port.env.clock.monotonicMs() }
@@ -151,6 +156,7 @@ export class Coordinator {
     }
     if (this.unknown() === undefined) this.progress.observe(round)
     this.#isBusy = operators.countOf('scheduler') > 0
+    this.roundTimes.observe(this.nowMs - nowMs)
   }
 
   /** @returns was any withdrawn? */

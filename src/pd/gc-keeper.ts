@@ -36,8 +36,12 @@ export class GcKeeper {
   obstacle = ''
 
   #clock: { readonly ms: number; readonly atMs: number } | undefined
+  readonly #sinceMs: number
 
-  constructor(ports: GcPorts) { this.#ports = ports }
+  constructor(ports: GcPorts) {
+    this.#ports = ports
+    this.#sinceMs = ports.monotonicMs()
+  }
 
   /**
    * The time that life times and barriers are measured by. It follows the clock of timestamps, at most at twice the speed of time: when
@@ -64,6 +68,14 @@ export class GcKeeper {
     const [lowest] = gc.barriers(nowMs)
     const target = lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge
     return target > gc.safePoint ? target : undefined
+  }
+
+  /** How far the safe point is behind where the life time would have it. Before there is one: since this member leads. */
+  get lagMs(): number {
+    const { config: { gcLifeTimeMs }, state, monotonicMs } = this.#ports
+    const { safePoint } = state().gc
+    const ageMs = safePoint === 0n ? monotonicMs() - this.#sinceMs : this.#nowMs - physicalOf(safePoint)
+    return gcLifeTimeMs === 0 ? 0 : Math.max(0, ageMs - gcLifeTimeMs)
   }
 
   raise(safePoint: Ts, isForeign: boolean, done: Done): void {

@@ -24,6 +24,7 @@ export interface HealthPort {
   readonly stores: () => ReadonlyMap<StoreId, StoreView>
   readonly nowMs: () => number
   readonly circumstances: () => string
+  readonly isSlow: (store: StoreId) => boolean
 }
 
 /** Regions counted in one go: some milliseconds. */
@@ -128,6 +129,11 @@ export class Health {
     return stores
   }
 
+  /** Its disk, against those of the others. Of a silent store nobody knows. */
+  isSlow({ storeId, liveness }: Pick<StoreHealth, 'storeId' | 'liveness'>): boolean {
+    return liveness === 'up' && this.#port.isSlow(storeId)
+  }
+
   #storeProblems(stores: readonly StoreHealth[]): readonly HealthProblem[] {
     const problems: HealthProblem[] = []
     const versions = new Map<string, StoreId[]>()
@@ -141,6 +147,10 @@ export class Health {
       const freeText = `${Math.round(stats.availableBytes / 2 ** 20)} MiB of ${Math.round(stats.capacityBytes / 2 ** 20)} MiB are free`
       if (stats.isDiskFull) add('store-disk-full', `has a full disk: ${freeText}`)
       else if (isLow) add('store-low-space', `is short of space: ${freeText}`)
+      if (this.isSlow({ storeId, liveness })) {
+        const { syncMs = 0, applyMs = 0 } = stats.load ?? {}
+        add('store-slow', `has a slow disk: ${Math.round(syncMs)} ms for a sync of its log, ${Math.round(applyMs)} ms for its engine`)
+      }
       if (Math.abs(clockAheadMs) > clockAheadMsMax) {
         const way = clockAheadMs > 0 ? 'ahead of' : 'behind'
         add('store-clock', `has a clock that is ${Math.abs(clockAheadMs / 1_000).toFixed(1)} s ${way} PD's`)

@@ -113,7 +113,7 @@ export class Leadership {
     })
     this.health = new Health({
       config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs,
-      circumstances: this.#circumstances,
+      circumstances: this.#circumstances, isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
     })
     this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })

@@ -12,6 +12,7 @@ import { openChannel } from '../transport/rpc-channel.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { isAddress, withoutScheme } from './config/fields.js'
+import { exposition } from './exposition.js'
 import type { LogSink } from './logging.js'
 import { openNodeEnv } from './node-env.js'
 
@@ -137,3 +138,6 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
     throw error instanceof PdUnavailableError ? new PdUnreachableError(error.message, { cause: error }) : error
   }
 }
+
+/** A client's retries in Prometheus' text format, for the metrics page of the program that uses it. */
+export const clientMetrics = (client: KarstClient): Promise<string> => exposition(client.metrics(), {})

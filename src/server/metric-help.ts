@@ -1,5 +1,34 @@
+import { metricAdvice } from './metric-advice.js'
+
 /** What each figure of /metrics means, without `karst_`. A figure without a sentence here fails test/server/metrics.test.ts. */
 const sentences: Readonly<Record<string, string>> = {
+  client_retry_seconds: 'Retries of this client by cause, with the back-off before each; 0 when it tried again at once.',
+  request_seconds: 'From the arrival of a request to its answer, by kind. KvWatch and KvPessimisticLock wait on purpose.',
+  request_stage_seconds: 'Time of reads and writes in one stage, of those that spent any there.',
+  request_errors_total: 'Requests that were answered with an error, by its kind.',
+  slow_requests_total: 'Reads and writes that took server.slow-log-threshold or longer.',
+  raft_log_sync_seconds: 'From an append to the raft log until it is durable.',
+  snapshot_send_seconds: 'From the making of a raft snapshot until another store has taken all of it.',
+  memory_budget_bytes: 'The limit of the gauge that the label names; at the limit, work waits or is refused.',
+  store_disk_capacity_bytes: 'Size of the disk of the data folder; 0 where it is not known.',
+  store_written_bytes_total: 'Bytes that clients wrote to regions led here, as of the last heartbeat.',
+  store_read_bytes_total: 'Bytes that clients read here, as of the last heartbeat.',
+  store_cold_reads_total: 'Reads that went to a read thread because the caches could not answer them at once.',
+  txn_errors_total: 'Answers that told a transaction of a lock, a conflict or a deadlock, by the kind of their first error.',
+  txn_lock_waiters: 'Requests that wait for the lock of another transaction.',
+  txn_oldest_blocker_seconds: 'Age of the oldest transaction for whose lock another one waits here.',
+  pd_gc_lag_seconds: 'How much longer than gc.life-time old versions are being kept.',
+  pd_operator_seconds: 'How long changes of leaders and replicas took that were carried out.',
+  pd_scheduler_round_seconds: 'How long one round of all schedulers kept the event loop of PD.',
+  pd_store_silent_seconds: 'Since the last heartbeat of a store, or since this member leads.',
+  pd_store_slow: '1 while the disk of a store is four times as slow as those of the others, for seconds in a row.',
+  engine_write_seconds: 'From the hand-over of a batch of committed writes until the engine has it.',
+  engine_loop_calls_total: 'Calls into the engine from the event loop.',
+  engine_loop_calls_over_1ms_total: 'Calls into the engine that kept the event loop for more than 1 ms.',
+  engine_loop_calls_over_4ms_total: 'Calls into the engine that kept the event loop for more than 4 ms.',
+  engine_loop_calls_over_33ms_total: 'Calls into the engine that kept the event loop for more than 33 ms.',
+  engine_loop_calls_seconds_total: 'Time that the event loop spent inside the engine.',
+  engine_loop_call_max_seconds: 'The longest that a call into the engine ever kept the event loop.',
   engine_block_cache_bytes: 'Bytes of blocks of the engine\'s files that are held in memory.',
   engine_disk_bytes: 'Bytes of the engine\'s files on disk.',
   engine_memtable_bytes: 'Bytes written to the engine that are still in memory only.',
@@ -54,7 +83,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_stores_disk_full: 'Stores with less than their reserve free: they take no more writes.',
   pd_stores_locked_out: 'Stores that reach other members of PD and not its leader.',
   pd_stores_low_space: 'Stores that get no more replicas because their disks are nearly full.',
-  pd_tso_clock_ahead_ms: 'Milliseconds by which this member\'s wall clock is ahead of the timestamps that PD gives.',
+  pd_tso_clock_ahead_seconds: 'Seconds by which this member\'s wall clock is ahead of the timestamps that PD gives.',
   process_cpu_system_seconds_total: 'CPU time of this process inside the kernel.',
   process_cpu_user_seconds_total: 'CPU time of this process outside the kernel.',
   process_external_memory_bytes: 'Memory of buffers outside the JavaScript heap.',
@@ -166,4 +195,7 @@ const sentences: Readonly<Record<string, string>> = {
 }
 
 /** @param name without `karst_` and labels @returns undefined where nobody has written what it means */
-export const metricHelp = (name: string): string | undefined => sentences[name]
+export function metricHelp(name: string): string | undefined {
+  const sentence = sentences[name]
+  return sentence && `${sentence} ${metricAdvice(name) ?? 'For context only.'}`
+}

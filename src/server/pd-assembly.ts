@@ -109,6 +109,6 @@ export class PdAssembly {
     for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, ...more })
   }
 
-  metrics(): Record<string, number> { return this.#links?.metrics() ?? {} }
+  metrics(): Record<string, number> { return { ...this.#links?.metrics(), ...this.timings.metrics() } }
   close(): Promise<void> { return this.#closers.run() }
 }

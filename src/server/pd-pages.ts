@@ -1,3 +1,4 @@
+import { lagFigures } from '../pd/lag-figures.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { PdNode } from '../pd/pd-node.js'
 import { scheduleFigures } from '../pd/schedule-views.js'
@@ -67,8 +68,8 @@ export function pdFigures(node: PdNode): Record<string, number> {
     ...(leadership && {
       pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
       pd_regions_unconfirmed: leadership.routes.unconfirmed,
-      pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs, ...regionFigures(leadership), ...storeFigures(node, leadership),
-      ...scheduleFigures(leadership),
+      pd_tso_clock_ahead_seconds: leadership.tso.forwardJumpMs / 1_000, ...regionFigures(leadership), ...storeFigures(node, leadership),
+      ...scheduleFigures(leadership), ...lagFigures(leadership),
     }),
   }
 }

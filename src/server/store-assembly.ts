@@ -46,6 +46,7 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'reg
   readonly leaderLocks?: LeaderLockLimits
   readonly advanceMs?: number
   readonly slowLog?: SlowLogSettings
+  readonly isTimed?: boolean
   /** What this program says that it understands. */
   readonly features: bigint
   readonly keeper: IdentityKeeper
@@ -97,7 +98,7 @@ export class StoreAssembly {
     this.#place = place
     this.identity = place.keeper.load()
     this.#vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
-    this.#door = new RpcDoor(storeRequests, this.#vitals.timed)
+    this.#door = new RpcDoor(storeRequests, place.isTimed === false ? undefined : this.#vitals.timed)
   }
 
   readonly hello = (): Hello => ({
@@ -211,13 +212,16 @@ export class StoreAssembly {
     return createStore({
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring,
-      versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf, onLogSynced: this.#vitals.onLogSynced,
+      versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf,
+      diskTimes: this.#place.isTimed === false ? undefined : this.#vitals,
       ...(diskSpace !== undefined && { diskSpace }),
     })
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return { ...this.store?.metrics(), ...this.txns?.metrics(), ...this.#links?.metrics(), ...this.#checks?.metrics() }
+    return {
+      ...this.store?.metrics(), ...this.txns?.metrics(), ...this.#links?.metrics(), ...this.#checks?.metrics(), ...this.#vitals.metrics(),
+    }
   }
 
   /** Ends a wait for PD. */

@@ -161,7 +161,7 @@ export class StoreNode implements StoreFace {
     const assembly: StoreAssembly = new StoreAssembly({
       env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
       advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
-      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter,
+      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog, isTimed: settings.isTimed,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
       whoAnswers: address => whoAnswers({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
       onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
@@ -192,7 +192,7 @@ export class StoreNode implements StoreFace {
       this.#closers.add(() => { door.close() })
     }
     if (settings.statusAddress === '') return
-    const metrics = new NodeMetrics({ node: settings.address })
+    const metrics = new NodeMetrics({ node: settings.address }, () => this.storeId === 0 ? {} : { store: String(this.storeId) })
     metrics.add(() => server.metrics())
     metrics.add(this.#socketFigures)
     metrics.add(() => assembly.metrics())

@@ -5,6 +5,7 @@ import type { StoreId } from '../common/ids.js'
 import { RequestTrace, stageNames } from '../common/request-trace.js'
 import type { Waterfall } from '../common/request-trace.js'
 import { ok } from '../common/result.js'
+import type { DiskTimes } from '../store/api.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
 import { isDataRequest, slowRequestsMax, worstOf } from '../wire/vitals-messages.js'
@@ -17,12 +18,14 @@ import type { SlowLogSettings } from './slow-log.js'
 const lineMsMin = { requests: 1_000, appends: 10_000 }
 
 /** Times the requests of a store. Reads and writes carry a trace in their context, which the rooms that they pass keep up to date. */
-export class VitalsRecorder {
+export class VitalsRecorder implements DiskTimes {
   readonly #clock: Clock
   readonly #storeId: () => StoreId
   readonly #startedAtMs: number
   readonly #timings: RequestTimings
   readonly #stages = stageNames.map(() => new Histogram())
+  readonly #syncs = new Histogram()
+  readonly #engineWrites = new Histogram()
   readonly #slow: SlowLog
   readonly #slowAppends: SlowLog
 
@@ -73,8 +76,14 @@ export class VitalsRecorder {
     }))
   }
 
+  onEngineWrite(): () => void {
+    const fromMs = this.#clock.monotonicMs()
+    return () => { this.#engineWrites.observe(this.#clock.monotonicMs() - fromMs) }
+  }
+
   /** A store that leads nothing has no requests of clients by which its slow disk would show. */
-  readonly onLogSynced = (ms: number, isDiskSlow: boolean): void => {
+  onLogSynced(ms: number, isDiskSlow: boolean): void {
+    this.#syncs.observe(ms)
     if (!isDiskSlow && ms < this.#slow.settings.thresholdMs) return
     const waterfall = { totalMs: ms, stages: [{ name: 'append', ms }], blocksRead: 0, versionsSkipped: 0 }
     this.#slowAppends.add(ms, () => ({ kind: 'RaftAppend', regionId: 0, key: emptyBytes, client: '', outcome: 'ok', waterfall }))
@@ -91,7 +100,10 @@ export class VitalsRecorder {
   }
 
   metrics(): Record<string, number> {
-    const figures = { ...this.#timings.metrics(), slow_requests_total: this.#slow.count }
+    const figures = {
+      ...this.#timings.metrics(), slow_requests_total: this.#slow.count,
+      ...this.#syncs.figures('raft_log_sync_seconds'), ...this.#engineWrites.figures('engine_write_seconds'),
+    }
     stageNames.forEach((name, at) => Object.assign(figures, this.#stages[at]!.figures('request_stage_seconds', `stage="${name}"`)))
     return figures
   }

@@ -16,7 +16,7 @@ export interface SimWorld {
   /** Throws NodeKilled to end the node at this point, or does nothing. */
   onFailpoint(node: SimNode, name: string): void
   /** The node has something to say that is worth a line in its log. */
-  onLogged?(node: SimNode, event: string, level: LogLevel): void
+  onLogged?(node: SimNode, event: string, level: LogLevel, fields?: LogFields): void
   networkOf(env: SimEnv): Network
 }
 
@@ -217,7 +217,7 @@ export class SimEnv implements Env {
 
   log(level: LogLevel, event: string, fields?: LogFields): void {
     const region = typeof fields?.region === 'number' ? fields.region : typeof fields?.regionId === 'number' ? fields.regionId : 0
-    if (!this.#isDead && level !== 'debug') this.node.world.onLogged?.(this.node, event, level)
+    if (!this.#isDead && level !== 'debug') this.node.world.onLogged?.(this.node, event, level, fields)
     this.node.note(event, () => `${level === 'info' || level === 'debug' ? '' : `${level} `}${describeFields(fields)}`, region)
   }
 

@@ -258,6 +258,13 @@ export interface StorePd {
 /** CRC-32C. @param before  that of the bytes before these; 0 at the start */
 export type Checksum = (bytes: Uint8Array, before: number) => number
 
+export interface DiskTimes {
+  /** A synced append to the raft log has ended. @param isDiskSlow  all of them are slow, for seconds now */
+  onLogSynced(ms: number, isDiskSlow: boolean): void
+  /** A batch goes to the engine. @returns to be called when the engine has it */
+  onEngineWrite(): () => void
+}
+
 export interface StoreDependencies {
   readonly env: Env
   readonly storeId: StoreId
@@ -277,8 +284,8 @@ export interface StoreDependencies {
   readonly config: StoreConfig
   /** The process must end: a broken invariant or a broken disk. Never returns to normal work. */
   readonly onFatal: (error: Error) => void
-  /** Hears how long each synced append to the raft log took. @param isDiskSlow  all of them are slow, for seconds now */
-  readonly onLogSynced?: (ms: number, isDiskSlow: boolean) => void
+  /** Absent: the disk's work is not timed. */
+  readonly diskTimes?: DiskTimes | undefined
   /** Of the disk the store writes to; asked about once a second. Absent: nobody knows, and it is never full. */
   readonly diskSpace?: () => { readonly capacityBytes: number; readonly availableBytes: number; readonly heldBackBytes?: number }
   /** What is wrong with a key as a boundary of regions? Absent: any key will do. */

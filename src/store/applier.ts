@@ -12,7 +12,7 @@ import type { Entry } from '../raft/types.js'
 import { decodeConfChange } from '../raft/confchange/conf-change.js'
 import type { ConfChangeV2 } from '../raft/raw-node.js'
 import { ApplyOp } from './api.js'
-import type { ApplyEvaluator } from './api.js'
+import type { ApplyEvaluator, DiskTimes } from './api.js'
 import { decodeMembersContext, decodeSplit, EntryFlag, entryHeaderBytes, EntryKind, readEntryHeader } from './entry.js'
 import type { SplitPart } from './entry.js'
 import { initialLog, storeLimits } from './config.js'
@@ -70,6 +70,8 @@ export const rowFamilies = [Cf.Default, Cf.Lock, Cf.Write] as const
 
 /** A batch on its way: what becomes true, and what is owed, when the engine has it. */
 interface Handed {
+  /** For whoever times it. */
+  readonly written: (() => void) | undefined
   readonly bytes: number
   readonly marks: readonly Mark[]
   readonly runs: (() => void)[]
@@ -85,6 +87,7 @@ export interface ApplierPorts {
   readonly engine: Engine
   readonly evaluator: ApplyEvaluator
   readonly fateOf: (child: Region) => ChildFate
+  readonly diskTimes?: DiskTimes | undefined
   /** Around what the engine calls. */
   readonly guarded: (run: () => void) => void
 }
@@ -214,18 +217,20 @@ export class Applier {
 
   // hot path: bench put
   #hand(batch: Uint8Array, states: Iterable<ReplicaState>, runs: (() => void)[]): void {
-    const { engine, guarded } = this.#ports
+    const { engine, guarded, diskTimes } = this.#ports
+    const written = diskTimes?.onEngineWrite()
     if (this.#isReplaying) engine.write(batch)
     // What is under way may be in the engine and not have been told yet: nothing is told before it.
     else if (this.#handed.length > 0 || !engine.tryWrite(batch)) {
       const marks: Mark[] = []
       for (const state of states) marks.push({ state, index: state.appliedIndex, term: state.appliedTerm })
-      const handed: Handed = { bytes: batch.length, marks, runs }
+      const handed: Handed = { bytes: batch.length, marks, runs, written }
       this.#handed.push(handed)
       this.#handedBytes += handed.bytes
       engine.submit(batch, () => { guarded(() => { this.#done(handed) }) })
       return
     }
+    written?.()
     for (const state of states) {
       state.visibleIndex = state.appliedIndex
       state.visibleTerm = state.appliedTerm
@@ -236,6 +241,7 @@ export class Applier {
   #done(handed: Handed): void {
     assert(this.#handed[0] === handed, 'the engine is done in the order of what it was given')
     this.#handed.shift()
+    handed.written?.()
     this.#handedBytes -= handed.bytes
     this.#becomeVisible(handed)
   }

@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import { isUnreadable } from '../common/errors.js'
+import { Histogram } from '../common/histogram.js'
 import type { PeerId, RegionId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { TrafficMeter } from '../common/traffic.js'
@@ -101,6 +102,7 @@ export class StoreShared {
   readonly traffic: TrafficMeter
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
+  readonly snapshotTimes = new Histogram()
   /** It hands its leaderships over, and then stops. */
   isStopping = false
   isStopped = false
@@ -120,14 +122,14 @@ export class StoreShared {
     this.engine = deps.engine
     this.log = deps.raftLog
     this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))
-    const { engine, evaluator } = deps
+    const { engine, evaluator, diskTimes } = deps
     this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
     this.syncLatency = new LatencyWatch(deps.env.clock)
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.safePoint = new SafePoint(this.log)
-    this.applier = new Applier({ engine, evaluator, fateOf, guarded: run => { this.guarded(run) } })
+    this.applier = new Applier({ engine, evaluator, fateOf, diskTimes, guarded: run => { this.guarded(run) } })
   }
 
   /** Runs store code that somebody else calls. Whatever it throws is a broken invariant or disk: the store stops. */

@@ -125,6 +125,7 @@ export class SnapshotSender {
     const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope: peer.envelope(message, to), channel },
       this.#budget, reason => {
         this.#onOutcome(to, job, reason)
+        if (reason === undefined) this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
         this.#ended(job, peer, message.to, reason)
       })
     this.#jobs.add(job)

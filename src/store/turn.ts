@@ -260,7 +260,7 @@ export class Turn {
     shared.env.failpoint('store.durable')
     shared.counters.syncs++
     const syncMs = shared.syncLatency.end()
-    shared.deps.onLogSynced?.(syncMs, syncMs >= slowMsMin.syncMs && shared.syncLatency.ms >= slowMsMin.syncMs)
+    shared.deps.diskTimes?.onLogSynced(syncMs, syncMs >= slowMsMin.syncMs && shared.syncLatency.ms >= slowMsMin.syncMs)
     this.#syncing.splice(this.#syncing.indexOf(after), 1)
     for (const responses of after) {
       responses.peer.syncsPending--

@@ -118,6 +118,7 @@ class Server implements RpcServer {
   }
 
   metrics(): Record<string, number> {
+    const { budgets } = this.#parts
     let requests = 0
     let unreadBytes = 0
     let waitingReads = 0
@@ -132,6 +133,10 @@ class Server implements RpcServer {
       transport_waiting_reads: waitingReads, transport_waiting_connections: this.#turns.waiting,
       transport_answer_bytes: this.#room.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,
       transport_request_bytes: this.#held.requestBytes, transport_unfinished_bytes: this.#unfinished.bytes,
+      'memory_budget_bytes{of="transport_answer_bytes"}': budgets.answerBytesMax,
+      'memory_budget_bytes{of="transport_inbox_bytes"}': budgets.inboxBytesMax,
+      'memory_budget_bytes{of="transport_request_bytes"}': budgets.requestBytesMax,
+      'memory_budget_bytes{of="transport_unfinished_bytes"}': budgets.unfinishedBytesMax,
     }
   }
 

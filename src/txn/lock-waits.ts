@@ -43,6 +43,16 @@ export class LockWaits {
 
   get count(): number { return this.#count }
 
+  /** The start of the oldest transaction for whose lock somebody waits. */
+  get oldestHolder(): Ts | undefined {
+    let oldest: Ts | undefined
+    for (const [first] of this.#queues.values()) {
+      const { lockVersion } = first!.lock
+      if (oldest === undefined || lockVersion < oldest) oldest = lockVersion
+    }
+    return oldest
+  }
+
   add(waiter: Waiter): void {
     const nowMs = this.#env.clock.monotonicMs()
     const leftMs = waiter.untilMs - nowMs

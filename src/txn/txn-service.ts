@@ -84,7 +84,10 @@ export function openTxns(ports: TxnPorts): Txns {
   return {
     handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
     isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
-    metrics: () => ({ ...service.rounds.metrics(), ...service.hub.metrics() }),
+    metrics: () => ({
+      ...service.rounds.metrics(), ...service.hub.metrics(), txn_lock_waiters: service.waits.count,
+      txn_oldest_blocker_seconds: service.rounds.secondsSince(service.waits.oldestHolder ?? tsZero),
+    }),
   }
 }
 

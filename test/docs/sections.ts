@@ -18,7 +18,8 @@ const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft
 }))
 
 const kindNames: Readonly<Record<string, string>> = {
-  kv: 'store', txn: 'store', pd: 'PD', pd_members: 'PD', schedule: 'PD', snapshot: 'store', survey: 'store', upkeep: 'store', vitals: 'store', common: 'everybody',
+  kv: 'store', txn: 'store', pd: 'PD', pd_members: 'PD', schedule: 'PD', snapshot: 'store', survey: 'store', upkeep: 'store', vitals: 'store',
+  common: 'everybody',
 }
 
 function askedBy(name: string): string {

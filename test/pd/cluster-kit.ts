@@ -2,7 +2,7 @@ import type { Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { createPdClient } from '../../src/client/pd-client.js'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
-import type { Network } from '../../src/common/env.js'
+import type { LogFields, LogLevel, Network } from '../../src/common/env.js'
 import type { StoreId } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { PdClient } from '../../src/pd/api.js'
@@ -43,6 +43,10 @@ export interface Shape {
   readonly members: number
   readonly stores: number
   readonly seed?: number
+  /** Of virtual time; default an hour. */
+  readonly msMax?: number
+  /** Stores see how much of their disks is free. */
+  readonly hasDiskSpace?: boolean
   readonly pd?: Partial<PdConfig>
   readonly store?: Partial<StoreConfig>
 }
@@ -63,6 +67,7 @@ export class Cluster implements SimWorld {
   readonly ended: string[] = []
   /** `name event` */
   readonly logged = new Set<string>()
+  readonly slowLines: LogFields[] = []
   /** The next process that comes by this fail-point loses its power. */
   killAt: string | undefined
   /** Of an operator's tool that knows the cluster's secret. */
@@ -89,7 +94,10 @@ export class Cluster implements SimWorld {
     this.kill(name)
   }
   onEnded({ name }: SimNode): void { this.kill(name) }
-  onLogged({ name }: SimNode, event: string): void { this.logged.add(`${name} ${event}`) }
+  onLogged({ name }: SimNode, event: string, _level: LogLevel, fields: LogFields = {}): void {
+    this.logged.add(`${name} ${event}`)
+    if (event === 'request.slow') this.slowLines.push(fields)
+  }
   onFailpoint(_node: SimNode, name: string): void {
     if (name !== this.killAt) return
     this.killAt = undefined
@@ -166,6 +174,7 @@ export class Cluster implements SimWorld {
       keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }), signal: never, onFatal,
       metaOf: storeId => ({ storeId, address, statusAddress: '', labels: {}, version: 'test', state: 'up', startedAtWallMs: 0 }),
       onRefused: (_id, error) => { onFatal(error) }, onSuperseded: () => { onFatal(new Error('superseded')) },
+      ...(this.shape.hasDiskSpace === true && { diskSpace: () => disk.space(this.now) }),
     })
     await assembly.listen(address)
     await assembly.join()
@@ -264,7 +273,8 @@ export async function play(t: Test, shape: Shape, script: (cluster: Cluster) => 
   }
   cluster.scheduler.after(0, () => { run().then(() => { end = {} }, (error: unknown) => { end = { error: error as Error } }) })
   await drive({
-    scheduler: cluster.scheduler, until: 3_600_000, hasPromises: true, afterEvent: () => {}, isOver: () => end !== undefined, guard: { run: slice => slice() },
+    scheduler: cluster.scheduler, until: shape.msMax ?? 3_600_000, hasPromises: true, afterEvent: () => {}, isOver: () => end !== undefined,
+    guard: { run: slice => slice() },
   })
   t.same(cluster.ended, [], 'no process ended')
   if (end === undefined) throw new Error('the script did not end')

@@ -157,7 +157,7 @@ export class TxnCalls {
     })
   }
 
-  backoff(): Backoff { return new Backoff(this.env.random) }
+  backoff(): Backoff { return new Backoff(this.env.random, this.router.retries) }
 
   /** @param obstacle  what is waited for, should the time run out */
   async pause(ms: number, deadline: Deadline, obstacle: string): Promise<void> {

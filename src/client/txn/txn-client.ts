@@ -97,7 +97,7 @@ export class TxnClient {
         void txn.rollback()
         if (!(error instanceof RetryableTxnError)) throw error
         error.attempts = attempts.count
-        const pauseMs = attempts.contended.length > 0 ? 0 : backoff.nextMs('conflict')
+        const pauseMs = attempts.contended.length > 0 ? backoff.atOnce('conflict') : backoff.nextMs('conflict')
         if (calls.nowMs + pauseMs >= whole.atMs) throw error
         onRetry?.(error, attempts.count)
         await calls.pause(pauseMs, whole, error.message)

@@ -7,6 +7,8 @@ import { defaultLeaderLockLimits } from '../../txn/leader-locks.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
 import { advanceMsDefault } from '../../txn/safe-ts-rounds.js'
 import { isAnyHost } from '../advertise.js'
+import { defaultSlowLogSettings } from '../slow-log.js'
+import type { SlowLogSettings } from '../slow-log.js'
 import { logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import type { Field, Rule, Schema } from './fields.js'
@@ -268,6 +270,21 @@ const beatFields: readonly Field[] = [
   },
 ]
 
+const timingFields: readonly Field[] = [
+  {
+    key: 'server.time-requests', kind: 'boolean', default: true,
+    doc: 'Requests and writes to the disk are timed. Without it there are no histograms of them, no slow requests and no explanations.',
+  },
+  {
+    key: 'server.slow-log-threshold', kind: 'duration', default: defaultSlowLogSettings.thresholdMs, min: 1, max: 60 * minute,
+    doc: 'A read or write that takes so long is slow: the worst are kept for karst ctl slow, and one a second is logged.',
+  },
+  {
+    key: 'security.redact-info-log', kind: 'boolean', default: defaultSlowLogSettings.isRedacted,
+    doc: 'Keys of slow requests are neither logged nor kept.',
+  },
+]
+
 const rules: readonly Rule[] = [
   {
     keys: ['server.addr', 'server.advertise-addr'],
@@ -317,7 +334,7 @@ const rules: readonly Rule[] = [
 export const storeSchema: Schema = {
   program: 'karst store', fields: [
     ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...beatFields,
-    ...securityFields,
+    ...timingFields, ...securityFields,
     ...logFields,
   ],
   rules,
@@ -352,6 +369,8 @@ export interface StoreSettings {
   readonly leaderLocks: LeaderLockLimits
   /** Between two rounds of safe timestamps. */
   readonly advanceMs: number
+  readonly isTimed: boolean
+  readonly slowLog: SlowLogSettings
 }
 
 export function storeSettings(values: ConfigValues): StoreSettings {
@@ -369,7 +388,8 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     blockCacheBytes: values.number('storage.block-cache.capacity'), memtableBytes: values.number('rocksdb.write-buffer-size'),
     backgroundJobs: values.number('rocksdb.max-background-jobs'), logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values),
-    advanceMs: values.number('resolved-ts.advance-ts-interval'),
+    advanceMs: values.number('resolved-ts.advance-ts-interval'), isTimed: values.boolean('server.time-requests'),
+    slowLog: { thresholdMs: values.number('server.slow-log-threshold'), isRedacted: values.boolean('security.redact-info-log') },
     leaderLocks: values.boolean('pessimistic-txn.in-memory') ? defaultLeaderLockLimits : { regionBytesMax: 0, storeBytesMax: 0 },
   }
 }

@@ -51,6 +51,12 @@ export class SlowStores {
   scoreOf(store: StoreId): number { return this.#paces.get(store)?.score ?? 0 }
   isSlow(store: StoreId): boolean { return this.scoreOf(store) === slowScore }
 
+  /** Slow in more than one report. */
+  isConfirmed(store: StoreId): boolean {
+    const pace = this.#paces.get(store)
+    return pace !== undefined && pace.atMs - pace.slowSinceMs >= confirmMs
+  }
+
   /**
    * @param evicted  as the replicated state has it
    * @param isGone  such a store leads nothing anyway, and must not keep another from being evicted
@@ -61,8 +67,8 @@ export class SlowStores {
       const isOver = isGone(evicted) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= this.recoveryMs)
       return isOver ? { kind: 'recovered', storeId: evicted } : undefined
     }
-    for (const [storeId, { atMs, slowSinceMs }] of this.#paces) {
-      if (atMs - slowSinceMs >= confirmMs && !isGone(storeId)) return { kind: 'slow', storeId }
+    for (const storeId of this.#paces.keys()) {
+      if (this.isConfirmed(storeId) && !isGone(storeId)) return { kind: 'slow', storeId }
     }
     return undefined
   }

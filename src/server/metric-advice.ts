@@ -1,0 +1,29 @@
+/** What to do about a figure, for its HELP line. The first pattern that matches its name counts. */
+const advice: readonly (readonly [RegExp, string])[] = [
+  [/^client_/, 'If it grows, compare with karst_request_errors_total of the stores.'],
+  [/^request_errors/, 'NotLeader and EpochNotMatch are normal while regions move; for others run karst ctl status.'],
+  [/^(request_|slow_)/, 'If it grows on a store, karst ctl slow shows where the time goes.'],
+  [/^memory_budget/, 'If the gauge of that name stays near it, lower the load or raise the limit.'],
+  [/damaged$|damaged_files|reads_failed|replicas_checked/, 'On damage, run karst ctl region check and replace the disk.'],
+  [/slow(_score)?$|disk_(hung|stalled)|log_sync_|^engine_write/, 'If one node stands out, check its disk with iostat and dmesg.'],
+  [/disk_|low_space|^raft_log_.*bytes|expired_(bytes|rows)/, 'If space runs short, delete data or add a store.'],
+  [/^(pd_)?gc_|^store_pin/, 'If old versions pile up, karst ctl gc says what holds them.'],
+  [/resolved_ts|^txn_(regions|watch)/, 'If watchers or stale reads lag, karst ctl resolved says what holds them.'],
+  [/^txn_/, 'If it stays high, karst ctl lock names the keys and transactions.'],
+  [/^pd_tso_clock/, 'If it is not 0, check the time synchronisation of the machines.'],
+  [/^pd_(is_leader|has_lease|members|raft_|region_sync|stores_locked)/, 'If members disagree or lag, run karst ctl member.'],
+  [/^pd_(schedul|operator|learners|store_(leaders|region|progress|requests)|regions_to)/, 'For reasons, run karst ctl explain.'],
+  [/^pd_(region|store)/, 'Run karst ctl status to see which need attention.'],
+  [/^snapshot/, 'If replicas move slowly, check the network and server.snap-io-max-bytes-per-sec.'],
+  [/block_cache|cold_reads|reads_waiting/, 'If many reads wait for the disk, raise storage.block-cache.capacity.'],
+  [/^engine_(stalled|memtable|pending)|_pending$|engine_behind/, 'If it stays high, the disk does not keep up: write less or add a store.'],
+  [/^(event_loop|engine_loop|process_cpu)/, 'If latency grows with it, give the node a core of its own or add a store.'],
+  [/^process_.*bytes/, 'If it nears the memory of the machine, lower storage.block-cache.capacity.'],
+  [/^raft_elections|^transport_raft_(link|dropped|queued)/, 'If it keeps changing, check the network between the nodes.'],
+  [/^transport_(damaged|hello|forged|overrun|slow|unfinished_conn)|messages_refused/, 'If it grows, the log names the sender.'],
+  [/^transport_(busy|waiting|refused|.*_bytes$)/, 'If it keeps growing, lower the concurrency of clients or add a store.'],
+  [/^store_(writes|written|read_bytes|.*_reads|leaders)/, 'If one store stands out, karst ctl hot names the regions.'],
+]
+
+/** undefined: it only gives context, and no value of it calls for an act. */
+export const metricAdvice = (name: string): string | undefined => advice.find(([pattern]) => pattern.test(name))?.[1]
