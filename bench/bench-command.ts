@@ -105,7 +105,8 @@ export function register(program: Command): void {
     .option('--keyspace <id>', 'where the keys go', parse.keyspace, 1_000)
     .option('--set <key=value>', 'workloads: a setting of the own stores; once or more', (text, before: string[] = []) => [...before, text])
     .option('--dir <folder>', 'data of the own cluster and of etcd; put it on the disk that is meant', 'karst-data/bench')
-    .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), with all versions (keep) or one region (one); or a checkout', parse.vs)
+    .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), with all versions (keep), one region (one) '
+      + 'or without latency histograms (untimed); or a checkout', parse.vs)
     .option('--json <file>', 'write every run, the medians and the machine\'s facts to a file')
     .option('--markdown', 'also print the result as a section for bench/RESULTS.md')
     .addHelpText('after', help())

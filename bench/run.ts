@@ -26,9 +26,13 @@ const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
 type Variant = Pick<SystemOptions, 'flags' | 'pdFlags' | 'regions'>
 
+/** In rounds shorter than a second a region is never idle, and would be cut for its load. */
+const unsplit = ['--set', 'split.qps-threshold=100000000']
+
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: Variant; readonly other: Variant }>> = {
   ws: { own: { flags: ['--set', 'server.sockets=uwebsockets'] }, other: { flags: ['--set', 'server.sockets=ws'] } },
+  untimed: { own: { flags: unsplit }, other: { flags: [...unsplit, '--set', 'server.time-requests=false'] } },
   one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {

@@ -1,5 +1,6 @@
 #include "read_pool.h"
 
+#include <rocksdb/perf_context.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -69,6 +70,7 @@ size_t ReadPool::waiting() {
 void ReadPool::Loop() {
   // Who waits for a disk anyway does not take the processor from the event loop, which answers everybody else.
   setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice);
+  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {
     wake_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
@@ -94,6 +96,8 @@ void ReadPool::Run(ColdRead& read) {
   if (read.snapshot != nullptr) options.snapshot = read.snapshot->snapshot;
   rocksdb::ColumnFamilyHandle* family = engine_->Family(read.cf);
   const Sink sink{nullptr, 0, &read.answer};
+  uint64_t& blocksRead = rocksdb::get_perf_context()->block_read_count;  // of this thread
+  blocksRead = 0;
   try {
     if (read.kind == ColdRead::kOne) {
       read.failure = ReadOne(*engine_, options, family, read.first, read.limits.tailBytes, sink, &read.length);
@@ -115,10 +119,11 @@ void ReadPool::Run(ColdRead& read) {
   } catch (const std::exception& error) {
     read.failure = Failure::Of(Code::io, error.what());
   }
+  read.blocksRead = static_cast<int32_t>(blocksRead);
   read.snapshot.reset();
 }
 
-/** JS thread. A bounded part of what is done, as [id, answer, error, …]; the rest in a turn of its own. */
+/** JS thread. A bounded part of what is done, as [id, answer, error, blocks read, …]; the rest in a turn of its own. */
 void ReadPool::Tell(napi_env env, napi_value callback) {
   std::vector<std::shared_ptr<ColdRead>> told;
   {
@@ -139,13 +144,14 @@ void ReadPool::Tell(napi_env env, napi_value callback) {
   napi_value list = nullptr;
   napi_value none = nullptr;
   napi_get_undefined(env, &none);
-  napi_create_array_with_length(env, told.size() * 3, &list);
+  napi_create_array_with_length(env, told.size() * 4, &list);
   for (uint32_t i = 0; i < told.size(); i++) {
     const ColdRead& read = *told[i];
     const bool found = read.failure.ok() && read.length != kNone;
-    napi_set_element(env, list, i * 3, Int(env, static_cast<int32_t>(read.id)));
-    napi_set_element(env, list, i * 3 + 1, found ? Bytes(env, read.answer.data(), read.answer.size()) : none);
-    napi_set_element(env, list, i * 3 + 2, read.failure.ok() ? none : MakeError(env, read.failure));
+    napi_set_element(env, list, i * 4, Int(env, static_cast<int32_t>(read.id)));
+    napi_set_element(env, list, i * 4 + 1, found ? Bytes(env, read.answer.data(), read.answer.size()) : none);
+    napi_set_element(env, list, i * 4 + 2, read.failure.ok() ? none : MakeError(env, read.failure));
+    napi_set_element(env, list, i * 4 + 3, Int(env, read.blocksRead));
   }
   told.clear();
   // Last: the callback may close the engine, and this pool with it.

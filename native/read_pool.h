@@ -38,6 +38,8 @@ struct ColdRead {
   std::string answer;
   int32_t length = 0;
   Failure failure;
+  /** From files: they were not in the block cache. */
+  int32_t blocksRead = 0;
 
   size_t inputBytes() const { return first.size() + second.size(); }
 };
@@ -47,7 +49,7 @@ class ReadPool {
   ReadPool(Engine* engine, int threads) : engine_(engine), threadsMax_(threads) {}
   ~ReadPool();
 
-  /** JS thread. @param onRead ([id, answer | undefined, error | undefined, …]), in a later turn than the reads came in */
+  /** JS thread. @param onRead ([id, answer | undefined, error | undefined, blocks read, …]), in a later turn than the reads came in */
   bool Open(napi_env env, napi_value onRead);
   /** JS thread. @returns its number, or 0 when the queue is full */
   uint32_t Add(std::unique_ptr<ColdRead> read);

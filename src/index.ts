@@ -14,6 +14,8 @@ export type { ClientSettings, Cluster, ClusterOptions, ClusterStore } from './se
 export type { KarstClient } from './client/client.js'
 export type { CasOptions, PutOptions, PutPair, RawClient, ReadOptions, ScanOptions, Swap, WriteOptions } from './client/raw-client.js'
 export type { Bytes, KeyRangeInput, Priority, RawKey, RawKeyInput, ReadFrom, TxnKey, TxnKeyInput } from './client/arguments.js'
+export type { Explained, ExplainOption } from './client/explain.js'
+export type { Waterfall } from './common/request-trace.js'
 export { rawKeys, txnKeys } from './client/typed-keys.js'
 export type { TypedKeys } from './client/typed-keys.js'
 export { bigInteger, boolean, bytes, double, integer, text } from './client/key-elements.js'

@@ -13,6 +13,7 @@ import { addMvcc } from './ctl-mvcc.js'
 import { addRegions } from './ctl-region.js'
 import { addResolved } from './ctl-resolved.js'
 import { addScheduling } from './ctl-scheduler.js'
+import { addSlow } from './ctl-slow.js'
 import { addStatus, silentStores, stateText } from './ctl-status.js'
 import { addStoreLife, obstaclesOf } from './ctl-store-life.js'
 import { addUnsafeRecover } from './ctl-unsafe-recover.js'
@@ -57,6 +58,7 @@ Examples:
   karst ctl unsafe-recover --stores 4,5             a majority is lost for good: go on without it; a dry run without --yes
   karst ctl mvcc hello                              versions and lock of a transactional key
   karst ctl lock                                    who waits for whose lock, and since when; all locks
+  karst ctl slow --since 10m                        the slowest requests, and where their time went
   karst ctl gc                                      old versions: collected up to where, and who keeps them
   karst ctl resolved                                up to when followers answer alone, and which lock holds that back
   karst ctl tso
@@ -72,6 +74,7 @@ export function register(program: Command): void {
   addMembers(ctl)
   addMvcc(ctl)
   addLock(ctl)
+  addSlow(ctl)
   addGc(ctl)
   addPlacement(ctl)
   addScheduling(ctl)

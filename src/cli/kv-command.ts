@@ -9,6 +9,7 @@ import { addTxn } from './kv-txn.js'
 import { addWatch } from './kv-watch.js'
 import type { Row } from '../engine/api.js'
 import { bytesJson, exitCodes, isUtf8Text, printJson, printLine, printSlowly, printTable, usageError } from './output.js'
+import { printWaterfall } from './waterfall.js'
 import { toHex } from '../common/bytes.js'
 
 interface KvOptions {
@@ -36,6 +37,7 @@ Examples:
   karst kv put hello world
   karst kv put session/42 "{...}" --ttl 3600        gone after an hour
   karst kv get hello
+  karst kv get hello --explain                      and where the store's time went
   karst kv del hello
   karst kv cas counter 6 --expect 5                 writes 6 if the value is 5
   karst kv cas lock me --absent                     writes if there is no such key
@@ -89,20 +91,24 @@ function printBytes(bytes: Uint8Array, options: KvOptions): void {
   }
 }
 
-function notFound(key: string, options: KvOptions): void {
-  if (options.json) printJson({ found: false, key })
+function notFound(key: string, options: KvOptions, more: object = {}): void {
+  if (options.json) printJson({ found: false, key, ...more })
   else process.stderr.write(`karst: no key ${key}\n`)
   process.exitCode = exitCodes.failed
 }
 
 function addGet(kv: Command): void {
-  kv.command('get <key>').description('value of a key').action(async (key: string, options: KvOptions) => {
-    const bytes = input(key, options)
-    const value = await onCluster(options, client => client.raw.get(bytes))
-    if (value === undefined) notFound(key, options)
-    else if (options.json) printJson({ found: true, key, value: bytesJson(value, isHex(options)) })
-    else printBytes(value, options)
-  })
+  kv.command('get <key>').description('value of a key').option('--explain', 'also where the time went in the store')
+    .action(async (key: string, options: KvOptions & { explain?: true }) => {
+      const [bytes, { explain }] = [input(key, options), options]
+      const { value, waterfall } = await onCluster(options, async ({ raw }) =>
+        explain ? await raw.get(bytes, { explain }) : { value: await raw.get(bytes), waterfall: undefined })
+      const explained = explain && { waterfall: waterfall ?? null }
+      if (value === undefined) notFound(key, options, explained)
+      else if (options.json) printJson({ found: true, key, value: bytesJson(value, isHex(options)), ...explained })
+      else printBytes(value, options)
+      if (explain && !options.json) printWaterfall(waterfall)
+    })
   kv.command('ttl <key>').description('seconds a key has left; 0 is for ever').action(async (key: string, options: KvOptions) => {
     const bytes = input(key, options)
     const ttl = await onCluster(options, client => client.raw.getTtl(bytes))

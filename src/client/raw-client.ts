@@ -8,6 +8,8 @@ import type { Bytes, KeyRangeInput, RawKeyInput } from './arguments.js'
 import { getBatch } from './batch-get.js'
 import { Batch } from './batch.js'
 import { InvalidArgumentError, PartialWriteError, TimeoutError } from './errors.js'
+import { explaining, wantsExplanation } from './explain.js'
+import type { Explained, ExplainOption } from './explain.js'
 import { RawScan, outcomeError, ownValue, upper } from './raw-scan.js'
 import type { Build, CallKind, CallSettings, Outcome } from './region-call.js'
 import type { Router } from './router.js'
@@ -78,23 +80,36 @@ export class RawClient {
   }
 
   /** @returns undefined when absent or expired */
-  get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined> {
+  get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
-      this.#request('RawGet', wire, context => ({ context, key: wire }), this.#settings('read', options), outcome =>
-        outcome.kind === 'done' ? resolve(ownValue(outcome.value.value)) : reject(outcomeError(outcome)))
+      const isExplained = wantsExplanation(options)
+      this.#request('RawGet', wire, context => ({ context: isExplained ? explaining(context) : context, key: wire }),
+        this.#settings('read', options), outcome => {
+          if (outcome.kind !== 'done') return reject(outcomeError(outcome))
+          const value = ownValue(outcome.value.value)
+          resolve(isExplained ? { value, waterfall: outcome.value.waterfall } : value)
+        })
     })
   }
 
-  put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<void> {
+  put(key: RawKeyInput, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>
+  put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<void>
+  put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
       const bytes = toBytes(value, 'a value')
       checkOptions(options)
       const ttlSeconds = this.#checked(wire, bytes, options?.ttlSeconds)
-      this.#request('RawPut', wire, context => ({ context, key: wire, value: bytes, ttlSeconds }),
-        this.#settings(writeKind(options), options), outcome =>
-          outcome.kind === 'done' ? resolve() : reject(outcomeError(outcome)))
+      const isExplained = wantsExplanation(options)
+      this.#request('RawPut', wire,
+        context => ({ context: isExplained ? explaining(context) : context, key: wire, value: bytes, ttlSeconds }),
+        this.#settings(writeKind(options), options), outcome => {
+          if (outcome.kind !== 'done') return reject(outcomeError(outcome))
+          resolve(isExplained ? { value: undefined, waterfall: outcome.value.waterfall } : undefined)
+        })
     })
   }
 

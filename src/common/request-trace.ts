@@ -27,7 +27,7 @@ export class RequestTrace {
   readonly spentMs: number[]
   /** Monotonic: when the stage under way began. */
   sinceMs: number
-  blocksRead = 0
+  #blocksRead = 0
 
   constructor(clock: Clock, arrivedAtMs: number) {
     this.#clock = clock
@@ -45,11 +45,13 @@ export class RequestTrace {
   /** Saves a reading of the clock where the stage under way has only just begun: its time counts for this one. */
   continueAs(stage: Stage): void { this.#stage = stage }
 
+  addBlocks(count = 0): void { this.#blocksRead += count }
+
   end(nowMs: number): void { this.enter(this.#stage, nowMs) }
 
   /** After `end`. */
   waterfall(versionsSkipped: number): Waterfall {
     const stages = stageNames.map((name, at) => ({ name, ms: this.spentMs[at]! })).filter(({ ms }) => ms > 0)
-    return { totalMs: stages.reduce((sum, { ms }) => sum + ms, 0), stages, blocksRead: this.blocksRead, versionsSkipped }
+    return { totalMs: stages.reduce((sum, { ms }) => sum + ms, 0), stages, blocksRead: this.#blocksRead, versionsSkipped }
   }
 }

@@ -60,8 +60,8 @@ export interface ValuesPage {
 /** What a read answers that never waits for a disk: the answer, or that part of it is in no cache. */
 export type Hot<T> = T | 'cold'
 
-/** Of a read on another thread. Codes of a failure: io, corruption, closed. */
-export type ReadDone<T> = (result: Result<T, StorageError>) => void
+/** Of a read on another thread. Codes of a failure: io, corruption, closed. @param blocksRead  from files, where there are any */
+export type ReadDone<T> = (result: Result<T, StorageError>, blocksRead?: number) => void
 
 export interface PendingRead {
   /** `done` does not run any more. Idempotent, also after it ran. */

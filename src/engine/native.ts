@@ -2,8 +2,8 @@ import { createRequire } from 'node:module'
 import { StorageError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 
-/** Number of a read, its answer, its error: flat, one behind the other. */
-export type ReadTriple = number | Uint8Array | Error | undefined
+/** Number of a read, its answer, its error, the blocks it read: flat, one behind the other. */
+export type ReadField = number | Uint8Array | Error | undefined
 
 /** The addon's functions (native/*.cc say the rest). Handles and counts are numbers; errors carry a `code`. */
 export interface Addon {
@@ -18,7 +18,7 @@ export interface Addon {
 
   engineOpen(path: string, memtableBytes: number, blockCacheBytes: number, backgroundJobs: number,
     onDone: (applied: number, flushed: number, error: Error | undefined) => void,
-    onRead: (triples: readonly ReadTriple[]) => void, onStaged: (errors: readonly (Error | undefined)[]) => void): number
+    onRead: (fields: readonly ReadField[]) => void, onStaged: (errors: readonly (Error | undefined)[]) => void): number
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void
   engineTryWrite(engine: number, batch: Uint8Array): number

@@ -66,7 +66,7 @@ export class RocksEngine implements Engine {
     try {
       this.#handle = addon.engineOpen(options.path, options.memtableBytes ?? 32 << 20,
         options.blockCacheBytes ?? 64 << 20, options.backgroundJobs ?? 2,
-        (applied, flushed, error) => this.#onProgress(applied, flushed, error), triples => this.reads.onRead(triples),
+        (applied, flushed, error) => this.#onProgress(applied, flushed, error), fields => this.reads.onRead(fields),
         errors => this.#staging.onDone(errors))
     } catch (error) {
       throw storageError(error)

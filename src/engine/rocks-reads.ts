@@ -6,7 +6,7 @@ import { err, ok } from '../common/result.js'
 import { Cf, wholeValue } from './api.js'
 import type { Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, ValuesPage } from './api.js'
 import { addon, arenaFor, storageError } from './native.js'
-import type { ReadTriple } from './native.js'
+import type { ReadField } from './native.js'
 import { copyOut, decodePage, decodeValues } from './pages.js'
 
 const scanReverse = 1
@@ -33,7 +33,7 @@ const borrowedBytesMax = 1 << 20
 const hiddenKeysMax = 256 << 10
 
 /** Decodes the answer of one read that waits for another thread; undefined bytes: there is no such key. */
-type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined) => void
+type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, blocksRead?: number) => void
 
 /** The reads of one opener of a RocksDB: each in this thread, now or at a snapshot's number, or on a read thread. */
 export class RocksReads {
@@ -71,7 +71,7 @@ export class RocksReads {
     done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
     arenaFor(key.length).set(key)
     return this.#later(snapshot, cf, [readOne, key.length, 0, 0, 0, 1, 0, nativeTail(tailBytes), 1],
-      (answer, error) => { done(error === undefined ? ok(answer) : err(error)) })
+      (answer, error, blocks) => { done(error === undefined ? ok(answer) : err(error), blocks) })
   }
 
   multiGetLaterAt(snapshot: number, cf: Cf, keys: PackedKeys, bytesMax: number,
@@ -79,7 +79,7 @@ export class RocksReads {
     const requestBytes = keys.bytes.length
     arenaFor(requestBytes).set(keys.bytes)
     return this.#later(snapshot, cf, [readMany, requestBytes, 0, keys.length, 0, 1, Math.min(bytesMax, bytesUnlimited), -1, 1],
-      (answer, error) => { done(error === undefined ? ok(decodeValues(answer!)) : err(error)) })
+      (answer, error, blocks) => { done(error === undefined ? ok(decodeValues(answer!)) : err(error), blocks) })
   }
 
   scanLaterAt(snapshot: number, options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
@@ -91,7 +91,7 @@ export class RocksReads {
     const flags = (options.reverse === true ? scanReverse : 0) | (options.isOnce === true ? scanOnce : 0)
     return this.#later(snapshot, cf, [readPage, start.length, end.length, 0, flags,
       Math.min(rowsMax, rowsUnlimited), Math.min(bytesMax, bytesUnlimited), nativeTail(options.valueTailBytes), hiddenKeysMax],
-    (answer, error) => { done(error === undefined ? ok(decodePage(answer!)) : err(error)) })
+    (answer, error, blocks) => { done(error === undefined ? ok(decodePage(answer!)) : err(error), blocks) })
   }
 
   recordsAt(snapshot: number): RecordReader {
@@ -101,7 +101,7 @@ export class RocksReads {
       readLater: (request, done) => {
         arenaFor(request.length).set(request)
         return this.#later(snapshot, Cf.Write, [readRecords, request.length, 0, 0, 0, 1, 0, 0, 1],
-          (answer, error) => { done(error === undefined ? ok(answer!) : err(error)) })
+          (answer, error, blocks) => { done(error === undefined ? ok(answer!) : err(error), blocks) })
       },
     }
   }
@@ -185,14 +185,14 @@ export class RocksReads {
   }
 
   /** In a later turn than the reads came in. */
-  onRead(triples: readonly ReadTriple[]): void {
-    for (let i = 0; i < triples.length; i += 3) {
-      const id = triples[i] as number
+  onRead(fields: readonly ReadField[]): void {
+    for (let i = 0; i < fields.length; i += 4) {
+      const id = fields[i] as number
       const settle = this.#pending.get(id)
       if (settle === undefined) continue
       this.#pending.delete(id)
-      const error = triples[i + 2] as Error | undefined
-      settle(triples[i + 1] as Uint8Array | undefined, error && storageError(error) as StorageError)
+      const error = fields[i + 2] as Error | undefined
+      settle(fields[i + 1] as Uint8Array | undefined, error && storageError(error) as StorageError, fields[i + 3] as number)
     }
   }
 

@@ -76,7 +76,8 @@ export function readBatch(view: RegionView, keys: PackedKeys, isPrefixWelcome: b
 /** On another thread. @param start  undefined: too many wait there already */
 export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => PendingRead | undefined,
   take: (value: T) => void, respond: Respond<never>): void {
-  const pending = start(result => {
+  const pending = start((result, blocks) => {
+    view.trace?.addBlocks(blocks)
     const ended = view.ended()
     if (ended !== undefined) respond(err(ended))
     else if (result.ok) take(result.value)

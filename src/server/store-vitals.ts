@@ -54,7 +54,7 @@ export class VitalsRecorder implements DiskTimes {
         const totalMs = this.#end(trace) - rpc.arrivedAtMs
         record(totalMs, result)
         if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc.remote, totalMs)
-        respond(result)
+        respond(extras?.explain === true && result.ok ? ok({ ...result.value, waterfall: waterfallOf(trace, result) }) : result)
       }, rpc)
     }
   }

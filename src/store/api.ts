@@ -5,6 +5,7 @@ import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/key-range.js'
 import type { LedSummary } from '../common/led-regions.js'
 import type { PeerRef, Region } from '../common/region.js'
+import type { RequestTrace } from '../common/request-trace.js'
 import type { Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/traffic.js'
 import type { Cf, Engine, EngineReader, RaftLog, Row } from '../engine/api.js'
@@ -194,6 +195,8 @@ export interface RegionView {
   readonly visibleIndex: LogIndex
   /** Of this leadership, for what is written in the light of what was read. */
   readonly term: Term
+  /** Of the request that reads. */
+  readonly trace?: RequestTrace | undefined
   /** Wall clock for expiry of TTL on read. */
   readonly nowMs: number
   /** The reader failed, at once or later: the store acts on it. @returns what the caller is told */

@@ -197,7 +197,7 @@ class PinnedState implements Pin {
    */
   #later<T>(start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined, done: ReadDone<T>): PendingRead | undefined {
     if (this.#snapshot !== undefined) {
-      return start(this.#snapshot, result => { done(this.#refusal === undefined ? result : err(this.#failure)) })
+      return start(this.#snapshot, (result, blocks) => { done(this.#refusal === undefined ? result : err(this.#failure), blocks) })
     }
     let isWanted = true
     this.#env.defer(() => { if (isWanted) done(err(this.#failure)) })

@@ -1,9 +1,11 @@
 import type { ServerError, StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, Term, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
+import type { RequestTrace } from '../common/request-trace.js'
 import type { Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/traffic.js'
 import type { EngineReader } from '../engine/api.js'
+import type { RequestContext } from '../wire/messages.js'
 import type { Pin, PinWish, RegionView } from './api.js'
 import type { Peer } from './peer.js'
 import type { Pins } from './pins.js'
@@ -25,8 +27,9 @@ export class PeerView implements RegionView {
   readonly region: Region
   readonly term: Term
   readonly nowMs: number
+  readonly trace: RequestTrace | undefined
 
-  constructor(source: ViewSource, peer: Peer, timeoutMs: number, nowMs: number) {
+  constructor(source: ViewSource, peer: Peer, { timeoutMs, trace }: RequestContext, nowMs: number) {
     this.#source = source
     this.#peer = peer
     this.#era = source.shared.pins.era
@@ -34,6 +37,7 @@ export class PeerView implements RegionView {
     this.region = peer.region!
     this.term = peer.node.term
     this.nowMs = nowMs
+    this.trace = trace
   }
 
   get reader(): EngineReader { return this.#source.reader }

@@ -373,8 +373,8 @@ class Store implements StoreApi {
     return isLeader || leaderRef !== undefined ? ok(isLeader ? undefined : leaderRef) : err(found.value.notLeader())
   }
 
-  #view(peer: Peer, { timeoutMs }: RequestContext): RegionView {
-    return new PeerView(this.#source, peer, timeoutMs, this.#shared.env.clock.wallMs())
+  #view(peer: Peer, context: RequestContext): RegionView {
+    return new PeerView(this.#source, peer, context, this.#shared.env.clock.wallMs())
   }
 
   termOf(regionId: RegionId): Term | undefined { return this.#shared.peers.get(regionId)?.node.term }

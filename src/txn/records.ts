@@ -3,6 +3,7 @@ import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { limits } from '../common/limits.js'
+import type { RequestTrace } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/rows.js'
@@ -52,12 +53,13 @@ class HotRecords implements RecordSource {
 }
 
 /** A page may end among deleted rows without having found any. */
-function scanOn(reader: EngineReader, options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
-  return reader.scanLater(options, result => {
+function scanOn(reader: EngineReader, options: ScanOptions, done: ReadDone<ScanPage>, blocksBefore = 0): PendingRead | undefined {
+  return reader.scanLater(options, (result, blocksRead = 0) => {
+    const blocks = blocksBefore + blocksRead
     const resume = result.ok && result.value.rows.length === 0 ? result.value.resume : undefined
-    if (resume === undefined) return done(result)
-    const rest = scanOn(reader, options.reverse === true ? { ...options, end: resume } : { ...options, start: resume }, done)
-    if (rest === undefined) done(result)
+    if (resume === undefined) return done(result, blocks)
+    const rest = scanOn(reader, options.reverse === true ? { ...options, end: resume } : { ...options, start: resume }, done, blocks)
+    if (rest === undefined) done(result, blocks)
   })
 }
 
@@ -81,7 +83,7 @@ export function readRecords<T>(
   const pinned = view.pin(readTs === undefined ? {} : { readTs })
   if (!pinned.ok) return done(pinned)
   const pin = pinned.value
-  readOn(pin, new Map(), read, found => {
+  readOn(pin, view.trace, new Map(), read, found => {
     pin.release()
     done('reason' in found ? err(found) : settle(view, found))
   })
@@ -96,7 +98,8 @@ export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (resu
   const request = read.request()
   const found = decoded(() => records.tryRead(request), read)
   if (found !== 'cold') return done(settle(view, found))
-  const pending = records.readLater(request, answer => {
+  const pending = records.readLater(request, (answer, blocks) => {
+    view.trace?.addBlocks(blocks)
     const ended = view.ended(read.readTs)
     if (ended !== undefined) return done(err(ended))
     done(settle(view, answer.ok ? decoded(() => answer.value, read) as Found<T> : { thrown: answer.error }))
@@ -140,14 +143,16 @@ function settle<T>(view: RegionView, found: Found<T>): Result<T, ServerError> {
 }
 
 function readOn<T>(
-  pin: EngineReader, fetched: Map<string, Answer>, read: Read<T>, done: (found: Found<T> | typeof crowded) => void,
+  pin: EngineReader, trace: RequestTrace | undefined, fetched: Map<string, Answer>, read: Read<T>,
+  done: (found: Found<T> | typeof crowded) => void,
 ): void {
   const found = attempt(pin, fetched, read)
   if (!(found instanceof Cold)) return done(found)
-  const pending = found.fetch(answer => {
+  const pending = found.fetch((answer, blocks) => {
+    trace?.addBlocks(blocks)
     if (!answer.ok) return done({ thrown: answer.error })
     fetched.set(found.question, answer.value)
-    readOn(pin, fetched, read, done)
+    readOn(pin, trace, fetched, read, done)
   })
   if (pending === undefined) done(crowded)
 }

@@ -1,6 +1,6 @@
 import type { PeerId, RegionId, StoreId, Term } from '../common/ids.js'
 import type { Epoch } from '../common/region.js'
-import type { RequestTrace } from '../common/request-trace.js'
+import type { RequestTrace, Waterfall } from '../common/request-trace.js'
 
 /**
  * Which region the sender believes it speaks to, and how long the answer is of use. kvproto's Context; what that says of a read's
@@ -33,6 +33,10 @@ export interface RequestExtras {
    * timestamp, if it is known to be whole up to there (else DataIsNotReady). Of raw keys leaders alone answer.
    */
   readonly readMode: 'leader' | 'replica' | 'stale'
+  /** Answers that are `Explainable` come with their waterfall. */
+  readonly explain: boolean
 }
 
-export const noExtras: RequestExtras = { storeId: 0, term: 0, apiVersion: 0, priority: 'normal', readMode: 'leader' }
+export interface Explainable { readonly waterfall?: Waterfall | undefined }
+
+export const noExtras: RequestExtras = { storeId: 0, term: 0, apiVersion: 0, priority: 'normal', readMode: 'leader', explain: false }

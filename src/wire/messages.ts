@@ -12,7 +12,7 @@ import type { Result } from '../common/result.js'
 import type { Message } from '../raft/types.js'
 import type { PackedRows } from '../common/rows.js'
 import type { Traffic } from '../common/traffic.js'
-import type { RequestContext, RequestExtras } from './context.js'
+import type { Explainable, RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
@@ -341,8 +341,8 @@ export interface RouteAnswer {
 }
 
 export interface Responses extends TxnResponses, MemberResponses, UpkeepResponses, ScheduleResponses {
-  RawGet: { readonly value: Uint8Array | undefined }
-  RawPut: Empty
+  RawGet: Explainable & { readonly value: Uint8Array | undefined }
+  RawPut: Explainable
   RawDelete: Empty
   /** Same order as keys; undefined = absent. */
   /** `more`: the values of the first keys, because all are too much for one answer (and the request welcomes that). */

@@ -11,7 +11,7 @@ import type { FlushRequest } from '../txn/actions/flush.js'
 import type { PessimisticRollbackRequest } from '../txn/actions/pessimistic-rollback.js'
 import type { PrewriteRequest, PrewriteResult } from '../txn/actions/prewrite.js'
 import type { TxnHeartBeatRequest } from '../txn/actions/txn-heart-beat.js'
-import type { RequestContext } from './context.js'
+import type { Explainable, RequestContext } from './context.js'
 
 /**
  * Transactions as they travel: the commands of txn/actions with the region that they are for. A KeyError is an answer,
@@ -112,7 +112,7 @@ export interface TxnResponses {
   /** Start and end of each stretch, in engine keys. */
   SurveyLocks: { readonly clean: readonly Uint8Array[] }
   /** `commitTs`: one for each row, if asked for. `keysRead`: it is about the first so many keys; 0: errors came first. */
-  KvGet: WithKeyErrors & {
+  KvGet: WithKeyErrors & Explainable & {
     readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly keysRead: number; readonly statistics: ReadStatistics
   }
   /** `resume`: an engine key from where to go on; undefined: the range or the region is done. */

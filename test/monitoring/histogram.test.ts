@@ -1,6 +1,6 @@
-import fc from 'fast-check'
 import t from 'tap'
 import { bucketBoundsMs, bucketsSince, Histogram, mergeBuckets, quantileMs } from '../../src/common/histogram.js'
+import { fc } from '../fast-check.js'
 
 function bucketsOf(...durationsMs: number[]): readonly number[] {
   const histogram = new Histogram()

@@ -1,9 +1,13 @@
 /** A request is held up in one stage at a time, and its waterfall must blame that one. */
 import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
+import type { Env, LogFields } from '../../src/common/env.js'
 import { quantileMs } from '../../src/common/histogram.js'
+import { regionId } from '../../src/common/ids.js'
+import { SlowLog } from '../../src/server/slow-log.js'
 import type { SlowRequest, StoreVitals } from '../../src/wire/vitals-messages.js'
-import { play } from '../pd/cluster-kit.js'
+import { worstOf } from '../../src/wire/vitals-messages.js'
+import { play, refusalOf } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 
 const shape = { members: 1, stores: 3 }
@@ -61,3 +65,65 @@ t.test('whatever is asked for, an answer has 32 slow requests at most', t => pla
   await Promise.all(Array.from({ length: 200 }, (_, at) => raw.put(`${at}`.padEnd(1_000), 'v')))
   t.same((await vitalsOf(cluster, 0, 2 ** 32 - 1)).slow.map(({ key }) => key.length <= 64), Array(32).fill(true))
 }))
+
+t.test('a transaction waits for a lock, or for the latch of one that writes', t => play(t, shape, async cluster => {
+  const client = cluster.client()
+  const [holder, waiter] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
+  await holder.lock(['k'])
+  const release = cluster.sleep(400).then(() => holder.rollback())
+  t.same(await slowDuring(cluster, () => Promise.all([waiter.lock(['k']), release])), ['KvPessimisticLock k: lock'])
+  await waiter.rollback()
+  delaySyncs(cluster, followers, 200)
+  const write = async (): Promise<unknown> => {
+    const txn = client.begin()
+    txn.put('w', await txn.get('w') ?? 'v')
+    return await txn.commit()
+  }
+  t.same((await slowDuring(cluster, () => Promise.allSettled([write(), write()]))).sort(), ['KvPrewrite w: latch', 'KvPrewrite w: replicate'])
+}))
+
+t.test('a read waits until the leader is confirmed', t => play(t, shape, async cluster => {
+  const { raw } = cluster.client()
+  await raw.put('k', 'v')
+  await cluster.sleep(2_000)
+  cluster.cut('store-1', followers)
+  void cluster.sleep(300).then(() => { cluster.links.heal() })
+  t.same(await slowDuring(cluster, () => raw.get('k')), ['RawGet k: confirm'])
+}))
+
+t.test('explain: true returns the waterfall with the reply', t => play(t, shape, async cluster => {
+  const client = cluster.client()
+  t.equal(await client.raw.put('k', 'u'), undefined)
+  delaySyncs(cluster, followers, 30)
+  const from = cluster.now
+  const { totalMs, stages } = (await client.raw.put('k', 'v', { explain: true })).waterfall!
+  t.ok(totalMs > 30 && totalMs < cluster.now - from)
+  t.same(stages.filter(({ ms }) => ms > 15).map(({ name }) => name), ['replicate'])
+  t.equal(fromUtf8((await client.raw.get('k', { explain: true })).value!), 'v')
+  await client.transact(txn => { txn.put('t', 'v') })
+  t.match(await client.snapshot().get('t', { explain: true }), { waterfall: { versionsSkipped: 0 } })
+  await client.transact(txn => { txn.delete('t') })
+  const { value, waterfall } = await client.begin().get('t', { explain: true })
+  t.same([value, waterfall?.versionsSkipped], [undefined, 1])
+  t.equal(await refusalOf(client.raw.get('k', { explain: 1 as unknown as true })), 'explain is true or false')
+}))
+
+t.test('the log takes a line a second, and the worst are kept for an hour', async t => {
+  let nowMs = 0
+  const lines: LogFields[] = []
+  const env = { clock: { monotonicMs: () => nowMs }, log: (_level: string, _event: string, fields: LogFields) => lines.push(fields) }
+  const open = (isRedacted: boolean): SlowLog => new SlowLog(env as unknown as Env, () => 7, { thresholdMs: 100, isRedacted }, 1_000)
+  const add = (log: SlowLog, totalMs: number): void => {
+    const waterfall = { totalMs, stages: [{ name: 'latch', ms: totalMs }], blocksRead: 0, versionsSkipped: 0 }
+    log.add(totalMs, () => ({ kind: 'RawPut', regionId: regionId(4), key: Uint8Array.of(10), client: 'c', outcome: 'ok', waterfall }))
+  }
+  const log = open(false)
+  for (; nowMs < 7_200_000; nowMs += 100) add(log, nowMs === 3_599_000 ? 900 : nowMs === 3_650_100 ? 800 : 100)
+  t.equal(lines.length, 7_200)
+  t.match(lines[1], { on: 'store 7', ms: 100, latchMs: 100, key: '0a', unsaid: 9 })
+  t.equal(log.within(0).length, 60 * 32)
+  t.same([0, 60_000].map(withinMs => worstOf(log.within(withinMs), 1)[0]!.waterfall.totalMs), [800, 100])
+  const redacted = open(true)
+  add(redacted, 100)
+  t.same([lines.at(-1)!['key'], redacted.within(0)[0]!.key.length], ['?', 0])
+})

@@ -13,7 +13,7 @@ import type { RaftEnvelope, ReceivedOperator, RequestContext, Requests, Response
 export const top = Number.MAX_SAFE_INTEGER
 
 export const context: RequestContext = { regionId: regionId(2), epoch: { confVer: 3, version: top }, peerId: peerId(5), timeoutMs: 4_000,
-  extras: { storeId: storeId(top), term: term(9), apiVersion: 2, priority: 'low', readMode: 'stale' } }
+  extras: { storeId: storeId(top), term: term(9), apiVersion: 2, priority: 'low', readMode: 'stale', explain: true } }
 const noContext: RequestContext =
   { regionId: regionId(0), epoch: { confVer: 0, version: 0 }, peerId: peerId(0), timeoutMs: 0, extras: undefined }
 export const peer: PeerRef = { peerId: peerId(101), storeId: storeId(1), role: 'voter' }
@@ -193,8 +193,8 @@ const gcStatus = {
 const route = { region, leader: peer }
 const routes = [route, { region: wholeRegion, leader: undefined }]
 export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
-  RawGet: [{ value: bytes(256, 1) }, { value: emptyBytes }, { value: undefined }],
-  RawPut: [{}],
+  RawGet: [{ value: bytes(256, 1), waterfall: undefined }, { value: emptyBytes, waterfall }, { value: undefined, waterfall: undefined }],
+  RawPut: [{ waterfall: undefined }, { waterfall }],
   RawDelete: [{}],
   RawBatchGet: [{ values: [key, undefined, emptyBytes], more: false }, { values: [], more: true }],
   RawBatchPut: [{}],

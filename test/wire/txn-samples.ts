@@ -83,8 +83,8 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
 }
 
 export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnResponses[N][] } = {
-  KvGet: [{ rows, commitTs: [startTs, commitTs], errors: [], keysRead: 2, statistics },
-    { rows: noRows, commitTs: [], errors: keyErrors, keysRead: 11, statistics }],
+  KvGet: [{ rows, commitTs: [startTs, commitTs], errors: [], keysRead: 2, statistics, waterfall: undefined },
+    { rows: noRows, commitTs: [], errors: keyErrors, keysRead: 11, statistics, waterfall: { totalMs: 0, stages: [], blocksRead: 1, versionsSkipped: 2 } }],
   KvScan: [{ rows, commitTs: [], errors: [], resume: key, statistics },
     { rows: noRows, commitTs: [], errors: keyErrors.slice(0, 1), resume: undefined, statistics }],
   KvPrewrite: [{ ...noErrors, minCommitTs: commitTs, onePcCommitTs: tsZero }, { errors: keyErrors, minCommitTs: tsZero, onePcCommitTs: tsMax }],

@@ -110,7 +110,7 @@ export class LargeTransaction {
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
       const deadline = this.#deadline(options)
-      return own === undefined ? await (await this.#at(deadline)).get(wire, deadline) : own.value
+      return (own ?? await (await this.#at(deadline)).get(wire, deadline)).value
     })
   }
 

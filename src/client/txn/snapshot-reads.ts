@@ -6,6 +6,8 @@ import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Requests } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
 import type { Backoff } from '../backoff.js'
+import { explaining } from '../explain.js'
+import type { Explained } from '../explain.js'
 import { outcomeError, ownValue } from '../raw-scan.js'
 import type { Route } from '../region-cache.js'
 import type { Deadline, TxnCalls } from './calls.js'
@@ -48,11 +50,11 @@ export class SnapshotReads implements Passes {
   }
 
   // hot path: bench txn
-  async get(key: Uint8Array, deadline: Deadline): Promise<Uint8Array | undefined> {
+  async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
     for (let backoff: Backoff | undefined; ; backoff ??= this.#calls.backoff()) {
-      const { errors, rows } = await this.#calls.ask('KvGet', key,
-        context => ({ context, at: this.#at(), keys: [key] }), deadline, this.#from)
-      if (errors.length === 0) return rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value)
+      const { errors, rows, waterfall } = await this.#calls.ask('KvGet', key,
+        context => ({ context: isExplained ? explaining(context) : context, at: this.#at(), keys: [key] }), deadline, this.#from)
+      if (errors.length === 0) return { value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value), waterfall }
       await this.#resolver.pass(errors, this, deadline, backoff ?? this.#calls.backoff())
     }
   }

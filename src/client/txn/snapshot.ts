@@ -3,6 +3,8 @@ import type { Ts } from '../../common/ids.js'
 import type { Labels } from '../../common/labels.js'
 import { checkList, checkOptions, checkSignal, toTimeoutMs } from '../arguments.js'
 import type { KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
+import { wantsExplanation } from '../explain.js'
+import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -63,10 +65,14 @@ export class Snapshot {
   get ts(): bigint | undefined { return this.#reads?.ts }
 
   /** @returns undefined when absent */
-  async get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined> {
+  get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
+  async get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
-    return await (await this.#at(deadline)).get(wire, deadline)
+    const isExplained = wantsExplanation(options)
+    const found = await (await this.#at(deadline)).get(wire, deadline, isExplained)
+    return isExplained ? found : found.value
   }
 
   /** @returns values in the order of keys */

@@ -5,6 +5,8 @@ import type { Row } from '../../common/rows.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
 import { checkEntry, checkList, timeoutMsMax, toBytes, toTimeoutMs } from '../arguments.js'
 import type { Bytes, KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
+import { wantsExplanation } from '../explain.js'
+import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
@@ -132,11 +134,16 @@ export class Transaction {
   // ---- reads ----
 
   /** What the snapshot has, or this transaction has written or locked. A plain read protects nothing. @returns undefined when absent */
-  get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined> {
+  get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     return this.#use(options, async deadline => {
       const wire = this.#key(key)
       const own = this.#buffer.get(wire)
-      return own?.isKnown ? own.value : await (await this.#at(deadline)).get(wire, deadline)
+      const isExplained = wantsExplanation(options)
+      const found = own?.isKnown ? { value: own.value, waterfall: undefined }
+        : await (await this.#at(deadline)).get(wire, deadline, isExplained)
+      return isExplained ? found : found.value
     })
   }
 

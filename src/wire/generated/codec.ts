@@ -108,6 +108,7 @@ export function writeRequestExtras(w: FrameWriter, v: RequestExtras): number {
   w.setU32(t + 20, v.apiVersion)
   w.setU8(t + 24, layouts.priorityNumbers[v.priority])
   w.setU8(t + 25, layouts.readModeNumbers[v.readMode])
+  w.setU8(t + 26, v.explain ? 1 : 0)
   return t
 }
 
@@ -119,6 +120,7 @@ export function readRequestExtras(r: BodyReader, t: number): RequestExtras {
     apiVersion: r.fieldU32(t, vt, 8),
     priority: layouts.priorityNames[r.fieldU8(t, vt, 10)]!,
     readMode: layouts.readModeNames[r.fieldU8(t, vt, 12)]!,
+    explain: r.fieldU8(t, vt, 14) !== 0,
   }
 }
 
@@ -386,6 +388,8 @@ export function writeRawGetResponse(w: FrameWriter, v: Responses['RawGet']): num
   w.absent(t, 4)
   if (v.value === undefined) w.absent(t, 6)
   else w.bytes(t + 8, v.value)
+  if (v.waterfall === undefined) w.absent(t, 8)
+  else w.link(t + 12, writeWaterfall(w, v.waterfall))
   return t
 }
 
@@ -393,6 +397,7 @@ export function readRawGetResponse(r: BodyReader, t: number): Responses['RawGet'
   const vt = r.vtable(t)
   return {
     value: r.bytesOrNone(t, vt, 6),
+    waterfall: r.tableOrNone(t, vt, 8, readWaterfall),
   }
 }
 
@@ -412,6 +417,21 @@ export function readRawPutRequest(r: BodyReader, t: number): Requests['RawPut'] 
     key: r.bytes(t, vt, 6),
     value: r.bytes(t, vt, 8),
     ttlSeconds: r.fieldU64(t, vt, 10) as never,
+  }
+}
+
+export function writeRawPutResponse(w: FrameWriter, v: Responses['RawPut']): number {
+  const t = w.table(layouts.rawPutResponseLayout)
+  w.absent(t, 4)
+  if (v.waterfall === undefined) w.absent(t, 6)
+  else w.link(t + 8, writeWaterfall(w, v.waterfall))
+  return t
+}
+
+export function readRawPutResponse(r: BodyReader, t: number): Responses['RawPut'] {
+  const vt = r.vtable(t)
+  return {
+    waterfall: r.tableOrNone(t, vt, 6, readWaterfall),
   }
 }
 
@@ -2567,6 +2587,8 @@ export function writeKvGetResponse(w: FrameWriter, v: Responses['KvGet']): numbe
   }
   w.setU32(t + 20, v.keysRead)
   w.link(t + 24, writeReadStatistics(w, v.statistics))
+  if (v.waterfall === undefined) w.absent(t, 16)
+  else w.link(t + 28, writeWaterfall(w, v.waterfall))
   return t
 }
 
@@ -2578,6 +2600,7 @@ export function readKvGetResponse(r: BodyReader, t: number): Responses['KvGet'] 
     errors: r.tables(t, vt, 10, readKeyError),
     keysRead: r.fieldU32(t, vt, 12),
     statistics: readReadStatistics(r, r.target(t, vt, 14)),
+    waterfall: r.tableOrNone(t, vt, 16, readWaterfall),
   }
 }
 
@@ -3851,9 +3874,9 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
   },
   RawPut: {
     name: 'RawPut', kind: 17,
-    requestLayout: layouts.rawPutRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    requestLayout: layouts.rawPutRequestLayout, responseLayout: layouts.rawPutResponseLayout,
     writeRequest: writeRawPutRequest, readRequest: readRawPutRequest,
-    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+    writeResponse: writeRawPutResponse, readResponse: readRawPutResponse,
   },
   RawDelete: {
     name: 'RawDelete', kind: 18,

@@ -413,8 +413,13 @@ readMode():ReadMode {
   return offset ? this.bb!.readUint8(this.bb_pos + offset) : ReadMode.leader;
 }
 
+explain():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
 static startRequestExtras(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -437,18 +442,23 @@ static addReadMode(builder:flatbuffers.Builder, readMode:ReadMode) {
   builder.addFieldInt8(4, readMode, ReadMode.leader);
 }
 
+static addExplain(builder:flatbuffers.Builder, explain:boolean) {
+  builder.addFieldInt8(5, +explain, +false);
+}
+
 static endRequestExtras(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createRequestExtras(builder:flatbuffers.Builder, storeId:bigint, term:bigint, apiVersion:number, priority:Priority, readMode:ReadMode):flatbuffers.Offset {
+static createRequestExtras(builder:flatbuffers.Builder, storeId:bigint, term:bigint, apiVersion:number, priority:Priority, readMode:ReadMode, explain:boolean):flatbuffers.Offset {
   RequestExtras.startRequestExtras(builder);
   RequestExtras.addStoreId(builder, storeId);
   RequestExtras.addTerm(builder, term);
   RequestExtras.addApiVersion(builder, apiVersion);
   RequestExtras.addPriority(builder, priority);
   RequestExtras.addReadMode(builder, readMode);
+  RequestExtras.addExplain(builder, explain);
   return RequestExtras.endRequestExtras(builder);
 }
 

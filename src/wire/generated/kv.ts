@@ -2,7 +2,7 @@
 
 import * as flatbuffers from 'flatbuffers';
 
-import { RequestContext, ServerError } from './common.js';
+import { RequestContext, ServerError, Waterfall } from './common.js';
 
 export class RawGetRequest {
   bb: flatbuffers.ByteBuffer|null = null;
@@ -126,8 +126,13 @@ valueArray():Uint8Array|null {
   return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
 }
 
+waterfall(obj?:Waterfall):Waterfall|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? (obj || new Waterfall()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startRawGetResponse(builder:flatbuffers.Builder) {
-  builder.startObject(2);
+  builder.startObject(3);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -150,16 +155,13 @@ static startValueVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(1, numElems, 1);
 }
 
+static addWaterfall(builder:flatbuffers.Builder, waterfallOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, waterfallOffset, 0);
+}
+
 static endRawGetResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
-}
-
-static createRawGetResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, valueOffset:flatbuffers.Offset):flatbuffers.Offset {
-  RawGetResponse.startRawGetResponse(builder);
-  RawGetResponse.addError(builder, errorOffset);
-  RawGetResponse.addValue(builder, valueOffset);
-  return RawGetResponse.endRawGetResponse(builder);
 }
 
 serialize():Uint8Array {
@@ -294,6 +296,60 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):RawPutRequest {
   return RawPutRequest.getRootAsRawPutRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class RawPutResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):RawPutResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsRawPutResponse(bb:flatbuffers.ByteBuffer, obj?:RawPutResponse):RawPutResponse {
+  return (obj || new RawPutResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsRawPutResponse(bb:flatbuffers.ByteBuffer, obj?:RawPutResponse):RawPutResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new RawPutResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+waterfall(obj?:Waterfall):Waterfall|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? (obj || new Waterfall()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+static startRawPutResponse(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addWaterfall(builder:flatbuffers.Builder, waterfallOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, waterfallOffset, 0);
+}
+
+static endRawPutResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):RawPutResponse {
+  return RawPutResponse.getRootAsRawPutResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
 

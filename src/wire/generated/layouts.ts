@@ -239,13 +239,14 @@ export const requestContextLayout: Layout = {
 }
 
 export const requestExtrasLayout: Layout = {
-  name: 'RequestExtras', isResponse: false, tableBytes: 28, vtable: [14, 28, 4, 12, 20, 24, 25],
+  name: 'RequestExtras', isResponse: false, tableBytes: 28, vtable: [16, 28, 4, 12, 20, 24, 25, 26],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'term', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'apiVersion', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'priority', slot: 10, bytes: 1, kind: FieldKind.Name, required: false, names: priorityNames, struct: undefined, table: undefined },
     { path: 'readMode', slot: 12, bytes: 1, kind: FieldKind.Name, required: false, names: readModeNames, struct: undefined, table: undefined },
+    { path: 'explain', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -356,10 +357,11 @@ export const rawGetRequestLayout: Layout = {
 }
 
 export const rawGetResponseLayout: Layout = {
-  name: 'RawGetResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'RawGetResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'value', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'waterfall', slot: 8, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => waterfallLayout },
   ],
 }
 
@@ -370,6 +372,14 @@ export const rawPutRequestLayout: Layout = {
     { path: 'key', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'value', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'ttlSeconds', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const rawPutResponseLayout: Layout = {
+  name: 'RawPutResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'waterfall', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => waterfallLayout },
   ],
 }
 
@@ -1440,7 +1450,7 @@ export const kvGetRequestLayout: Layout = {
 }
 
 export const kvGetResponseLayout: Layout = {
-  name: 'KvGetResponse', isResponse: true, tableBytes: 28, vtable: [16, 28, 4, 8, 12, 16, 20, 24],
+  name: 'KvGetResponse', isResponse: true, tableBytes: 32, vtable: [18, 32, 4, 8, 12, 16, 20, 24, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1448,6 +1458,7 @@ export const kvGetResponseLayout: Layout = {
     { path: 'errors', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => keyErrorLayout },
     { path: 'keysRead', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'statistics', slot: 14, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => readStatisticsLayout },
+    { path: 'waterfall', slot: 16, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => waterfallLayout },
   ],
 }
 

@@ -2,7 +2,7 @@
 
 import * as flatbuffers from 'flatbuffers';
 
-import { RequestContext, ServerError } from './common.js';
+import { RequestContext, ServerError, Waterfall } from './common.js';
 
 export enum Isolation {
   SI = 0,
@@ -979,8 +979,13 @@ statistics(obj?:ReadStatistics):ReadStatistics|null {
   return offset ? (obj || new ReadStatistics()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+waterfall(obj?:Waterfall):Waterfall|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? (obj || new Waterfall()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startKvGetResponse(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(7);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -1041,6 +1046,10 @@ static addKeysRead(builder:flatbuffers.Builder, keysRead:number) {
 
 static addStatistics(builder:flatbuffers.Builder, statisticsOffset:flatbuffers.Offset) {
   builder.addFieldOffset(5, statisticsOffset, 0);
+}
+
+static addWaterfall(builder:flatbuffers.Builder, waterfallOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(6, waterfallOffset, 0);
 }
 
 static endKvGetResponse(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -1,0 +1,31 @@
+import type { Waterfall } from '../common/request-trace.js'
+
+const barWidth = 40
+
+export const msText = (ms: number): string => `${ms.toFixed(ms < 10 ? 3 : 0)} ms`
+
+/** On one line: the stages that took a twentieth of the time or more. */
+export function waterfallSummary({ totalMs, stages, blocksRead, versionsSkipped }: Waterfall): string {
+  return [
+    ...stages.filter(({ ms }) => ms >= totalMs / 20).map(({ name, ms }) => `${name} ${msText(ms)}`),
+    ...blocksRead > 0 ? [`${blocksRead} blocks read`] : [], ...versionsSkipped > 0 ? [`${versionsSkipped} versions skipped`] : [],
+  ].join(', ')
+}
+
+/** On standard error: standard output is for the value. */
+export function printWaterfall(waterfall: Waterfall | undefined): void {
+  const lines = waterfall === undefined ? ['karst: this store does not time its requests'] : chart(waterfall)
+  process.stderr.write(`${lines.join('\n')}\n`)
+}
+
+function chart({ totalMs, stages, blocksRead, versionsSkipped }: Waterfall): string[] {
+  const line = (name: string, ms: number, rest: string): string => `${name.padEnd(10)}${msText(ms).padStart(10)}  ${rest}`
+  const width = (ms: number): number => Math.round(barWidth * ms / totalMs)
+  let beforeMs = 0
+  const bars = stages.map(({ name, ms }) => {
+    const bar = ' '.repeat(width(beforeMs)) + '█'.repeat(Math.max(1, width(ms)))
+    beforeMs += ms
+    return line(name, ms, bar)
+  })
+  return [...bars, line('total', totalMs, `${blocksRead} blocks read, ${versionsSkipped} versions skipped`)]
+}
