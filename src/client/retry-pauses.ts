@@ -1,3 +1,4 @@
+import { mergeFigures } from '../common/figures.js'
 import { Histogram } from '../common/histogram.js'
 
 /** The retries of one client by their cause, each with the back-off before it. */
@@ -11,8 +12,6 @@ export class RetryPauses {
   }
 
   metrics(): Record<string, number> {
-    const figures = {}
-    for (const [cause, histogram] of this.#byCause) Object.assign(figures, histogram.figures('client_retry_seconds', `cause="${cause}"`))
-    return figures
+    return mergeFigures(Array.from(this.#byCause, ([cause, histogram]) => histogram.figures('client_retry_seconds', `cause="${cause}"`)))
   }
 }

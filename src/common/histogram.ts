@@ -4,6 +4,7 @@ const boundCount = 22
 /** Upper bounds of the buckets of every latency histogram: 16 µs, doubling up to 33.6 s. Part of the protocol (`StoreVitals`). */
 export const bucketBoundsMs: readonly number[] = Array.from({ length: boundCount }, (_, at) => 2 ** (firstBoundLog2Us + at) / 1_000)
 const [firstBoundMs, lastBoundMs] = [bucketBoundsMs[0]!, bucketBoundsMs[boundCount - 1]!]
+const boundLabels = [...bucketBoundsMs.map(ms => String(Math.round(ms * 1_000) / 1e6)), '+Inf']
 
 /** Durations since a process started. */
 export interface Latencies {
@@ -34,16 +35,16 @@ export class Histogram {
    * @param name  ends in `_seconds` @param labels  such as `kind="RawGet"`
    */
   figures(name: string, labels = ''): Record<string, number> {
-    const { buckets, count, sumMs } = this.read()
-    if (count === 0 && labels !== '') return {}
+    if (labels !== '' && !this.#buckets.some(count => count > 0)) return {}
     const figures: Record<string, number> = {}
     let below = 0
-    buckets.forEach((inBucket, at) => {
-      const bound = at < boundCount ? 2 ** (firstBoundLog2Us + at) / 1e6 : '+Inf'
-      figures[`${name}_bucket{${labels && `${labels},`}le="${bound}"}`] = below += inBucket
+    this.#buckets.forEach((inBucket, at) => {
+      figures[`${name}_bucket{${labels && `${labels},`}le="${boundLabels[at]}"}`] = below += inBucket
     })
     const braced = labels && `{${labels}}`
-    return { ...figures, [`${name}_sum${braced}`]: sumMs / 1_000, [`${name}_count${braced}`]: count }
+    figures[`${name}_sum${braced}`] = this.#sumMs / 1_000
+    figures[`${name}_count${braced}`] = below
+    return figures
   }
 }
 

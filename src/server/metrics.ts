@@ -1,3 +1,4 @@
+import { mergeFigures } from '../common/figures.js'
 import { turnCpu } from './boot-clock.js'
 import { exposition } from './exposition.js'
 import type { Figures, SeriesLabels } from './exposition.js'
@@ -27,9 +28,7 @@ export class NodeMetrics {
   add(source: MetricsSource): void { this.#sources.push(source) }
 
   async text(): Promise<string> {
-    const figures = {}
-    for (const source of this.#sources) Object.assign(figures, source())
-    return await exposition(figures, { ...this.#labels, ...this.#lateLabels?.() })
+    return await exposition(mergeFigures(this.#sources.map(source => source())), { ...this.#labels, ...this.#lateLabels?.() })
   }
 }
 

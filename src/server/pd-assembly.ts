@@ -1,4 +1,5 @@
 import type { Env } from '../common/env.js'
+import { mergeFigures } from '../common/figures.js'
 import { createPdNode } from '../pd/pd-node.js'
 import type { PdNode } from '../pd/pd-node.js'
 import type { RaftLinks, RpcHandlers } from '../transport/api.js'
@@ -109,6 +110,6 @@ export class PdAssembly {
     for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, ...more })
   }
 
-  metrics(): Record<string, number> { return { ...this.#links?.metrics(), ...this.timings.metrics() } }
+  metrics(): Record<string, number> { return mergeFigures([this.#links?.metrics(), this.timings.metrics()]) }
   close(): Promise<void> { return this.#closers.run() }
 }

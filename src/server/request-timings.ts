@@ -1,4 +1,5 @@
 import type { Clock } from '../common/env.js'
+import { mergeFigures } from '../common/figures.js'
 import type { KeyError } from '../common/key-error.js'
 import { Histogram } from '../common/histogram.js'
 import type { RpcHandler } from '../transport/api.js'
@@ -50,8 +51,7 @@ export class RequestTimings {
   }
 
   metrics(): Record<string, number> {
-    const figures = this.#errors.read()
-    for (const [kind, { histogram }] of this.#kinds) Object.assign(figures, histogram.figures('request_seconds', `kind="${kind}"`))
-    return figures
+    const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) => histogram.figures('request_seconds', `kind="${kind}"`))
+    return mergeFigures([this.#errors.read(), ...ofKinds])
   }
 }

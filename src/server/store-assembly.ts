@@ -1,5 +1,6 @@
 import { boundaryMistake, boundaryOf } from '../common/boundary.js'
 import type { Env } from '../common/env.js'
+import { mergeFigures } from '../common/figures.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import { createPdClient } from '../client/pd-client.js'
 import { LogStateKind } from '../engine/api.js'
@@ -219,9 +220,7 @@ export class StoreAssembly {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return {
-      ...this.store?.metrics(), ...this.txns?.metrics(), ...this.#links?.metrics(), ...this.#checks?.metrics(), ...this.#vitals.metrics(),
-    }
+    return mergeFigures([this.store, this.txns, this.#links, this.#checks, this.#vitals].map(part => part?.metrics()))
   }
 
   /** Ends a wait for PD. */

@@ -1,5 +1,6 @@
 import { emptyBytes } from '../common/bytes.js'
 import type { Clock, Env } from '../common/env.js'
+import { mergeFigures } from '../common/figures.js'
 import { Histogram } from '../common/histogram.js'
 import type { StoreId } from '../common/ids.js'
 import { RequestTrace, stageNames } from '../common/request-trace.js'
@@ -100,12 +101,11 @@ export class VitalsRecorder implements DiskTimes {
   }
 
   metrics(): Record<string, number> {
-    const figures = {
-      ...this.#timings.metrics(), slow_requests_total: this.#slow.count,
-      ...this.#syncs.figures('raft_log_sync_seconds'), ...this.#engineWrites.figures('engine_write_seconds'),
-    }
-    stageNames.forEach((name, at) => Object.assign(figures, this.#stages[at]!.figures('request_stage_seconds', `stage="${name}"`)))
-    return figures
+    return mergeFigures([
+      this.#timings.metrics(), { slow_requests_total: this.#slow.count },
+      this.#syncs.figures('raft_log_sync_seconds'), this.#engineWrites.figures('engine_write_seconds'),
+      ...stageNames.map((name, at) => this.#stages[at]!.figures('request_stage_seconds', `stage="${name}"`)),
+    ])
   }
 }
 

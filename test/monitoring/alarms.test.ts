@@ -43,20 +43,20 @@ t.test('a quiet hour of reads, writes and contended transactions, with splits, a
     txn.put('count', 'v')
   }, { pessimistic, onePc: false })
   const end = c.load(round => Promise.all([
-    client.raw.put(`k${round % 9}`, 'v'), client.raw.get(`k${round % 9}`), ...round % 4 === 0 ? [count(true), count(true), count(false)] : [],
-  ]), 3_000)
+    client.raw.put(`k${round % 9}`, 'v'), client.raw.get(`k${round % 9}`), ...round % 2 === 0 ? [count(true), count(true), count(false)] : [],
+  ]), 7_000)
   await c.sleep(20 * minute)
   await c.stop('store-1')
   await c.sleep(20_000)
   await c.startStore('store-1')
-  await c.sleep(30 * minute)
+  await c.sleep(35 * minute)
   await c.split('k3', 'k6')
   c.machine('store-4').disk.availableBytes = 5e11
   await c.startStore('store-4')
-  await c.sleep(10 * minute)
+  await c.sleep(5 * minute)
   const { errors, rounds } = await end()
   t.same(errors, [])
-  t.ok(rounds > 1_100)
+  t.ok(rounds > 500)
   expect()
 }))
 

@@ -49,7 +49,7 @@ const program = locate()
 
 /** @returns what it objects to; '': nothing */
 export function promtool(words: readonly string[], input?: string): string {
-  const { status, stdout, stderr, error } = spawnSync(program, words, { input, encoding: 'utf8' })
+  const { status, stdout, stderr, error } = spawnSync(program, words, { input, encoding: 'utf8', env: { ...process.env, GOGC: '400' } })
   return status === 0 ? '' : `exit ${status}: ${error?.message ?? stdout + stderr}`
 }
 

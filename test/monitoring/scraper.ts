@@ -9,7 +9,8 @@ export const metricsIn = (text: string): ReadonlySet<string> => new Set(text.mat
 
 /** Scrapes the nodes of a simulated cluster in virtual time; promtool then evaluates ops/alerts.yml and queries over what it saw. */
 export class Scraper {
-  readonly #series = new Map<string, (number | undefined)[]>()
+  readonly #series = new Map<string, number[]>()
+  readonly #byNode = new Map<string, Map<string, number[]>>()
   readonly #checks: object[] = []
   #scrapes = 0
   #checkedSeconds = 0
@@ -28,14 +29,19 @@ export class Scraper {
   }
 
   #keep(nodeLabels: string, figures: Readonly<Record<string, number>>): void {
-    for (const [key, value] of Object.entries(figures)) {
-      const [name, labels = '}'] = key.split('{')
-      if (!this.wanted.has(`karst_${name}`)) continue
-      const series = `karst_${name}{${nodeLabels},${labels}`
-      const values = this.#series.get(series) ?? []
-      values[this.#scrapes] = value
-      this.#series.set(series, values)
+    const ofNode = this.#byNode.get(nodeLabels) ?? new Map<string, number[]>()
+    this.#byNode.set(nodeLabels, ofNode)
+    for (const key of Object.keys(figures)) {
+      if (!ofNode.has(key)) ofNode.set(key, this.#begin(nodeLabels, key))
+      ofNode.get(key)![this.#scrapes] = figures[key]!
     }
+  }
+
+  #begin(nodeLabels: string, key: string): number[] {
+    const [name, labels = '}'] = key.split('{')
+    const values: number[] = []
+    if (this.wanted.has(`karst_${name}`)) this.#series.set(`karst_${name}{${nodeLabels},${labels}`, values)
+    return values
   }
 
   /** These alarms fire now, and no other has fired since the last expectation. @param alarms  `StoreDown store-3`, `PdMemberDown` */
