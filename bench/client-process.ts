@@ -24,7 +24,7 @@ export type ClientAnswer =
   | { readonly kind: 'failed'; readonly reason: string }
 
 const program = fileURLToPath(new URL('./client-main.js', import.meta.url))
-const readyMsMax = 15_000
+const readyMsMax = 120_000
 const graceMs = 40_000
 const closeMsMax = 3_000
 

@@ -19,7 +19,7 @@ export interface LeaderRoute {
   readonly voters: number
 }
 
-const readyMsMax = 30_000
+const readyMsMax = 120_000
 const probeTimeoutMs = 5_000
 const stopMsMax = 5_000
 const splitMsMax = 30_000

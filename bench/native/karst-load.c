@@ -71,6 +71,7 @@ static void openProtocol(Connection *c, const char *host, int port) {
   flushOut(c);
   for (;;) {
     ssize_t got = recv(c->fd, c->in + c->inLength, c->inCapacity - c->inLength, 0);
+    if (got < 0 && errno == EINTR) continue;
     if (got <= 0) die("WebSocket upgrade");
     c->inLength += (size_t)got;
     uint8_t *end = memmem(c->in, c->inLength, "\r\n\r\n", 4);
