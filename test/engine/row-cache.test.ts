@@ -25,10 +25,15 @@ function allRows(value: string): BatchWriter {
 }
 
 /** Each key alone and all together, from caches: they must agree. */
-function seen(engine: RocksEngine): (string | undefined)[] {
+function seen(engine: RocksEngine, compactionsMax = 5): (string | undefined)[] {
   const alone = names.map(name => engine.tryGet(Cf.Default, key(name)))
   const page = engine.tryMultiGet(Cf.Default, keys, 1e9)
-  if (page === 'cold' || alone.includes('cold')) throw new Error('cold')
+  if (page === 'cold' || alone.includes('cold')) {
+    if (compactionsMax === 0) throw new Error('cold')
+    // A compaction has just put the rows into a file that nobody has read.
+    for (const name of names) engine.get(Cf.Default, key(name))
+    return seen(engine, compactionsMax - 1)
+  }
   const values = page.values.map(text)
   t.same(alone.map(value => text(value as Uint8Array | undefined)), values)
   return values

@@ -8,8 +8,11 @@ import { utf8 } from '../../src/common/bytes.js'
 import { peerId, regionId } from '../../src/common/ids.js'
 import { clientMetrics, startCluster } from '../../src/index.js'
 import { folder } from '../cli/kit.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { opsFile, promtool, testRules } from './promtool.js'
 import { metricsIn } from './scraper.js'
+
+useSteadyClock()
 
 const [boardText, rules] = [readFileSync(opsFile('grafana.json'), 'utf8'), readFileSync(opsFile('alerts.yml'), 'utf8')]
 const board = JSON.parse(boardText) as { readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[] }
