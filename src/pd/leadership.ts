@@ -357,7 +357,7 @@ export class Leadership {
     const { load, traffic, ...rest } = stats
     this.flows.heard(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
-    this.liveness.heard(rest, monotonicMs, wallMs)
+    this.liveness.heard({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
     this.coordinator.onStoreBeat(stats.storeId, load)
     return undefined
   }
