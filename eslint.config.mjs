@@ -3,7 +3,7 @@ import tseslint from 'typescript-eslint'
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**'] },
   {
-    files: ['src/**/*.ts', 'test/**/*.ts', 'bench/**/*.ts'],
+    files: ['src/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts'],
     ignores: ['src/wire/generated/**'],
     plugins: { '@typescript-eslint': tseslint.plugin },
     languageOptions: { parser: tseslint.parser, parserOptions: { project: './tsconfig.json' } },
@@ -21,6 +21,11 @@ export default tseslint.config(
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
       '@typescript-eslint/consistent-type-imports': 'error',
     },
+  },
+  {
+    // The page runs in a browser, and has its types.
+    files: ['src/dashboard/page/*.tsx'],
+    languageOptions: { parserOptions: { project: './src/dashboard/page/tsconfig.json' } },
   },
   {
     // Written by a program. It is named here so that a list of changed files may have it.

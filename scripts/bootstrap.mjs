@@ -86,13 +86,14 @@ function release() {
   held = false
 }
 
-/** Debian packages the addon is compiled against. Other systems: install RocksDB's headers by hand. */
+/** Debian packages the addon is compiled against; with --browser, also the one that tests the dashboard. Other systems: by hand. */
 function missingPackages() {
   const missing = []
   if (!existsSync('/usr/include/rocksdb/db.h') && !existsSync('/usr/local/include/rocksdb/db.h')) missing.push('librocksdb-dev')
   if (!hasCommand('g++')) missing.push('g++')
   if (!hasCommand('make')) missing.push('make')
   if (!hasCommand('python3')) missing.push('python3')
+  if (process.argv.includes('--browser') && !hasCommand('chromium')) missing.push('chromium')
   return missing
 }
 
@@ -168,7 +169,7 @@ function addon() {
 }
 
 const typescriptHash = () =>
-  hashOf([...['src', 'test', 'bench'].flatMap(filesBelow).filter(path => path.endsWith('.ts')), 'scripts/build.mjs'])
+  hashOf([...['src', 'test', 'bench'].flatMap(filesBelow).filter(path => /\.(tsx?|css|html|svg)$/.test(path)), 'scripts/build.mjs'])
 
 async function typescript() {
   const wanted = typescriptHash()

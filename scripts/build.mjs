@@ -33,7 +33,21 @@ function sweep(folder, wanted) {
   }
 }
 
+/** The dashboard's page with its libraries, as PD serves it. */
+const buildPage = () => build({
+  absWorkingDir: join(root, 'src/dashboard/page'),
+  entryPoints: ['main.tsx', 'style.css', 'index.html', 'icon.svg'],
+  loader: { '.html': 'copy', '.svg': 'copy' },
+  outdir: join(root, 'dist/dashboard'),
+  bundle: true,
+  minify: true,
+  format: 'esm',
+  target: 'es2022',
+  logLevel: 'warning',
+})
+
 export async function buildAll() {
+  await buildPage()
   const entryPoints = ['src', 'test', 'bench'].filter(folder => existsSync(join(root, folder))).flatMap(sources)
   await build({
     absWorkingDir: root,

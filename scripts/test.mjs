@@ -4,7 +4,7 @@
 //   npm test                      everything
 //   npm test -- store/split       files whose path contains the text
 //   npm test -- raft --rewrite    other flags reach the test file
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { availableParallelism, tmpdir } from 'node:os'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
@@ -81,6 +81,10 @@ const files = all.filter(file => words.length === 0 || words.some(word => relati
 if (files.length === 0) {
   console.error(`no test file matches ${words.join(' ')}`)
   process.exit(1)
+}
+// Before any test runs, which an installation would stall. If it fails it says why, and only the browser's tests fail.
+if (files.some(file => file.endsWith('.browser.test.js'))) {
+  spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), '--browser'], { stdio: 'inherit' })
 }
 const total = { passed: 0, failed: 0 }
 const queue = [...files]

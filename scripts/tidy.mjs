@@ -22,7 +22,7 @@ const words = ['common/', 'engine/api', 'raft/types', 'wire/messages', 'pd/api',
 const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/region-cache', 'store/']
 /** The only places that may touch the real world. Everything else gets it through Env. */
 const worldly = [
-  'server/', 'cli/', 'verify/', 'transport/ws-network', 'engine/native', 'engine/rocks-engine', 'engine/native-raft-log',
+  'server/', 'cli/', 'verify/', 'transport/ws-network', 'engine/native', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [
   [/\bDate\b/, 'Date'], [/\bperformance\b/, 'performance'], [/\bMath\.random\b/, 'Math.random'],
@@ -57,7 +57,7 @@ function tsFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
     const path = join(folder, entry.name)
     if (entry.isDirectory()) return entry.name === 'generated' || entry.name === 'node_modules' ? [] : tsFiles(path)
-    return entry.name.endsWith('.ts') ? [path] : []
+    return /\.tsx?$/.test(entry.name) ? [path] : []
   })
 }
 
@@ -82,7 +82,7 @@ function checkImports(path, inRoom, source, table) {
       if (room !== 'cli') find(path, line, `${inRoom} reaches outside src: ${specifier}`)
       continue
     }
-    imported.push(join(root, 'src', target).replace(/\.js$/, '.ts'))
+    imported.push(join(root, 'src', target).replace(/\.js$/, target.startsWith('dashboard/page/') ? '.tsx' : '.ts'))
     const targetRoom = target.split('/')[0]
     if (targetRoom === room || startsWithAny(target, words) || inRoom === 'index.ts') continue
     if (!allowed) find(path, line, `room ${room} is not in the import table`)

@@ -58,7 +58,7 @@ async function run(named: readonly number[], _given: unknown, command: Command):
 }
 
 /** The region that begins with a key, once PD knows it; it is split off if need be. */
-async function regionFrom(connection: Connection, key: Uint8Array): Promise<RegionId> {
+export async function regionFrom(connection: Connection, key: Uint8Array): Promise<RegionId> {
   const { pd } = connection
   for (let attempt = 0; attempt < attempts; attempt++) {
     const route = await pd.getRegion(key)

@@ -10,6 +10,7 @@ const commands: readonly { readonly name: string; readonly about: string; readon
   { name: 'playground', about: 'a whole cluster on this machine: PD and 3 stores', load: () => import('./playground-command.js') },
   { name: 'kv', about: 'get, put, delete, scan and swap keys', load: () => import('./kv-command.js') },
   { name: 'ctl', about: 'look at and steer a cluster: stores, regions, members', load: () => import('./ctl-command.js') },
+  { name: 'top', about: 'stores, hot ranges, slow requests and lock waits, refreshed', load: () => import('./top-command.js') },
   { name: 'pd', about: 'run a member of the Placement Driver', load: () => import('./pd-command.js') },
   { name: 'store', about: 'run a store', load: () => import('./store-command.js') },
   { name: 'bench', about: 'measure a cluster, also against etcd', load: () => optional('bench', '../../bench/bench-command.js') },

@@ -15,6 +15,7 @@ export interface NodeOptions {
   readonly set?: readonly string[]
   readonly failpoint?: readonly string[]
   readonly stopWithStdin?: true
+  readonly inPlayground?: true
   readonly json?: true
 }
 
@@ -34,6 +35,7 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
     .option('--json', 'one JSON line when it is ready, or an error as JSON')
     .addOption(new Option('--failpoint <name=action>', 'for tests').argParser(collect).hideHelp())
     .addOption(new Option('--stop-with-stdin', 'the end of standard input ends it').hideHelp())
+    .addOption(new Option('--in-playground', 'the parent process may cause faults').hideHelp())
     .allowUnknownOption().allowExcessArguments()
 }
 

@@ -30,8 +30,10 @@ export async function printSlowly(text: string): Promise<void> {
 }
 export const printJson = (value: unknown): void => { printLine(toJson(value)) }
 
+export const printTable = (...table: Parameters<typeof tableLines>): void => { printLine(tableLines(...table).join('\n')) }
+
 /** Borderless, two spaces between columns: reads well and cuts well. */
-export function printTable(head: readonly string[], rows: readonly (readonly unknown[])[]): void {
+export function tableLines(head: readonly string[], rows: readonly (readonly unknown[])[]): string[] {
   const none = {
     top: '', 'top-mid': '', 'top-left': '', 'top-right': '', bottom: '', 'bottom-mid': '', 'bottom-left': '', 'bottom-right': '',
     left: '', 'left-mid': '', mid: '', 'mid-mid': '', right: '', 'right-mid': '', middle: '  ',
@@ -40,7 +42,7 @@ export function printTable(head: readonly string[], rows: readonly (readonly unk
   const TableClass = createRequire(import.meta.url)('cli-table3') as typeof Table
   const table = new TableClass({ head: [...head], chars: none, style: { 'padding-left': 0, 'padding-right': 0, head: [], border: [] } })
   for (const row of rows) table.push(row.map(cell => cell === undefined ? '' : String(cell)))
-  printLine(table.toString().split('\n').map(line => line.trimEnd()).join('\n'))
+  return table.toString().split('\n').map(line => line.trimEnd())
 }
 
 /** Printable ASCII as it is, anything else as `x'6B6579'`. */

@@ -5,6 +5,7 @@ import { pdSchema, pdSettings } from '../server/config/pd-schema.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
+import { playgroundOfParent } from './playground-link.js'
 
 const help = `
 Examples:
@@ -42,6 +43,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
     create: onFatal => new PdProcess({
       settings, log, secret, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
       setLogLevel: level => { log.reopen(config.withLogLevel(level)) },
+      playground: options.inPlayground && playgroundOfParent(),
       openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),
     }),
     onReady: member => {

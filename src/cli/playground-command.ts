@@ -1,10 +1,14 @@
 import { relative } from 'node:path'
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { faults } from '../dashboard/api.js'
+import { StoreFaults } from '../server/store-faults.js'
 import { integerOption } from './arguments.js'
 import { CommandError, exitCodes, printJson, printLine } from './output.js'
-import { isOfPd, spawnPlayground } from './playground-processes.js'
-import type { Child, PlaygroundPlan } from './playground-processes.js'
+import { PlaygroundControl } from './playground-control.js'
+import type { FaultyStore } from './playground-control.js'
+import { Child, isOfPd, spawnPlayground } from './playground-processes.js'
+import type { PlaygroundPlan } from './playground-processes.js'
 
 interface PlaygroundOptions {
   readonly stores: number
@@ -12,6 +16,7 @@ interface PlaygroundOptions {
   readonly dataDir: string
   readonly pdPort: number
   readonly inMemory?: true
+  readonly demo?: true
   readonly set?: readonly string[]
   readonly json?: true
 }
@@ -36,17 +41,21 @@ interface Running {
 const help = `
 Examples:
   karst playground                          PD and 3 stores, data in ./karst-data; start it again and the data is there
+  karst playground --demo                   with a load, a hot spot and faults in turn: open the dashboard and watch
   karst playground --stores 5 --pd 3
   karst playground --in-memory              nothing on disk, one process; gone when it ends
   karst playground --pd-port 0 --json       any free ports; one line with endpoints and pids, then it stays up
 
 Every node but in --in-memory is a process of its own: kill -9 a store and see the others go on. The playground does not
-start it again; it prints the command that does. Ctrl-C stops all of them and keeps the data.
+start it again by itself; it prints the command that does. The dashboard has buttons that harm and heal stores.
+Ctrl-C stops all of them and keeps the data.
 Exit codes: 0 stopped as asked, 1 a node did not start, 2 wrong usage.`
 
 const defaultPdPort = 2379
 const settleMsMax = 30_000
 const stopMsMax = 30_000
+/** So that a store is used again within the scene that follows its fault, and small regions stay. */
+const demoSettings = ['schedule.move-cooldown=15s', 'schedule.slow-store-recovery=10s', 'schedule.enable-region-merge=false']
 const anyPort = '127.0.0.1:0'
 /** npm passes the terminal's Ctrl-C on a second time. */
 const sameSignalMs = 500
@@ -59,10 +68,12 @@ export function register(program: Command): void {
     .option('--pd-port <port>', 'of the first PD member; if it is taken, any free one. 0: any free ports for all nodes',
       integerOption(0, 65_000), defaultPdPort)
     .option('--in-memory', 'nothing on disk, all nodes in this process')
+    .option('--demo', 'a load on keys under demo/, a hot spot and faults in turn')
     .addOption(new Option('--set <key=value>', 'a setting of every store, or (schedule.*, replication.*, gc.life-time) of PD; once or more')
       .argParser((text: string, before: readonly string[] = []) => [...before, text]))
     .option('--json', 'one JSON line with endpoints and pids when it is ready')
-    .action(async (options: PlaygroundOptions) => {
+    .action(async (given: PlaygroundOptions) => {
+      const options = given.demo ? { ...given, set: [...demoSettings, ...given.set ?? []] } : given
       process.exitCode = options.inMemory ? await runInMemory(options) : await runProcesses(options)
     })
 }
@@ -72,28 +83,60 @@ export function register(program: Command): void {
 async function runProcesses(options: PlaygroundOptions): Promise<number> {
   const startedAtMs = performance.now()
   const { dataDir, pd, stores, pdPort, set = [] } = options
-  const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set }
+  const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set, hasZones: options.demo === true }
   if (!options.json) process.stderr.write(`starting PD and ${stores} ${stores === 1 ? 'store' : 'stores'} …\n`)
   const children = await spawnPlayground(plan)
-  const all = [...children.pd, ...children.stores]
-  const stopped = onStopSignal(() => { stopChildren(children) }, () => { for (const child of all) child.kill() })
+  const all = (): readonly Child[] => [...children.pd, ...children.stores]
+  const [control, stopping] = [new PlaygroundControl(faults), new AbortController()]
+  for (const member of children.pd) member.serve(control)
+  const stopped = onStopSignal(() => {
+    stopping.abort()
+    stopChildren(children)
+  }, () => { for (const child of all()) child.kill() })
+  const watch = (child: Child): void => {
+    void child.gone.then(end => { if (!stopping.signal.aborted && !child.isKilled) tellOfDeath(child, end) })
+  }
   let running: Running
   try {
     running = await Promise.race([rowsOf(children), stopped.then(() => { throw new CommandError('Stopped', 'stopped while it started') })])
     const problem = await settle(running, Math.min(stores, 3))
+    await takeControl(control, options, { pd: running.pd.map(one => one.address), stores: faulty(children.stores, watch) }, stopping.signal)
     announce(options, running, { startedAtMs, problem })
   } catch (error) {
     stopChildren(children)
-    await allGone(all)
+    await allGone(all())
     throw error
   }
-  const state = { isStopping: false }
-  void stopped.then(() => { state.isStopping = true })
-  for (const child of all) void child.gone.then(end => { if (!state.isStopping) tellOfDeath(child, end) })
+  all().forEach(watch)
   await stopped
-  await allGone(all)
+  await allGone(all())
   if (!options.json) process.stderr.write(`stopped; the data stays in ${dataDir}\n`)
   return exitCodes.ok
+}
+
+/** @param stores  one that is started again takes the place of the dead one in it */
+const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore[] => stores.map(({ line, plan, logDir }, at) => ({
+  storeId: line?.storeId ?? 0, isUp: () => stores[at]!.end === undefined, suffer: fault => { stores[at]!.suffer(fault) },
+  kill: () => {
+    stores[at]!.kill()
+    return stores[at]!.gone
+  },
+  restart: async () => {
+    const child = stores[at] = new Child(plan, logDir)
+    await child.ready
+    onStarted(child)
+  },
+}))
+
+/** From now on until `signal` the buttons work, and the demo runs. */
+async function takeControl(control: PlaygroundControl, { demo }: PlaygroundOptions,
+  { pd, stores }: { readonly pd: readonly string[]; readonly stores: readonly FaultyStore[] }, signal: AbortSignal): Promise<void> {
+  const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
+    import('../server/connection.js'), import('../server/logging.js'), import('./demo.js')])
+  if (signal.aborted) return
+  control.cluster = { stores, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd }) }
+  signal.addEventListener('abort', () => { control.cluster = undefined })
+  if (demo) void runDemo(control, control.cluster.connect(), signal)
 }
 
 async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores: readonly Child[] }): Promise<Running> {
@@ -178,13 +221,21 @@ async function runInMemory(options: PlaygroundOptions): Promise<number> {
     const at = text.indexOf('=')
     return [text.substring(0, at < 0 ? text.length : at), at < 0 ? '' : text.substring(at + 1)]
   }
+  const [control, stopping] = [new PlaygroundControl(faults.filter(fault => fault !== 'pause')), new AbortController()]
+  const inner = Array.from({ length: stores }, () => new StoreFaults())
   const cluster = await startCluster({
+    playground: { control, faults: inner },
     stores, pd, timeoutMs: settleMsMax, pdConfig: Object.fromEntries([['grpc-addr', anyPort], ...set.filter(isOfPd).map(entry)]),
     storeConfig: Object.fromEntries([['server.grpc-addr', anyPort], ...set.filter(one => !isOfPd(one)).map(entry)]),
     ...(pdPort !== 0 && {
       ports: { pd: wishes(pd, pdPort, 10), status: wishes(pd, pdPort + 1, 10), stores: wishes(stores, 20_160, 1) },
     }),
   })
+  const inMemory = cluster.stores.map((store, at): FaultyStore => ({
+    storeId: store.storeId, isUp: () => store.isUp, kill: () => cluster.killStore(at), restart: () => cluster.startStore(at),
+    suffer: fault => { if (fault !== 'pause') inner[at]!.set(fault) },
+  }))
+  await takeControl(control, options, { pd: cluster.pdAddresses, stores: inMemory }, stopping.signal)
   const { pid } = process
   announce(options, {
     pd: cluster.pdAddresses.map((address, at) => ({
@@ -194,7 +245,7 @@ async function runInMemory(options: PlaygroundOptions): Promise<number> {
     stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) =>
       ({ name: `store-${at + 1}`, storeId, address, statusAddress, grpcAddress, pid })),
   }, { startedAtMs, problem: undefined })
-  await onStopSignal(() => {}, () => {})
+  await onStopSignal(() => { stopping.abort() }, () => {})
   await cluster.close()
   return exitCodes.ok
 }
@@ -233,6 +284,7 @@ function announce(options: PlaygroundOptions, running: Running, { startedAtMs, p
       : `  data       ${dataDir} (a folder each, logs in ${dataDir}/logs)`, '',
     'Try it, in another shell:', '',
     `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
+    `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
     ...(dataDir === null || running.stores.length < 3 ? []
       : [`  kill -9 ${victim?.pid}   # store ${victim?.storeId} dies; the others go on`]), '',
     'Ctrl-C stops everything.',

@@ -4,9 +4,12 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import type { Playground } from '../dashboard/api.js'
 import { createClusterSecretFile } from '../server/cluster-secret.js'
 import { loopbackPorts } from '../server/loopback-ports.js'
 import { CommandError } from './output.js'
+import type { FaultyStore } from './playground-control.js'
+import { answerQuestions, tell } from './playground-link.js'
 
 /** `key=value` of the configuration: whose? */
 export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
@@ -32,6 +35,8 @@ export interface PlaygroundPlan {
   /** Of the first PD member, if it is free; 0: any. */
   readonly pdPort: number
   readonly set: readonly string[]
+  /** The stores say that they stand in three zones. */
+  readonly hasZones: boolean
 }
 
 interface ChildPlan {
@@ -45,16 +50,19 @@ interface ChildPlan {
 export class Child {
   readonly #process: ChildProcess
   readonly #errors: string[] = []
+  #pauser: ChildProcess | undefined
+  /** By us, so that its end is no news. */
+  isKilled = false
   readonly ready: Promise<ReadyLine>
   readonly gone: Promise<string>
   /** How it ended; undefined while it runs. */
   end: string | undefined
   line: ReadyLine | undefined
 
-  constructor(readonly plan: ChildPlan, logDir: string) {
-    const args = [...plan.args, '--json', '--stop-with-stdin', '--log-file', join(logDir, `${plan.name}.log`)]
+  constructor(readonly plan: ChildPlan, readonly logDir: string) {
+    const args = [...plan.args, '--json', '--stop-with-stdin', '--in-playground', '--log-file', join(logDir, `${plan.name}.log`)]
     // A process group of its own: Ctrl-C reaches us alone, and we end them in order.
-    this.#process = spawn(process.execPath, [program, ...args], { stdio: ['pipe', 'pipe', 'pipe'], detached: true })
+    this.#process = spawn(process.execPath, [program, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
     this.#process.stdin?.on('error', () => { /* it is gone; `gone` says so */ })
     createInterface({ input: this.#process.stderr! }).on('line', line => {
       this.#errors.push(line)
@@ -77,15 +85,36 @@ export class Child {
     })
     // Whoever starts the playground looks at all of them at once.
     this.ready.catch(() => {})
+    void this.gone.then(() => { this.#resume() })
   }
 
   get pid(): number | undefined { return this.#process.pid }
   /** Its last words on standard error. */
   get errors(): readonly string[] { return this.#errors }
 
-  stop(): void { this.#process.stdin?.end() }
+  stop(): void {
+    if (this.plan.kind === 'store') this.suffer('none')
+    this.#process.stdin?.end()
+  }
 
-  kill(): void { if (this.end === undefined) this.#process.kill('SIGKILL') }
+  kill(): void {
+    this.isKilled = true
+    if (this.end === undefined) this.#process.kill('SIGKILL')
+  }
+
+  /** Of a member of PD. */
+  serve(playground: Playground): void { answerQuestions(this.#process, playground) }
+
+  /** Of a store. */
+  readonly suffer: FaultyStore['suffer'] = fault => {
+    this.#resume()
+    if (fault !== 'pause') return tell(this.#process, fault)
+    // By a shell that lets it go on when its input ends: however the playground dies, it leaves no stopped process behind.
+    const script = 'kill -STOP "$0"; read -r _; kill -CONT "$0"'
+    this.#pauser = spawn('/bin/sh', ['-c', script, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
+  }
+
+  #resume(): void { this.#pauser?.stdin?.destroy() }
 }
 
 function parseLine(line: string): { readonly ready?: boolean; readonly error?: { readonly message: string } } {
@@ -99,7 +128,7 @@ function parseLine(line: string): { readonly ready?: boolean; readonly error?: {
 const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260 }
 
 /** All nodes at once: the stores ask PD until it answers. */
-export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: readonly Child[] }> {
+export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
   const wishes = (count: number, first: number, step: number): number[] =>
     Array.from({ length: count }, (_, at) => plan.pdPort === 0 ? 0 : first + at * step)
   const groups = [
@@ -128,6 +157,7 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
       '--grpc-addr', local(doors[at]),
       '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
       '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
+      ...plan.hasZones ? ['--labels', `zone=${'abc'[at % 3]},host=host-${at + 1}`] : [],
       ...plan.set.filter(one => !isOfPd(one)).flatMap(one => ['--set', one])],
   }))
   return { pd: pd.map(one => new Child(one, logDir)), stores: stores.map(one => new Child(one, logDir)) }

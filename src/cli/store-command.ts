@@ -5,6 +5,7 @@ import { storeSchema, storeSettings } from '../server/config/store-schema.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
+import { faultsOfParent } from './playground-link.js'
 
 const help = `
 Examples:
@@ -49,6 +50,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({
       name: 'store', settings, log, secret, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
+      faults: options.inPlayground && faultsOfParent(),
       openStorage: (_env, onDiskError) => openStoreOnDisk(
         settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),
     }),

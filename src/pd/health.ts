@@ -104,6 +104,11 @@ export class Health {
   describe(): ClusterHealth {
     // What is counted in one go is counted now.
     if (this.#port.tree.size <= regionsPerStep) this.#count()
+    return this.asCounted()
+  }
+
+  /** With the regions as they were counted last: for who asks often. */
+  asCounted(): ClusterHealth {
     const stores = this.stores()
     const ofStores = this.#storeProblems(stores)
     const { counts, problems } = this.#census

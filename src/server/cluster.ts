@@ -3,6 +3,7 @@ import { ignore } from '../common/assert.js'
 import type { ReadFrom } from '../client/arguments.js'
 import type { KarstClient } from '../client/client.js'
 import type { Labels } from '../common/labels.js'
+import type { Playground } from '../dashboard/api.js'
 import { pdSchema, pdSettings } from './config/pd-schema.js'
 import { drawClusterSecret, openClusterSecret } from './cluster-secret.js'
 import { mustLoadConfig } from './config/load.js'
@@ -17,6 +18,7 @@ import type { ClusterSecret } from '../transport/handshake.js'
 import { untilSettled } from './settled.js'
 import { StartupError } from './startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from './storage.js'
+import type { StoreFaults } from './store-faults.js'
 import { StoreNode } from './store-node.js'
 
 export interface ClusterOptions {
@@ -37,6 +39,8 @@ export interface ClusterOptions {
   readonly timeoutMs?: number
   /** A node stopped by itself: a broken disk or a bug. Default: an error that nobody catches. */
   readonly onFatal?: (node: string, error: Error) => void
+  /** For `karst playground --in-memory`: who carries out the buttons of the dashboard, and the faults of each store. */
+  readonly playground?: { readonly control: Playground; readonly faults: readonly StoreFaults[] }
 }
 
 export interface ClusterStore {
@@ -129,7 +133,7 @@ class LocalCluster implements Cluster {
         'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,
         'pd.register-after': String(at), 'pd.serve-after': String(stores),
         ...this.#options.storeConfig,
-      }, this.#folder(`store-${at + 1}`), this.#secret))
+      }, this.#folder(`store-${at + 1}`), this.#secret, this.#options.playground?.faults[at]))
     }
     await Promise.all(this.#stores.map(slot => slot.start(this.#log, this.#onFatal)))
     if (stores > 0) await this.settled(timeoutMs)
@@ -145,7 +149,7 @@ class LocalCluster implements Cluster {
       this.#pd = clients.map((port, at) => new PdSlot(`pd-${at + 1}`, {
         'client-urls': [`http://127.0.0.1:${port}`], 'peer-urls': [`http://127.0.0.1:${peers[at]}`],
         'status-addr': `127.0.0.1:${pages[at]}`, 'initial-cluster': initialCluster, ...this.#options.pdConfig,
-      }, this.#folder(`pd-${at + 1}`), this.#secret))
+      }, this.#folder(`pd-${at + 1}`), this.#secret, this.#options.playground?.control))
       try {
         await Promise.all(this.#pd.map(slot => slot.start(this.#log, this.#onFatal)))
         return
@@ -231,7 +235,7 @@ class StoreSlot implements ClusterStore {
   /** @param secret  unless the keys name a file */
   constructor(
     readonly name: string, readonly keys: Readonly<Record<string, unknown>>, readonly folder: string | undefined,
-    readonly secret: ClusterSecret,
+    readonly secret: ClusterSecret, readonly faults: StoreFaults | undefined,
   ) {}
 
   get isUp(): boolean { return this.#node !== undefined }
@@ -251,7 +255,7 @@ class StoreSlot implements ClusterStore {
     })
     const settings = storeSettings(values)
     const node: StoreNode = new StoreNode({
-      name: this.name, settings, log, secret: secretOf(settings, this.secret), config: () => values.all(),
+      name: this.name, settings, log, secret: secretOf(settings, this.secret), config: () => values.all(), faults: this.faults,
       openStorage: async (env, onDiskError) => this.folder === undefined ? this.#disk.open(env)
         : await openStoreOnDisk(settings.dataDir, settings, onDiskError),
       onFatal: error => { if (this.#node === node) onFatal(this.name, error) },
@@ -293,7 +297,7 @@ class PdSlot {
 
   constructor(
     readonly name: string, readonly keys: Readonly<Record<string, unknown>>, readonly folder: string | undefined,
-    readonly secret: ClusterSecret,
+    readonly secret: ClusterSecret, readonly playground: Playground | undefined,
   ) {}
 
   get clientAddress(): string { return String((this.keys['client-urls'] as readonly string[])[0]).replace('http://', '') }
@@ -306,7 +310,7 @@ class PdSlot {
     const settings = pdSettings(values)
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({
-      settings, log, secret: secretOf(settings, this.secret), config: () => values.all(),
+      settings, log, secret: secretOf(settings, this.secret), config: () => values.all(), playground: this.playground,
       openStorage: async env => this.folder === undefined ? this.#disk.open(env) : await openLogOnDisk('pd', settings.dataDir, {}),
       onFatal: error => { if (this.node === node) onFatal(this.name, error) },
     })

@@ -4,6 +4,7 @@ import { createWsNetwork } from '../transport/ws-network.js'
 import { createFailpoints } from './failpoints.js'
 import type { LogSink } from './logging.js'
 import { RealEnv } from './real-env.js'
+import type { StoreFaults } from './store-faults.js'
 
 export interface NodeEnv {
   readonly env: Env
@@ -20,6 +21,7 @@ export interface NodeEnvOptions {
   readonly connections?: DoorLimits | undefined
   /** Texts of `--failpoint`. */
   readonly failpoints?: readonly string[]
+  readonly faults?: StoreFaults | undefined
 }
 
 /** The real world for one node: its own sockets, timers and dice. */
@@ -27,7 +29,10 @@ export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
   let network: ReturnType<typeof createWsNetwork> | undefined
   const env = new RealEnv({
     name: options.name, log: options.log, failpoint: createFailpoints(options.failpoints ?? []),
-    network: real => network = createWsNetwork(real, options.connections),
+    network: real => {
+      network = createWsNetwork(real, options.connections)
+      return options.faults?.network(network) ?? network
+    },
   })
   return {
     env,

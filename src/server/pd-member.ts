@@ -3,6 +3,7 @@ import { ignore } from '../common/assert.js'
 import type { Env, LogLevel } from '../common/env.js'
 import { createPdClient } from '../client/pd-client.js'
 import { LockCleaner } from '../client/txn/lock-cleaner.js'
+import type { Playground } from '../dashboard/api.js'
 import { parseInitialCluster } from '../pd/config.js'
 import type { PdMember } from '../pd/config.js'
 import { OutdatedPdError, RemovedMemberError } from '../pd/pd-node.js'
@@ -20,6 +21,7 @@ import { readSecretFile } from './cluster-secret.js'
 import { withoutScheme } from './config/fields.js'
 import type { PdSettings } from './config/pd-schema.js'
 import { runtimeValues } from './config/runtime-keys.js'
+import { openDashboard, withDashboard } from './dashboard-pages.js'
 import { openPdDoor } from './doors.js'
 import type { Door } from './doors.js'
 import { GcWorker } from './gc-worker.js'
@@ -48,6 +50,8 @@ export interface PdMemberOptions {
   /** The member must end: a broken invariant or a broken disk. Nothing was closed. */
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
+  /** Gives the dashboard its buttons. */
+  readonly playground?: Playground | undefined
   /** Everything in force, for /config. */
   readonly config?: () => object
   readonly setLogLevel?: (level: LogLevel) => void
@@ -266,7 +270,9 @@ export class PdProcess implements PdFace {
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketFigures)
-    const pages = pdPages(this, metrics)
+    const dashboard = openDashboard(this.node, this.timings)
+    this.#closers.add(() => { dashboard.close() })
+    const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, answer } = new LeaderPages(this.node, pages)
     const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
     const status = await StatusServer.listen(address, { ...pages, page }, token).catch((error: unknown) => {

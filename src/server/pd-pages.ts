@@ -3,7 +3,6 @@ import type { Leadership } from '../pd/leadership.js'
 import type { PdNode } from '../pd/pd-node.js'
 import { scheduleFigures } from '../pd/schedule-views.js'
 import { viewCluster, viewStatus } from '../pd/status-views.js'
-import { dashboardHtml } from './dashboard.js'
 import type { NodeMetrics } from './metrics.js'
 import type { PdApi } from './pd-api/api.js'
 import type { ApiHost } from './pd-api/call.js'
@@ -30,10 +29,7 @@ export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
     ready: () => pdReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
     config: face.config,
-    page: async request => {
-      if (request.path.startsWith('/pd/')) return await (await loadApi()).answer(request)
-      return request.method === 'GET' && ['/', '/dashboard'].includes(request.path) ? { kind: 'html', body: dashboardHtml } : undefined
-    },
+    page: async request => request.path.startsWith('/pd/') ? await (await loadApi()).answer(request) : undefined,
   }
 }
 

@@ -24,6 +24,7 @@ import type { NodeState } from './status-http.js'
 import { startupErrorOf } from './storage.js'
 import type { StoreStorage } from './storage.js'
 import { StoreAssembly } from './store-assembly.js'
+import type { StoreFaults } from './store-faults.js'
 import { supersededError, tombstoneError } from './store-join.js'
 import { surveyHandler } from './store-survey.js'
 import type { SurveyedStore } from './store-survey.js'
@@ -41,6 +42,8 @@ export interface StoreNodeOptions {
   /** The node must end: a broken invariant, a broken disk, or PD does not want it. Nothing was closed. */
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
+  /** In a playground. */
+  readonly faults?: StoreFaults | undefined
   /** What it says that it understands; default: all that it does. For clusters of several versions. */
   readonly features?: bigint
   /** Everything in force, for /config. */
@@ -142,7 +145,8 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => storage.close())
     this.#storage = storage
     this.#goOn()
-    const assembly = this.#assembly = this.#assemblyOn(storage)
+    const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
+    const assembly = this.#assembly = this.#assemblyOn({ ...storage, raftLog })
     await this.#listen(assembly)
     this.#closers.add(() => assembly.close())
     this.#goOn()

@@ -3,11 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Test } from 'tap'
 import { sleep } from '../../src/verify/waiting.js'
 
-const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
+export const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const runMsMax = 120_000
+
+/** A test, or whoever else ends what it has started: the last first. */
+export interface Owner { teardown(end: () => unknown): void }
 
 export interface Run { readonly code: number | null; readonly out: string; readonly err: string }
 
@@ -47,7 +49,7 @@ export interface Service {
 }
 
 /** Starts a command that stays up; ended with the test, by pid. */
-export function serve(t: Test, args: readonly string[], options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {}): Service {
+export function serve(t: Owner, args: readonly string[], options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {}): Service {
   const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
   const text = { out: '', err: '' }
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => { text.err += chunk })
@@ -72,7 +74,7 @@ export function serve(t: Test, args: readonly string[], options: { readonly cwd?
   return { pid: child.pid ?? 0, line, text, ended, signal: signal => { child.kill(signal) } }
 }
 
-export function folder(t: Test): string {
+export function folder(t: Owner): string {
   const path = mkdtempSync(join(tmpdir(), 'karst-cli-'))
   t.teardown(() => { rmSync(path, { recursive: true, force: true }) })
   return path

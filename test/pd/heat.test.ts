@@ -1,7 +1,6 @@
 /** The heat map: its columns, their history, and what PD records of modelled stores. */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
 import t from 'tap'
 import { storeId } from '../../src/common/ids.js'
 import { rowLength, sampleRows } from '../../src/common/traffic.js'
@@ -12,6 +11,7 @@ import { HeatRecorder } from '../../src/pd/core/heat/heat-recorder.js'
 import { afterAllKeys, keyBytes, keyText } from '../../src/pd/core/key-text.js'
 import { keyOf } from '../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
+import { fc } from '../fast-check.js'
 import { heatOf, sum, totalOf } from './heat-kit.js'
 import { mib, minute, Model } from './model-kit.js'
 
@@ -47,7 +47,7 @@ t.test('no count is lost or doubled: by overlaps, by any rows, by coarsening, on
     const coarse = column.coarsened(1 + more)
     return coarse.starts.length <= 1 + more && [column, coarse, HeatColumn.decode(column.encode())].every(one => [0, 1, 2, 3].every(measure =>
       isClose(sum(one.project(['', ...cuts.sort(), afterAllKeys], measure)), sum(spans.map(each => each.counts[measure]!)))))
-  }), { seed: 1, numRuns: 300 }))
+  }), { numRuns: 300 }))
 })
 
 t.test('a sample of a report is bounded and has its totals', async t => {
@@ -56,7 +56,7 @@ t.test('a sample of a report is bounded and has its totals', async t => {
     const rows = all.flatMap((one, at) => [at, ...one])
     const sample = sampleRows({ sequence, ms: 1, rows }, 8 + more)
     return sample.length <= (8 + more) * rowLength && [1, 2, 3, 4].every(field => total(sample, field) === total(rows, field))
-  }), { seed: 1, numRuns: 300 }))
+  }), { numRuns: 300 }))
 })
 
 t.test('a sample of regions is what a walk would find', async t => {
@@ -67,7 +67,7 @@ t.test('a sample of regions is what a walk would find', async t => {
     const all = tree.scan(keyBytes(start), keyBytes(end), Infinity)
     const runs = tree.sample(start, end, 1 + more)
     return runs.length === Math.min(all.length, 1 + more) && runs.every(({ first, count }) => all.splice(0, count)[0] === first) && all.length === 0
-  }), { seed: 1 }))
+  })))
 })
 
 t.test('a column that makes no sense is refused', async t => {

@@ -19,10 +19,10 @@ export class ModelPd {
   state = new ClusterState()
   leadership: Leadership
   readonly #heatHistory = new HeatHistory()
-  readonly #env: Env
+  readonly env: Env
 
   constructor(time: Scheduler, random: SimRandom, readonly config: PdConfig) {
-    this.#env = {
+    this.env = {
       name: 'pd', random, clock: { monotonicMs: () => time.now, wallMs: () => epochWallMs + Math.floor(time.now) },
       get network(): never { throw new Error('the model of PD has no network') },
       setTimer: (delayMs, run) => {
@@ -52,10 +52,10 @@ export class ModelPd {
     const apply = (command: PdCommand): CommandResult =>
       this.state.apply(decodeProposal(encodeProposal({ incarnation: 1, sequence: 1 }, command)).command)
     return new Leadership({
-      env: this.#env, config: this.config, state: () => this.state, hasLease: () => true, sinceHeardMs: 0, ownFeatures,
+      env: this.env, config: this.config, state: () => this.state, hasLease: () => true, sinceHeardMs: 0, ownFeatures,
       heatHistory: this.#heatHistory,
       memberFeatures: () => [], notLeader: () => ({ kind: 'NotLeader', regionId: regionId(1), leader: undefined }),
-      propose: (command, done) => { this.#env.defer(() => { done(apply(command)) }) },
+      propose: (command, done) => { this.env.defer(() => { done(apply(command)) }) },
     }, term(count))
   }
 }

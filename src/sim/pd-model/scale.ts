@@ -21,7 +21,7 @@ export interface ScaleFigures extends CaseFigures {
 const idleMs = 20_000
 
 /** Of all threads, so with the collector's; other processes on the machine do not count. */
-function cpuMs(): number {
+export function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
 }

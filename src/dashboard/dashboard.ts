@@ -1,0 +1,106 @@
+import { utf8 } from '../common/bytes.js'
+import type { Timer } from '../common/env.js'
+import { stepMs } from '../pd/core/heat/heat-history.js'
+import type { Overview } from './api.js'
+import { overviewOf } from './overview.js'
+import { QueryError } from './query.js'
+import type { Query } from './query.js'
+import { Readings } from './readings.js'
+import { Survey } from './survey.js'
+import type { DashboardPort } from './survey.js'
+import { explanationOf, heatMapOf, regionMapOf } from './views.js'
+
+/** An overview grows with the stores, and so does the time between two. */
+const refreshMsMin = 1_500
+const refreshMsPerStore = 15
+/** Different questions whose answers are kept. */
+const answersMax = 16
+
+/** The data of the page and of `karst top`. Viewers share answers, so a second one costs PD little more than its HTTP. */
+export class Dashboard {
+  readonly #port: DashboardPort
+  readonly #readings = new Readings()
+  readonly #answers = new Map<string, { readonly json: Promise<Uint8Array>; untilMs: number }>()
+  #survey: Survey | undefined
+  /** The last of the survey's rounds, which wait for each other. */
+  #round = Promise.resolve()
+  #roundAtMs = -Infinity
+  #timer: Timer
+
+  constructor(port: DashboardPort) {
+    this.#port = port
+    this.#timer = port.env.setTimer(stepMs, this.#keepHistory, true)
+  }
+
+  get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
+  get #refreshMs(): number { return Math.max(refreshMsMin, refreshMsPerStore * (this.#survey?.probes.size ?? 0)) }
+
+  /** @returns JSON, as api.ts has it; undefined: this member does not lead. Rejects with QueryError */
+  async answer(path: string, query: Query): Promise<Uint8Array | undefined> {
+    const survey = this.#currentSurvey()
+    if (survey === undefined) return undefined
+    const { leadership } = survey
+    const question = `${path}?${String(query.given)}`
+    switch (path) {
+      case 'overview': return await this.#shared(path, () => this.#overview(survey))
+      case 'series': return await this.#shared(question, () => {
+        const { fromMs, toMs } = query.period(leadership.heat.nowMs)
+        return this.#readings.series(fromMs, toMs)
+      })
+      case 'heat': return await this.#shared(`${question}@${leadership.heat.history.untilMs}`, () => heatMapOf(leadership, query), stepMs)
+      case 'regions': return await this.#shared(question, () => regionMapOf(leadership, query))
+      case 'explain': return await this.#shared(question, () => explanationOf(leadership, query))
+      default: throw new QueryError('there are overview, series, heat, regions, explain and playground', 404)
+    }
+  }
+
+  #shared(question: string, make: () => unknown, forMs?: number): Promise<Uint8Array> {
+    this.#expire()
+    const known = this.#answers.get(question)
+    if (known !== undefined) return known.json
+    const json = Promise.resolve(make()).then(value => utf8(JSON.stringify(value)))
+      .finally(() => { answer.untilMs = this.#nowMs + (forMs ?? this.#refreshMs) })
+    const answer = { json, untilMs: Infinity }
+    // The overview is always kept: it is what bounds the questions to stores.
+    if (this.#answers.size < answersMax || question === 'overview') this.#answers.set(question, answer)
+    return json
+  }
+
+  #expire(): void {
+    const nowMs = this.#nowMs
+    for (const [question, { untilMs }] of this.#answers) if (untilMs <= nowMs) this.#answers.delete(question)
+  }
+
+  async #overview(survey: Survey): Promise<Overview> {
+    await this.#nextRound(survey, 'viewer')
+    return { ...overviewOf(this.#port, survey), refreshMs: this.#refreshMs, latest: this.#readings.latest }
+  }
+
+  /** Never rejects: whatever goes wrong with figures for people, PD goes on. */
+  #nextRound(survey: Survey, purpose: 'viewer' | 'history'): Promise<void> {
+    this.#roundAtMs = this.#nowMs
+    return this.#round = this.#round.then(() => survey === this.#survey ? survey.round(purpose) : undefined)
+      .catch((error: unknown) => { this.#port.env.log('error', 'dashboard.survey-failed', { reason: String(error) }) })
+  }
+
+  readonly #keepHistory = (): void => {
+    this.#timer = this.#port.env.setTimer(stepMs, this.#keepHistory, true)
+    this.#expire()
+    const survey = this.#currentSurvey()
+    if (survey !== undefined && this.#nowMs - this.#roundAtMs >= stepMs / 2) void this.#nextRound(survey, 'history')
+  }
+
+  #currentSurvey(): Survey | undefined {
+    const { leadership } = this.#port.pd
+    if (this.#survey?.leadership === leadership) return this.#survey
+    this.#survey?.close()
+    this.#answers.clear()
+    return this.#survey = leadership && new Survey(this.#port, leadership, this.#readings)
+  }
+
+  close(): void {
+    this.#timer.cancel()
+    this.#survey?.close()
+    this.#survey = undefined
+  }
+}

@@ -1,0 +1,52 @@
+/** Figures and strangers' texts for people, the same on the page and in a terminal. */
+import type { KeyLabel, RangeLabel, SlowRow, StoreRow } from './api.js'
+
+/** To three digits. */
+export const rounded = (value: number): number => value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
+
+function scaled(value: number, base: number, units: readonly string[]): string {
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, value)) / Math.log2(base)))
+  return `${rounded(value / base ** power)}${units[power]}`
+}
+
+export const countText = (count: number | null): string => count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
+export const bytesText = (bytes: number): string => scaled(bytes, 1_024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB'])
+
+export function durationText(ms: number | null): string {
+  if (ms === null) return '–'
+  if (ms < 1) return ms <= 0 ? '0' : `${Math.round(1_000 * ms)} µs`
+  return ms < 1_000 ? `${rounded(ms)} ms` : ms < 120_000 ? `${Number((ms / 1_000).toFixed(1))} s` : `${Math.round(ms / 60_000)} min`
+}
+
+export const agoText = (ms: number): string => ms < 1_000 ? 'now' : `${durationText(ms - ms % 1_000)} ago`
+export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
+
+/** Control characters steer terminals, and format characters reorder or hide text: both are spelt out. */
+export const printable = (text: string): string =>
+  text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, sign => {
+    const code = sign.codePointAt(0)!
+    return code < 0x80 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`
+  })
+
+export const clipped = (text: string, lengthMax: number): string =>
+  text.length <= lengthMax ? text : `${[...text].slice(0, lengthMax - 1).join('')}…`
+
+export const labelText = ({ space, text }: KeyLabel): string => `${space} ${text}`.trim()
+export const rangeText = ({ start, end }: RangeLabel): string =>
+  `${labelText(start)} … ${end.space === start.space ? end.text : labelText(end)}`
+
+export const stagesText = ({ waterfall }: SlowRow): string =>
+  [...waterfall.stages].sort((left, right) => right.ms - left.ms).slice(0, 2).map(one => `${one.name} ${durationText(one.ms)}`).join(', ')
+
+export function movingText({ state, progress, snapshots }: StoreRow): string {
+  const left = progress !== undefined && progress.secondsLeft > 0 ? `${durationText(1_000 * progress.secondsLeft)} left` : ''
+  const life = progress === undefined ? state : `${state} ${progress.percent} %`
+  const parts = [life, left, snapshots > 0 ? plural(snapshots, 'snapshot') : '']
+  return parts.filter(text => text !== '' && text !== 'serving').join(', ') || '–'
+}
+
+const troubleOf = ({ condition, state }: StoreRow): number => condition !== 'up' ? 2 : state !== 'serving' ? 1 : 0
+
+/** Where not all stores are shown, these are. */
+export const troubledFirst = (stores: readonly StoreRow[]): StoreRow[] =>
+  [...stores].sort((left, right) => troubleOf(right) - troubleOf(left))

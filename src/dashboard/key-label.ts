@@ -1,0 +1,58 @@
+import { equalBytes, toHex } from '../common/bytes.js'
+import { decodeBytes, encodeBytes } from '../common/memcomparable.js'
+import { afterAllKeys, keyBytes } from '../pd/core/key-text.js'
+import type { RegionRecord } from '../pd/core/region-record.js'
+import { ceilWireKey, rawMode, sharedSpace, wirePrefixBytes } from '../rawkv/codec.js'
+import type { KeyLabel, RangeLabel } from './api.js'
+import { clipped, printable } from './format.js'
+
+/** Of an engine key, in whole groups: an answer has hundreds of keys, and two must fit into a URL. */
+const labelBytesMax = 9 * 64
+const textLengthMax = 120
+const txnMode = 0x78
+const utf8 = new TextDecoder('utf-8', { ignoreBOM: true })
+
+/** @param border  an engine key as pd/core/key-text.ts has it */
+export function borderLabel(border: string): KeyLabel {
+  if (border === '' || border === afterAllKeys) return { hex: '', space: '', text: border === '' ? '-∞' : '∞' }
+  const bytes = keyBytes(border.substring(0, labelBytesMax))
+  const key = border.length > labelBytesMax ? ceilWireKey(bytes) : decodeBytes(bytes)?.plain
+  const { space, text } = key === undefined ? { space: '', text: escaped(bytes) } : decode(key)
+  return { hex: toHex(bytes), space, text: clipped(text, textLengthMax) }
+}
+
+export const rangeLabel = ({ start, end }: RegionRecord): RangeLabel =>
+  ({ start: borderLabel(start), end: borderLabel(end || afterAllKeys) })
+
+/** @param key  as it travels, with mode and keyspace */
+export const keyLabel = (key: Uint8Array): KeyLabel => borderLabel(String.fromCharCode(...encodeBytes(key.subarray(0, labelBytesMax))))
+
+function decode(key: Uint8Array): Omit<KeyLabel, 'hex'> {
+  const [mode, high = 0, middle = 0, low] = key
+  if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: escaped(key) }
+  const rest = key.subarray(wirePrefixBytes)
+  // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/bare-keys.ts).
+  const isBare = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
+  const ofTxn = isBare ? decodeBytes(rest)?.plain : mode === txnMode ? rest : undefined
+  const keyspace = isBare ? 0 : high << 16 | middle << 8 | low
+  const ofTable = ofTxn && tableText(ofTxn)
+  const kind = ofTable !== undefined ? 'TiDB' : ofTxn === undefined ? 'raw' : 'txn'
+  return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? escaped(ofTxn ?? rest) }
+}
+
+/** TiDB: `t` ‖ table, then `_r` ‖ handle or `_i` ‖ index ‖ values. Numbers have 8 bytes, big-endian, with the sign flipped. */
+function tableText(key: Uint8Array): string | undefined {
+  if (key.length < 9 || key[0] !== 0x74 || key[1] !== 0x80) return undefined
+  const numberAt = (at: number): bigint => new DataView(key.buffer, key.byteOffset).getBigUint64(at) - 2n ** 63n
+  const from = (at: number): string => at < key.length ? ` ${escaped(key.subarray(at))}` : ''
+  const [table, marker] = [`table ${numberAt(1)}`, String.fromCharCode(...key.subarray(9, 11))]
+  if (marker === '_r') return `${table} row${key.length === 19 ? ` ${numberAt(11)}` : from(11)}`
+  return marker === '_i' && key.length >= 19 ? `${table} index ${numberAt(11)}${from(19)}` : table + from(9)
+}
+
+/** Text as it is; other bytes as `\xff`. */
+function escaped(bytes: Uint8Array): string {
+  const text = utf8.decode(bytes)
+  const signOf = (byte: number): string => byte < 0x80 ? String.fromCharCode(byte) : `\\x${byte.toString(16)}`
+  return printable(text.includes('\ufffd') ? Array.from(bytes, signOf).join('') : text)
+}

@@ -1,0 +1,78 @@
+import { noteOf, recordOf } from '../pd/core/operator-history.js'
+import type { RegionRecord } from '../pd/core/region-record.js'
+import { requestsOf } from '../pd/core/schedule/hot-regions.js'
+import type { Leadership } from '../pd/leadership.js'
+import { schedulingStatus } from '../pd/schedule-views.js'
+import type { StoreHealth } from '../wire/messages.js'
+import type { HotRegion, OperatorRecord, StoreStatus } from '../wire/schedule-messages.js'
+import type { Overview, StoreRow, TransactionRow } from './api.js'
+import { keyLabel, rangeLabel } from './key-label.js'
+import { ageOf, rowsMax } from './store-probe.js'
+import type { DashboardPort, Survey } from './survey.js'
+
+const operatorsMax = 20
+
+const top = <T>(all: readonly T[], by: (one: T) => number): T[] => [...all].sort((left, right) => by(right) - by(left)).slice(0, rowsMax)
+
+/** The cluster as it is now, from the sources of `karst ctl`. It visits stores and hot regions, never all regions. */
+export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 'refreshMs' | 'latest'> {
+  const { leadership, leadership: { heat, tree, operators } } = survey
+  const health = leadership.health.asCounted()
+  const scheduling = schedulingStatus(leadership)
+  const statuses = new Map(scheduling.stores.map(status => [status.storeId, status]))
+  const stores = health.stores.map(one => storeRow(port, survey, one, statuses.get(one.storeId)!))
+  const members = port.members()
+  const silent = [
+    ...members.filter(one => !one.answers).map(one => `PD member ${one.name} does not answer`),
+    ...stores.filter(one => one.condition === 'no answer').map(one => `store ${one.storeId} does not answer at ${one.address}`),
+  ]
+  return {
+    clusterId: String(port.pd.state.clusterId), atMs: heat.nowMs, heatUntilMs: heat.history.untilMs, regions: tree.size,
+    problems: [...silent, ...health.problems.map(one => one.text)].slice(0, rowsMax), problemCount: silent.length + health.problemCount,
+    members, stores: stores.sort((left, right) => left.storeId - right.storeId), hottest: hottest(leadership),
+    schedulers: scheduling.schedulers, operatorsRunning: operators.size, operators: operatorsOf(leadership),
+    storesAsked: survey.storesAsked, lockWaits: top(survey.lockWaits, one => one.waiting),
+    transactions: oldestTransactions(survey, health.stores),
+    slowest: top([...survey.probes.values()].flatMap(probe => probe.slowest), one => one.waterfall.totalMs),
+  }
+}
+
+function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, status: StoreStatus): StoreRow {
+  const { address, labels } = pd.state.stores.get(status.storeId)!
+  const { capacityBytes, availableBytes, snapshotsReceiving, snapshotsSending } = health.stats
+  const condition = conditionOf(survey, health)
+  return { ...status, address, labels, condition, capacityBytes, availableBytes, snapshots: snapshotsReceiving + snapshotsSending }
+}
+
+function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowSpace, stats }: StoreHealth): string {
+  if (liveness === 'down' || liveness === 'disconnected') return liveness
+  if (probes.get(storeId)?.answers === false) return 'no answer'
+  if (stats.isDiskFull) return 'disk full'
+  if (leadership.health.isSlow({ storeId, liveness })) return 'slow'
+  return isLowSpace ? 'low space' : liveness
+}
+
+function hottest({ coordinator }: Leadership): Overview['hottest'] {
+  let found: { readonly region: RegionRecord; readonly flow: HotRegion }[] = []
+  coordinator.cluster.heat.each(coordinator.nowMs, (region, flow, storeId) => {
+    if (found.length === rowsMax && requestsOf(flow) <= requestsOf(found.at(-1)!.flow)) return
+    found = top([...found, { region, flow: { ...flow, storeId } }], one => requestsOf(one.flow))
+  })
+  return found.map(({ region, flow }) => ({ ...flow, ...rangeLabel(region) }))
+}
+
+function operatorsOf({ operators, coordinator: { history, nowMs } }: Leadership): readonly OperatorRecord[] {
+  const running = operators.all().slice(0, operatorsMax).map(one => recordOf(noteOf(one, 'running'), nowMs))
+  return [...running, ...history.list(() => true, nowMs, operatorsMax)]
+}
+
+/** Of each store the one that holds its resolved timestamp back, and those that others wait for. */
+function oldestTransactions({ leadership: { heat: { nowMs } }, lockWaits }: Survey, stores: readonly StoreHealth[]): TransactionRow[] {
+  const rows = [
+    ...stores.flatMap(({ storeId, liveness, silentMs, stats: { heldBy } }) =>
+      // Its age when the store told of it: it may have ended since.
+      heldBy === undefined || liveness !== 'up' ? [] : { storeId, key: keyLabel(heldBy.key), ...ageOf(heldBy.startTs, nowMs - silentMs) }),
+    ...lockWaits.flatMap(({ storeId, key, holder }) => holder === null ? [] : { storeId, key, ...holder }),
+  ]
+  return top([...new Map(rows.map(row => [row.txn, row])).values()], row => row.ageMs)
+}

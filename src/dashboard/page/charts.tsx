@@ -1,0 +1,70 @@
+import { useState } from 'preact/hooks'
+import type uPlot from 'uplot'
+import type { Series, SeriesName } from '../api.js'
+import { countText, durationText } from '../format.js'
+import { useAnswer } from './data.js'
+import { clockText, Panel, Swatch, usePage } from './parts.js'
+import { axisOf, inkOf, timeAxisOf, usePlot } from './plot.js'
+
+const help = 'Measured in stores and PD, from the arrival of a request to its answer; the network to clients is not in it. Over long '
+  + 'periods a point is the highest of its readings. The leader of PD keeps an hour; for more, let Prometheus read /metrics.'
+
+/** None is the colour of one of the first stores. */
+const colours = ['#0e9fb3', '#e8743b']
+
+interface Unit { readonly format: (value: number | null) => string; readonly scale: uPlot.Scale; readonly axis?: uPlot.Axis }
+
+const rate: Unit = { format: countText, scale: { range: (_plot, _min, max) => [0, 1.1 * (max || 1)] } }
+const decades = [0.001, 0.01, 0.1, 1, 10, 100, 1_000, 10_000, 100_000]
+/** Logarithmic, or one stall would flatten all else. */
+const latency: Unit = {
+  format: durationText,
+  scale: { distr: 3, range: (_plot, min, max) => [decades.findLast(ms => ms <= min) ?? 0.1, decades.find(ms => ms > (max || 1))!] },
+  axis: { splits: (_plot, _axis, min, max) => decades.filter(ms => ms >= min && ms <= max), filter: (_plot, splits) => splits },
+}
+
+interface ChartProps {
+  readonly title: string
+  readonly series: Series
+  readonly lines: readonly (readonly [SeriesName, string])[]
+  readonly unit: Unit
+}
+
+function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartProps) {
+  const [pointed, setPointed] = useState<number | undefined>(undefined)
+  const { holder } = usePlot(series, (_latest, isDark) => ({
+    height: 140, padding: [8, 26, 0, 0], legend: { show: false }, cursor: { y: false, sync: { key: 'time' }, drag: { x: false } },
+    scales: { x: { range: (_plot, min, max) => [Math.min(min, max - 60_000), max] }, y: scale },
+    axes: [timeAxisOf(isDark), {
+      ...axisOf(isDark), ...axis, size: 54, grid: { stroke: inkOf(isDark).line, width: 1 }, values: (_plot, splits) => splits.map(format),
+    }],
+    series: [{}, ...colours.map(stroke => ({ stroke, fill: `${stroke}18`, width: 1.5, points: { show: true, size: 2, fill: stroke } }))],
+    hooks: { setCursor: [({ cursor }) => { setPointed(cursor.idx ?? undefined) }] },
+  }), shown => [[...shown.atMs], ...lines.map(([name]) => [...shown[name]])])
+  const pointedMs = series.atMs[pointed ?? -1]
+  return (
+    <figure>
+      <figcaption>
+        <h3>{title} {pointedMs !== undefined && <span class="muted">at {clockText(pointedMs)}</span>}</h3>
+        {lines.map(([name, label], at) =>
+          <span><Swatch colour={colours[at]!} />{label} <b id={name}>{format(series[name].at(pointed ?? -1) ?? null)}</b></span>)}
+      </figcaption>
+      <div ref={holder} class="plot" />
+    </figure>
+  )
+}
+
+export function Charts() {
+  const { overview, seconds } = usePage()
+  const { value: series } = useAnswer('series', { seconds }, Math.floor(overview.atMs / (4 * seconds)))
+  return (
+    <Panel id="latency" title="Requests and latency" help={help}>
+      {series && <div class="charts">
+        <Chart title="Requests a second" series={series} lines={[['reads', 'reads'], ['writes', 'writes']]} unit={rate} />
+        <Chart title="Read latency" series={series} lines={[['readP50', 'p50'], ['readP99', 'p99']]} unit={latency} />
+        <Chart title="Write latency" series={series} lines={[['writeP50', 'p50'], ['writeP99', 'p99']]} unit={latency} />
+        <Chart title="Timestamps (TSO)" series={series} lines={[['tsoP50', 'p50'], ['tsoP99', 'p99']]} unit={latency} />
+      </div>}
+    </Panel>
+  )
+}

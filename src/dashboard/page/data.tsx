@@ -1,0 +1,58 @@
+/** How the page asks PD. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { apiPrefix } from '../api.js'
+import type { Answers } from '../api.js'
+
+type Parameters = Readonly<Record<string, string | number>>
+
+export const tokenItem = 'karst-token'
+const answerMsMax = { GET: 10_000, POST: 60_000 }
+
+export interface Asked<T> {
+  readonly value?: T
+  /** `code` is HTTP's; 0: there was no answer. */
+  readonly failure?: { readonly code: number; readonly text: string }
+}
+
+/** Never rejects. */
+export async function ask<P extends keyof Answers>(
+  path: P, parameters: Parameters, method: keyof typeof answerMsMax = 'GET',
+): Promise<Asked<Answers[P]>> {
+  const token = sessionStorage.getItem(tokenItem)
+  const query = new URLSearchParams(Object.entries(parameters).map(([name, value]) => [name, String(value)]))
+  try {
+    const response = await fetch(`${apiPrefix}${path}?${String(query)}`, {
+      method, headers: token === null ? {} : { authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(answerMsMax[method]),
+    })
+    const body: unknown = await response.json()
+    return response.ok ? { value: body as Answers[P] } : { failure: { code: response.status, text: (body as { error: string }).error } }
+  } catch (error) {
+    return { failure: { code: 0, text: `PD does not answer (${(error as Error).message})` } }
+  }
+}
+
+/** The last answer, which a failure does not take away. Asks again when parameters or `version` change, one question at a time. */
+export function useAnswer<P extends keyof Answers>(path: P, parameters: Parameters, version: unknown): Asked<Answers[P]> {
+  const question = JSON.stringify([parameters, version])
+  const [last, setLast] = useState<Asked<Answers[P]> & { readonly question?: string }>({})
+  const isAsking = useRef(false)
+  useEffect(() => {
+    if (isAsking.current || last.question === question) return
+    isAsking.current = true
+    void ask(path, parameters).then(asked => {
+      isAsking.current = false
+      setLast(({ value }) => ({ ...(value !== undefined && { value }), ...asked, question }))
+    })
+  }, [question, last])
+  return last
+}
+
+/** Counts up while the page is visible: one in a background tab costs PD nothing. */
+export function useTicks(everyMs: number): number {
+  const [ticks, setTicks] = useState(0)
+  useEffect(() => {
+    const timer = setInterval(() => { if (!document.hidden) setTicks(count => count + 1) }, everyMs)
+    return () => { clearInterval(timer) }
+  }, [everyMs])
+  return ticks
+}

@@ -1,0 +1,41 @@
+import { useLayoutEffect, useRef } from 'preact/hooks'
+import { agoText, printable } from '../format.js'
+import { useAnswer } from './data.js'
+import { Keys, usePage } from './parts.js'
+import type { Subject } from './parts.js'
+import { ActionButton } from './topology.js'
+
+const List = ({ texts }: { readonly texts: readonly string[] }) => <ul>{texts.map(text => <li>{printable(text)}</li>)}</ul>
+
+/** What `karst ctl explain` says, as of the moment at which it was opened. */
+export function Explanation({ subject, name }: Subject) {
+  const { explain, playground } = usePage()
+  const { value, failure } = useAnswer('explain', { subject, name }, 0)
+  const dialog = useRef<HTMLDialogElement>(null)
+  useLayoutEffect(() => { dialog.current!.showModal() }, [])
+  const close = (): void => { dialog.current!.close() }
+  return (
+    <dialog ref={dialog} aria-labelledby="explained" onClose={() => explain(undefined)}
+      onClick={event => event.target === dialog.current && close()}>
+      <article>
+        <header><h2 id="explained">{subject} {name}</h2><button onClick={close}>Close</button></header>
+        {failure && <p>{failure.text}</p>}
+        {value?.range && <p><Keys of={value.range} /></p>}
+        {value?.range && playground && <div class="actions" onClick={close}>
+          <ActionButton action="split" id={Number(name)} text="Split here" />
+          <ActionButton action="scatter" id={Number(name)} text="Scatter here" />
+        </div>}
+        {value && <>
+          <List texts={value.facts} />
+          {value.obstacles.length > 0 && <><h3>Why it could not be emptied</h3><List texts={value.obstacles} /></>}
+          {value.decisions.length > 0 && <h3>Decisions</h3>}
+          {value.decisions.map(({ scheduler, msAgo, text, rejected }) => <div class="decision">
+            <p class="muted">{scheduler}, {agoText(msAgo)}</p>
+            <p>{printable(text)}</p>
+            <List texts={rejected.map(({ regionId, reason }) => `rejected${regionId === 0 ? '' : ` region ${regionId}`}: ${reason}`)} />
+          </div>)}
+        </>}
+      </article>
+    </dialog>
+  )
+}

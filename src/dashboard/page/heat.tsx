@@ -1,0 +1,120 @@
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import type { HeatMap } from '../api.js'
+import { bytesText, countText } from '../format.js'
+import { useAnswer } from './data.js'
+import { heatOptions, hottestCell, rateAt, shadeOf, timeAt, within } from './heat-plot.js'
+import type { Cell } from './heat-plot.js'
+import { Bar, Choice, clockText, colourOf, Keys, Link, Panel, usePage } from './parts.js'
+import { usePlot } from './plot.js'
+
+const help = 'Which keys were asked when. A row is a region, or several neighbours. A lasting band is a hot range; a diagonal is keys that '
+  + 'are written in order. Grey time was not recorded: PD was away or changed its leader. Drag to zoom, click a row to have it explained. '
+  + 'With the keyboard: arrows move, Enter explains, + and − zoom.'
+
+type Zoom = Readonly<Record<string, string | number>>
+
+/** A young cluster is not drawn at the edge of an empty map. */
+const columnsMin = 9
+
+function withoutPrehistory(map: HeatMap): HeatMap {
+  const first = map.columns.findIndex((column, at) => column.coveredMs > 0 || at >= map.columns.length - columnsMin)
+  return { ...map, fromMs: timeAt(map, first), columns: map.columns.slice(first) }
+}
+
+/** A zoom that leaves time alone goes on with the present. Very long keys may be equal as far as the page knows them. */
+function zoomOf(map: HeatMap, first: Cell, last: Cell): Zoom {
+  const [start, end, columns] = [map.borders[first.row]!.hex, map.borders[last.row + 1]!.hex, last.column + 1 - first.column]
+  return {
+    ...(start !== end && { start, end }),
+    ...(columns < map.columns.length && { until: timeAt(map, last.column + 1), seconds: columns * map.columnMs / 1_000 }),
+  }
+}
+
+export function Heat() {
+  const { overview, seconds } = usePage()
+  const [isWrite, setWrite] = useState(false)
+  const [isBytes, setBytes] = useState(false)
+  const [zooms, setZooms] = useState<readonly Zoom[]>([])
+  useEffect(() => { setZooms([]) }, [seconds])
+  const measure = isWrite ? (isBytes ? 'writtenBytes' : 'writes') : isBytes ? 'readBytes' : 'reads'
+  const { value } = useAnswer('heat', { measure, seconds, ...zooms.at(-1) }, overview.heatUntilMs)
+  const map = useMemo(() => value && withoutPrehistory(value), [value])
+  const onZoom = (zoom?: Zoom): void => { setZooms(all => zoom === undefined ? all.slice(0, -1) : [...all, { ...all.at(-1), ...zoom }]) }
+  const tools = <>
+    {zooms.length > 0 && <button onClick={() => onZoom()}>Zoom out</button>}
+    <Choice label="Kind of request" options={[[false, 'Reads'], [true, 'Writes']]} value={isWrite} onChange={setWrite} />
+    <Choice label="Unit" options={[[false, 'Operations'], [true, 'Bytes']]} value={isBytes} onChange={setBytes} />
+  </>
+  return <Panel id="heat" title="Key heat map" help={help} width="wide" tools={tools}>{map && <Canvas map={map} onZoom={onZoom} />}</Panel>
+}
+
+function Canvas({ map, onZoom }: { readonly map: HeatMap; readonly onZoom: (zoom?: Zoom) => void }) {
+  const { explain } = usePage()
+  const [pointed, onPoint] = useState<Cell | undefined>(undefined)
+  const { holder, plot } = usePlot(map,
+    (latest, isDark) => heatOptions(latest, isDark, { onPoint, onSelect: (...selection) => { onZoom(zoomOf(...selection)) } }),
+    shown => [[shown.fromMs, timeAt(shown, shown.columns.length)], [0, 1]])
+  const cell = within(map, pointed ?? hottestCell(map))
+  const around = (columns: number, rows: number): Cell => within(map, { column: cell.column + columns, row: cell.row + rows })
+  const zoomIn = (columns: number, rows: number): void => { onZoom(zoomOf(map, around(-columns, -rows), around(columns, rows))) }
+  const move = ({ column, row }: Cell): void => {
+    const chart = plot.current!
+    chart.setCursor({ left: chart.valToPos(timeAt(map, column + 0.5), 'x'), top: chart.valToPos(row + 0.5, 'y') })
+  }
+  const open = (): void => {
+    const name = map.regionIds[cell.row]!
+    if (name === 0) zoomIn(Infinity, 0)
+    else explain({ subject: 'region', name })
+  }
+  const keys: Record<string, () => void> = {
+    ArrowLeft: () => move(around(-1, 0)), ArrowRight: () => move(around(1, 0)), ArrowUp: () => move(around(0, -1)),
+    ArrowDown: () => move(around(0, 1)), Enter: open, '+': () => zoomIn(map.columns.length >> 2, map.regionIds.length >> 2), '-': onZoom,
+  }
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (!(event.key in keys) || event.ctrlKey || event.metaKey || event.altKey) return
+    event.preventDefault()
+    keys[event.key]!()
+  }
+  return <>
+    <div ref={holder} class="plot" tabIndex={0} role="application" onKeyDown={onKeyDown} onClick={() => pointed && open()}
+      aria-label="Heat map. Arrows move, Enter explains, plus and minus zoom." aria-describedby="heat-cell" />
+    <Readout map={map} cell={cell} isPointed={pointed !== undefined} />
+  </>
+}
+
+function Readout({ map, cell, isPointed }: { readonly map: HeatMap; readonly cell: Cell; readonly isPointed: boolean }) {
+  const { isDark } = usePage()
+  const [rate, rateMax = 0] = [rateAt(map, cell), rateAt(map, hottestCell(map))]
+  const rateText = (of: number): string => map.measure.endsWith('Bytes') ? `${bytesText(of)}/s` : `${countText(of)} ${map.measure}/s`
+  const shades = Array.from({ length: 9 }, (_, at) => shadeOf(at / 8, isDark))
+  return (
+    <footer>
+      <p id="heat-cell" aria-live={isPointed ? 'polite' : 'off'}>
+        {rateMax === 0 && !isPointed ? 'No such requests yet. They show here about 15 s after they were served.' : <>
+          <b>{!isPointed && 'Peak '}{rate === undefined ? 'not recorded' : rateText(rate)}</b>
+          {` at ${clockText(timeAt(map, cell.column))} in `}<Keys of={{ start: map.borders[cell.row]!, end: map.borders[cell.row + 1]! }} />
+        </>}
+      </p>
+      <p class="scale">0 <i style={{ background: `linear-gradient(to right, ${shades.join()})` }} /> {rateText(rateMax)}</p>
+    </footer>
+  )
+}
+
+export function Hottest() {
+  const { overview, overview: { hottest } } = usePage()
+  const most = Math.max(...hottest.map(one => one.reads + one.writes))
+  return (
+    <Panel id="hottest" title="Hottest ranges" width="third" tools={<span class="muted">per second</span>}
+      help={'Requests a second over the last few, in the colour of the store that leads. PD moves hot leaders apart, and a region that '
+        + 'stays too hot is split. One hot key cannot be split: spread it in the application.'}>
+      {hottest.length === 0 ? <p class="empty">No range is busy.</p> : <ol class="ranges">
+        {hottest.slice(0, 6).map(one => <li>
+          <Link subject="region" name={one.regionId} />
+          <span class="muted">{countText(one.reads)} reads · {countText(one.writes)} writes</span>
+          <Keys of={one} />
+          <Bar share={(one.reads + one.writes) / most} colour={colourOf(overview, one.storeId)} />
+        </li>)}
+      </ol>}
+    </Panel>
+  )
+}

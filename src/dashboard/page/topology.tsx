@@ -1,0 +1,69 @@
+import { useState } from 'preact/hooks'
+import type { Action, Fault, StoreRow } from '../api.js'
+import { plural, printable } from '../format.js'
+import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
+
+const help = 'Members of PD, and stores by their labels zone and host. "No answer" is what this page has just seen; PD calls a store '
+  + 'disconnected when its heartbeats stay away, and replaces its replicas once it is down. A playground has buttons that do real harm.'
+
+/** More stores are shown by name alone. */
+const cardsMax = 32
+const words: Record<Fault, readonly [cause: string, heal: string]> = {
+  kill: ['Kill', 'Restart'], pause: ['Pause', 'Resume'], slow: ['Slow disk', 'Repair disk'], cut: ['Cut off', 'Reconnect'],
+}
+
+function grouped(stores: readonly StoreRow[], by: (store: StoreRow) => string): [string, StoreRow[]][] {
+  const groups = new Map<string, StoreRow[]>()
+  for (const store of stores) if (groups.get(by(store))?.push(store) === undefined) groups.set(by(store), [store])
+  return [...groups].sort(([left], [right]) => left.localeCompare(right, 'en', { numeric: true }))
+}
+
+export function Topology() {
+  const { members, stores } = usePage().overview
+  return (
+    <Panel id="topology" title="Topology" help={help} width="wide">
+      <ul class="members">
+        {members.map(({ name, address, role, answers }) => <li>
+          <b>PD {printable(name)}</b> <span class="muted">{printable(address)}</span> <Badge word={answers ? role : 'no answer'} />
+        </li>)}
+      </ul>
+      <div class={stores.length > cardsMax ? 'zones many' : 'zones'}>
+        {grouped(stores, store => store.labels.zone ?? '').map(([zone, inZone]) => <div class="zone" key={zone}>
+          <h3>{zone === '' ? 'no zone' : `zone ${printable(zone)}`}</h3>
+          {grouped(inZone, store => store.labels.host ?? store.address.replace(/:\d+$/, '')).map(([host, onHost]) => <div class="host">
+            <h4>{printable(host)}</h4>
+            {onHost.map(store => <StoreCard key={store.storeId} store={store} />)}
+          </div>)}
+        </div>)}
+      </div>
+    </Panel>
+  )
+}
+
+function StoreCard({ store: { storeId, condition, leaders, regions } }: { readonly store: StoreRow }) {
+  const { overview, playground } = usePage()
+  const fault = playground?.stores.find(one => one.storeId === storeId)?.fault
+  const buttons: readonly (readonly [Action['action'], string])[] =
+    fault === null ? playground!.faults.map(one => [one, words[one][0]]) : fault === undefined ? [] : [['heal', words[fault][1]]]
+  return (
+    <div class={`store ${toneOf(condition)}`} role="group" aria-label={`store ${storeId}`}>
+      <p><Link subject="store" name={storeId} /> <Badge word={condition} /></p>
+      {overview.stores.length <= cardsMax && <>
+        <p class="muted">leads {leaders} of {plural(regions, 'region')}</p>
+        <Bar share={leaders / regions} colour={colourOf(overview, storeId)} />
+      </>}
+      <div class="actions">{buttons.map(([action, text]) => <ActionButton action={action} id={storeId} text={text} />)}</div>
+    </div>
+  )
+}
+
+export function ActionButton({ action, id, text }: Action & { readonly text: string }) {
+  const { act } = usePage()
+  const [isBusy, setBusy] = useState(false)
+  const onClick = (): void => {
+    if (isBusy) return
+    setBusy(true)
+    void act({ action, id }).then(() => { setBusy(false) })
+  }
+  return <button class={action === 'heal' ? 'primary' : ''} aria-disabled={isBusy} onClick={onClick}>{text}</button>
+}

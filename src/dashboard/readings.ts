@@ -1,0 +1,48 @@
+import { minutesKeptMs } from '../pd/core/heat/heat-history.js'
+import { seriesNames } from './api.js'
+import type { Reading, Series, SeriesName } from './api.js'
+
+/** An hour at the pace of an open page: less than 1 MiB. */
+const readingsMax = 2_400
+const pointsMax = 240
+/** Readings that are further apart have a gap between them. */
+const apartMsMax = 40_000
+
+const byName = <T>(of: (name: SeriesName) => T): Record<SeriesName, T> =>
+  Object.fromEntries(seriesNames.map(name => [name, of(name)])) as Record<SeriesName, T>
+const nothing: Reading = byName(() => null)
+
+interface Point { readonly atMs: number; readonly reading: Reading }
+
+/** Rates and latencies of the last hour, as far as this member has led PD in it. */
+export class Readings {
+  readonly #points: Point[] = []
+
+  get latest(): Reading { return this.#points.at(-1)?.reading ?? nothing }
+
+  add(atMs: number, reading: Reading): void {
+    const points = this.#points
+    const lastMs = points.at(-1)?.atMs ?? atMs
+    if (atMs - lastMs > apartMsMax) points.push({ atMs: Math.round((lastMs + atMs) / 2), reading: nothing })
+    points.push({ atMs, reading })
+    while (points.length > readingsMax || points[0]!.atMs < atMs - minutesKeptMs) points.shift()
+  }
+
+  /** Where a point stands for several readings it has the highest, so that no peak is lost. */
+  series(fromMs: number, toMs: number): Series {
+    const slots = new Map<number, Point[]>()
+    for (const point of this.#points) {
+      if (point.atMs < fromMs || point.atMs > toMs) continue
+      const slot = Math.floor(point.atMs * pointsMax / (toMs - fromMs))
+      if (slots.get(slot)?.push(point) === undefined) slots.set(slot, [point])
+    }
+    const groups = [...slots.values()]
+    return { atMs: groups.map(group => group[0]!.atMs), ...byName(name => groups.map(group => highest(group, name))) }
+  }
+}
+
+function highest(points: readonly Point[], name: SeriesName): number | null {
+  let most: number | null = null
+  for (const { reading: { [name]: value } } of points) if (value !== null && (most === null || value > most)) most = value
+  return most
+}

@@ -1,0 +1,139 @@
+/** What the dashboard answers, what that costs, and how it is put into words. */
+import t from 'tap'
+import { screenOf } from '../../src/cli/top-screen.js'
+import { concatBytes, fromHex, utf8 } from '../../src/common/bytes.js'
+import { Histogram } from '../../src/common/histogram.js'
+import { labelText, movingText, troubledFirst } from '../../src/dashboard/format.js'
+import { borderLabel, keyLabel } from '../../src/dashboard/key-label.js'
+import { Readings } from '../../src/dashboard/readings.js'
+import { BareKeys } from '../../src/gateway/bare-keys.js'
+import { keyText } from '../../src/pd/core/key-text.js'
+import { wireKeyOfText } from '../../src/rawkv/codec.js'
+import { evenly } from '../../src/sim/pd-model/model.js'
+import { fc } from '../fast-check.js'
+import { sum } from '../pd/heat-kit.js'
+import { Model } from '../pd/model-kit.js'
+import { ModelBoard } from './model-board.js'
+
+async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
+  const model = new Model(stores)
+  model.fill(regions, evenly(model.first))
+  const board = new ModelBoard(model)
+  await board.run(1)
+  return board
+}
+
+t.test('keys are decoded: raw, transactional, TiDB\'s rows and indexes, in both versions of the API', async t => {
+  const hex = (text: string): Uint8Array => fromHex(text.replaceAll(' ', ''))!
+  const [bare, table] = [new BareKeys('1'), '74 800000000000002d']
+  const cases: readonly (readonly [Uint8Array, string])[] = [
+    [wireKeyOfText(0, 'user/ü'), 'raw user/ü'], [wireKeyOfText(7, 'a\n'), 'raw:7 a\\x0a'], [hex('72000000 61ff00'), 'raw a\\xff\\x00'],
+    [concatBytes(hex('78000000'), utf8('transfers_r')), 'txn transfers_r'], [hex('73'), 's'], [hex(`78000001 ${table}`), 'TiDB:1 table 45'],
+    [bare.txn(hex(`${table} 5f72 7fffffffffffffff`)), 'TiDB table 45 row -1'], [bare.txn(hex(`${table} 5f72 0161`)), 'TiDB table 45 row \\x01a'],
+    [bare.txn(hex(`${table} 5f69 8000000000000002 0162`)), 'TiDB table 45 index 2 \\x01b'], [bare.txn(utf8('k')), 'txn k'], [bare.raw(utf8('k')), 'raw k'],
+    [wireKeyOfText(0, 'x'.repeat(8_000)), `raw ${'x'.repeat(119)}…`],
+  ]
+  for (const [key, text] of cases) t.equal(labelText(keyLabel(key)), text)
+  const heads = fc.constantFrom('', '72000000', '78fffffe', '78000000 7480', `78000000 ${table} 5f69`).map(hex)
+  const texts = fc.array(fc.oneof(fc.nat(0xff), fc.integer({ min: 0x2000, max: 0x206f }))).map(codes => utf8(String.fromCodePoint(...codes)))
+  t.doesNotThrow(() => fc.assert(fc.property(heads, fc.oneof(fc.uint8Array(), texts), (head, rest) =>
+    [keyLabel(concatBytes(head, rest)), borderLabel(keyText(rest))].every(({ text }) => !/\p{C}/u.test(text))), { numRuns: 1_000 }))
+})
+
+t.test('idle stores are not asked while nobody looks; a busy one is, for the history; viewers share one round', async t => {
+  const board = await boardOf(3, 30)
+  await board.run(60)
+  t.same(board.vitalsAsked, [])
+  const region = board.model.regions[0]!
+  region.reads = 5
+  await board.run(60, () => { for (let count = 0; count < 5; count++) board.gets.observe(3) })
+  t.same([...new Set(board.vitalsAsked)], ['store-1:20160'])
+  const { reads, readP50, writeP50 } = await board.ask('series', 'seconds=30')
+  t.same([reads, readP50, writeP50], [[5, 5, 5], [3.07, 3.07, 3.07], [null, null, null]])
+  region.reads = 0
+  board.vitalsAsked.length = 0
+  board.gets = new Histogram()
+  const [overview] = await Promise.all([board.ask('overview'), board.ask('overview', 'x=1'), board.ask('overview')])
+  t.equal(board.vitalsAsked.length, 3)
+  t.equal(overview.latest.reads, 0, 'counts that went back are a restart')
+  await board.run(30)
+  t.equal(board.channelsOpen, 0)
+})
+
+t.test('a dead store is named at the next look, a slow one within 30 s; a new leader of PD has the heat, with a gap', async t => {
+  const board = await boardOf(4, 40)
+  const { model, model: { stores: [slow, dead] } } = board
+  model.regions[2]!.writes = 100
+  await board.run(60)
+  slow!.syncMs = 60
+  await board.run(8)
+  model.kill(dead!)
+  const overview = await board.ask('overview')
+  t.same(overview.stores.map(one => one.condition), ['slow', 'no answer', 'up', 'up'])
+  t.equal(overview.problems[0], 'store 2 does not answer at store-2:20160')
+  t.match(overview.problems[1], /^store 1 has a slow disk: 60 ms for a sync/)
+  model.pd.changeLeader()
+  await board.run(40)
+  const { columns } = await board.ask('heat', 'measure=writes&seconds=60')
+  t.same(columns.map(one => one.coveredMs), [10_000, 10_000, 0, 8_000, 10_000, 10_000])
+  t.same([0, 5].map(at => sum(columns[at]!.counts)), [1_000, 1_000])
+})
+
+t.test('a large cluster: maps aggregate and zoom down to one region, stores are asked in turns, top fits its screen', async t => {
+  const board = await boardOf(70, 20_000)
+  const hot = board.model.regions[12_345]!
+  hot.reads = 500
+  await board.run(30)
+  const { tiles } = await board.ask('regions')
+  t.same([tiles.length, sum(tiles.map(one => one.count))], [240, 20_000])
+  t.equal((await board.ask('regions', `start=${tiles[5]!.start.hex}&end=${tiles[6]!.start.hex}`)).tiles.length, tiles[5]!.count)
+  let [keys, found] = ['', 0]
+  for (let zooms = 0; zooms < 3; zooms++) {
+    const { columns: [column], borders, regionIds } = await board.ask('heat', `measure=reads&seconds=10${keys}`)
+    const row = column!.counts.indexOf(5_000)
+    keys = `&start=${borders[row]!.hex}&end=${borders[row + 1]!.hex}`
+    found = regionIds[row]!
+  }
+  t.equal(found, hot.regionId)
+  for (let round = 0; round < 3; round++) {
+    await board.run(2)
+    t.same([(await board.ask('overview')).storesAsked, board.channelsOpen], [32, 32])
+  }
+  t.equal(new Set(board.vitalsAsked).size, 70)
+  const screen = screenOf({ ...await board.ask('overview'), problemCount: 1, problems: ['\x1b]0;\x07\x9b'] }, { columns: 80, rows: 24 })
+  t.ok(screen.length === 24 && screen.every(line => line.length <= 80 && !/\p{C}/u.test(line)))
+  t.match(screen.join('\n'), new RegExp(`STORES 12/70[^]*region ${hot.regionId}[^]*LOCK WAITS`))
+})
+
+t.test('of many stores, one that is being emptied comes first with its progress; one that is back need not wait for its turn', async t => {
+  const board = await boardOf(70, 700)
+  const { model, model: { stores } } = board
+  await board.run(15)
+  model.remove(stores[60]!)
+  stores[0]!.diedAtMs = model.time.now
+  t.equal((await board.ask('overview')).stores[0]!.condition, 'no answer')
+  stores[0]!.diedAtMs = undefined
+  await board.run(8)
+  const [first] = troubledFirst((await board.ask('overview')).stores)
+  t.match(`store ${first!.storeId}: ${movingText(first!)}`, /^store 61: removing \d+ %/)
+})
+
+t.test('readings are kept for an hour; a peak outlives thinning, and time without any is a gap', async t => {
+  const readings = new Readings()
+  for (let second = 0; second <= 7_200; second += second === 6_000 ? 100 : 2) {
+    readings.add(1_000 * second, { ...readings.latest, reads: second === 5_002 ? 9 : 1 })
+  }
+  const { atMs, reads } = readings.series(0, 7_200_000)
+  t.same([atMs[0], atMs.length <= 241, reads.filter(one => one !== 1)], [3_600_000, true, [9, null]])
+})
+
+t.test('a wrong question is told what is allowed', async t => {
+  const board = await boardOf(3, 3)
+  for (const [path, query, code, message] of [
+    ['heat', 'measure=x', 400, /one of reads, readBytes/], ['heat', 'measure=reads&seconds=3601', 400, /from 10 to 3600/],
+    ['series', 'until=-1', 400, /whole number/], ['regions', 'start=zz', 400, /hex/], ['regions', 'start=02&end=01', 400, /below end/],
+    ['explain', 'subject=region&name=x', 400, /whole number/], ['explain', 'subject=region&name=999', 404, /no region 999/],
+    ['constructor', '', 404, /there are overview/],
+  ] as const) await t.rejects(board.bytes(path, query), { code, message })
+  t.equal((await board.ask('heat', 'measure=reads&until=0&seconds=3600')).columns.length, 60)
+})

@@ -1,0 +1,46 @@
+/** The dashboard on the model of PD, in its time. Stores answer at once, without sockets. */
+import { fromUtf8 } from '../../src/common/bytes.js'
+import { Histogram } from '../../src/common/histogram.js'
+import { ok } from '../../src/common/result.js'
+import type { Answers } from '../../src/dashboard/api.js'
+import { Dashboard } from '../../src/dashboard/dashboard.js'
+import { Query } from '../../src/dashboard/query.js'
+import type { StoreChannel } from '../../src/dashboard/store-probe.js'
+import type { PdModel } from '../../src/sim/pd-model/model.js'
+
+export class ModelBoard {
+  readonly dashboard: Dashboard
+  /** What each store says of its gets. */
+  gets = new Histogram()
+  /** By address. */
+  readonly vitalsAsked: string[] = []
+  channelsOpen = 0
+
+  constructor(readonly model: PdModel) {
+    this.dashboard = new Dashboard({ env: model.pd.env, pd: model.pd, members: () => [], tsoBuckets: () => [], openChannel: this.#open })
+  }
+
+  readonly #open = (address: string): StoreChannel => {
+    const store = this.model.groups.stores.get(Number(/\d+/.exec(address)) as never)!
+    const call = async (name: string): Promise<unknown> => {
+      if (!store.isAlive) return { answered: false }
+      if (name !== 'StoreVitals') return { answered: true, result: ok({ queues: [] }) }
+      this.vitalsAsked.push(address)
+      return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests: [{ kind: 'RawGet', ...this.gets.read() }], slow: [] }) }
+    }
+    this.channelsOpen++
+    return { call: call as StoreChannel['call'], close: () => { this.channelsOpen-- } }
+  }
+
+  async bytes(path: string, query = ''): Promise<Uint8Array> { return (await this.dashboard.answer(path, new Query(new URLSearchParams(query))))! }
+  async ask<P extends keyof Answers>(path: P, query = ''): Promise<Answers[P]> { return JSON.parse(fromUtf8(await this.bytes(path, query))) as Answers[P] }
+
+  /** @param each  before each second */
+  async run(seconds: number, each = (): void => {}): Promise<void> {
+    for (let left = seconds; left > 0; left--) {
+      each()
+      this.model.run(1_000)
+      await new Promise(setImmediate)
+    }
+  }
+}
