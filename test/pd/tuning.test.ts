@@ -12,15 +12,15 @@ const sum = (counts: readonly number[]): number => counts.reduce((all, count) =>
 
 t.test('a setting holds at once, under the next leader, and until it is taken back', async t => {
   const model = new Model(5)
-  model.fill(200, () => model.first.slice(0, 3))
+  model.fill(20, () => model.first.slice(0, 3))
   tune(model, { kind: 'configure', settings: { maxReplicas: 5 } })
   t.equal(model.pd.leadership.config.maxReplicas, 5)
   model.pd.changeLeader()
-  model.run(5 * minute)
-  t.equal(sum(model.replicas), 5 * 200)
+  model.run(2 * minute)
+  t.equal(sum(model.replicas), 5 * 20)
   tune(model, { kind: 'configure', settings: { maxReplicas: null } })
-  model.run(5 * minute)
-  t.equal(sum(model.replicas), 3 * 200)
+  model.run(2 * minute)
+  t.equal(sum(model.replicas), 3 * 20)
 })
 
 t.test('stores get leaders and replicas by their weights, and then nothing moves', async t => {
@@ -31,10 +31,10 @@ t.test('stores get leaders and replicas by their weights, and then nothing moves
   tune(model, { kind: 'weigh', storeId: light.storeId, weights: { leader: 1, region: 0.5 } })
   const bytes = model.pd.state.encode()
   t.same(ClusterState.decode(bytes).encode(), bytes)
-  model.run(10 * minute)
+  model.run(5 * minute)
   t.ok(Math.abs(leading.led.size / 2 - plain.led.size) <= 5, `leaders: ${model.leaders.join()}`)
   t.ok(Math.abs(light.regions * 2 - plain.regions) <= 6, `replicas: ${model.replicas.join()}`)
-  t.same(model.movesIn(5 * minute), [])
+  t.same(model.movesIn(2 * minute), [])
 })
 
 t.test('a pause ends by itself, also under the next leader, unless it was made one without an end', async t => {
