@@ -20,8 +20,11 @@ export class PdApi {
   constructor(host: ApiHost) { this.#host = host }
 
   /** Timestamps are served on this loop. So all requests together take one step, and then the loop reads its sockets again. */
-  readonly #turn = (): Promise<void> =>
-    this.#lastTurn = this.#lastTurn.then(() => new Promise(resolve => { this.#host.env.setTimer(1, resolve) }))
+  readonly #turn = (): Promise<void> => {
+    const { env } = this.#host
+    // A timer alone would not do: one that is due when a step ends runs before any socket is read.
+    return this.#lastTurn = this.#lastTurn.then(() => new Promise(resolve => { env.setTimer(1, () => { env.defer(resolve) }) }))
+  }
 
   async answer(request: StatusRequest): Promise<StatusPage> {
     const { method, path, search, body } = request
