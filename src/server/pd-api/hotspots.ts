@@ -43,7 +43,7 @@ function peersJson(call: Call, { storeId }: StoreMeta, kind: Kind, hot: readonly
 }
 
 export const regions = (kind: Kind): Handler => call => {
-  const named = call.queries('store_id').map(id => call.store(id))
+  const named = [...new Set(call.queries('store_id').map(id => call.store(id)))]
   const served = byStore(liveStores(call), store => hotOn(call, store, kind))
   const led = byStore(liveStores(call), ({ storeId }) => served[storeId]!.filter(({ region }) => region.leaderStore === storeId))
   // A write reaches every replica, a read only the one that answers.

@@ -152,7 +152,8 @@ export const setLimits: Handler = async call => {
   const isForAll = wanted.length === 0
   if (isForAll) await call.change({ kind: 'configure', settings: { storeLimit: rate } })
   else if (stores.length === 0) throw notFound('no store has these labels; GET labels lists those in use')
-  await call.change(...stores.map(({ storeId }) => ({ kind: 'limit', storeId, limit: isForAll ? 0 : rate }) as const))
+  const changed = stores.filter(({ storeId }) => !isForAll || call.node.state.scheduling.limitOf(storeId) !== undefined)
+  await call.change(...changed.map(({ storeId }) => ({ kind: 'limit', storeId, limit: isForAll ? 0 : rate }) as const))
   return 'The limits are set.'
 }
 
