@@ -6,6 +6,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import { runtimeFields } from '../../src/server/config/runtime-keys.js'
 import { absent, routes } from '../../src/server/pd-api/routes.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { oneLine } from '../pd-api/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -38,10 +39,10 @@ t.test('its examples print what it says, on the status address and the gRPC port
   t.equal(examples.length, written.split('curl ').length - 1)
   for (const [at, [, command = '', output = '']] of examples.entries()) {
     const env = { PATH: process.env.PATH, API: `http://${addresses[at % 2]}/pd/api/v1`, STORE: String(cluster.stores[0]!.storeId) }
-    const expected = new RegExp(`^${output.replace(/[[\]{}().?*+$^|\\]/g, '\\$&').replaceAll('…', '.*')}\n$`)
+    const expected = new RegExp(`^${output.replace(/[[\]{}().?*+$^|\\]/g, '\\$&').replaceAll('…', '.*')}$`)
     let stdout = ''
     await waitFor(command, patienceMs, async () => {
-      ({ stdout } = await promisify(execFile)('sh', ['-c', command], { env }))
+      stdout = oneLine((await promisify(execFile)('sh', ['-c', command], { env })).stdout)
       return expected.test(stdout) || undefined
     }).finally(() => t.match(stdout, expected, command))
   }

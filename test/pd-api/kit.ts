@@ -15,6 +15,7 @@ interface Asking {
   readonly onPiece?: (bytes: number) => unknown
 }
 
+export const oneLine = (json: string): string => json.replace(/\n *|(?<=":) /g, '')
 export const hex = (key: string): string => toHex(engineKey(key)).toUpperCase()
 export const escaped = (key: string): string => hex(key).replace(/../g, '%$&')
 
@@ -30,7 +31,7 @@ export async function http(cluster: Cluster, line: string, { member, trust, onPi
   for (let [request, text] = [requestOf(line, trust), '']; ;) {
     const { code = 200, body, cursor } = bytesPage((await pages.page(request))!)
     text += Buffer.from(body).toString()
-    if (!cursor) return { code, text, json: JSON.parse(text) }
+    if (!cursor) return { code, text: oneLine(text), json: JSON.parse(text) }
     await onPiece?.(body.length)
     request = { ...request, cursor }
   }

@@ -1,14 +1,13 @@
 /** Values as PD writes them, and as its clients in Go parse them. */
-import { isObject } from './input.js'
+import { randomUUID } from 'node:crypto'
 
-/** As JSON.stringify, but a bigint is a number with all its digits: cluster ids and timestamps are uint64. */
-export function goJson(value: unknown): string {
-  if (typeof value === 'bigint') return value.toString()
-  if (Array.isArray(value)) return `[${value.map(goJson).join()}]`
-  if (!isObject(value)) return JSON.stringify(value ?? null)
-  const fields = Object.entries(value).filter(([, one]) => one !== undefined)
-  return `{${fields.map(([name, one]) => `${JSON.stringify(name)}:${goJson(one)}`).join()}}`
-}
+/** No text that a client has stored can hold it. */
+const mark = randomUUID()
+const marked = new RegExp(`"${mark}(\\d+)"`, 'g')
+
+/** Indented, for pd-ctl prints it as it comes. A bigint is a number with all its digits: cluster ids and timestamps are uint64. */
+export const goJson = (value: unknown): string =>
+  JSON.stringify(value ?? null, (_name, one: unknown) => typeof one === 'bigint' ? `${mark}${one}` : one, 2).replace(marked, '$1')
 
 export const mebibyte = 1 << 20
 export const mibOf = (bytes: number): number => Math.ceil(bytes / mebibyte)
