@@ -31,6 +31,7 @@ const searchMsMax = 1_000
 const searchGraceMs = 20
 /** When requests wait and the leader has answered none for so long, the other members are asked whether it still leads. */
 const silentMsMax = 500
+const silentAgainMs = 200
 /** What goes on happening is said again after so long. */
 const warnAgainMs = 30_000
 
@@ -96,12 +97,12 @@ export class PdLeader {
   }
 
   /** A leader that is paused or cut off keeps its connections. What waits for it is given up as soon as another one leads. */
-  #watchSilence(): void {
+  #watchSilence(afterMs = silentMsMax): void {
     const answered = this.#requestsAnswered
-    this.#silenceTimer = this.#env.setTimer(silentMsMax, () => {
+    this.#silenceTimer = this.#env.setTimer(afterMs, () => {
       this.#silenceTimer = undefined
       if (this.#requestsOpen === 0) return
-      this.#watchSilence()
+      this.#watchSilence(answered === this.#requestsAnswered ? silentAgainMs : silentMsMax)
       const silent = this.#leader
       if (silent === undefined || answered !== this.#requestsAnswered) return
       for (const address of this.#addresses) {
