@@ -25,8 +25,8 @@ export class RequestTrace {
   #stage: Stage = Stage.prepare
   /** By stage, without the one under way. */
   readonly spentMs: number[]
-  /** Monotonic: when the stage under way began. */
-  sinceMs: number
+  /** Monotonic: when the stage under way began. A number from the start, so that V8 overwrites it in place. */
+  sinceMs = 0
   #blocksRead = 0
 
   constructor(clock: Clock, arrivedAtMs: number) {
