@@ -35,6 +35,8 @@ export class RequestTrace {
     this.spentMs = [this.sinceMs - arrivedAtMs, 0, 0, 0, 0, 0, 0, 0, 0, 0]
   }
 
+  get stage(): Stage { return this.#stage }
+
   /** @param nowMs  from a caller that has just read the clock */
   enter(stage: Stage, nowMs = this.#clock.monotonicMs()): void {
     this.spentMs[this.#stage]! += nowMs - this.sinceMs

@@ -3,11 +3,11 @@ import type { Clock, Env } from '../common/env.js'
 import { mergeFigures } from '../common/figures.js'
 import { Histogram } from '../common/histogram.js'
 import type { StoreId } from '../common/ids.js'
-import { RequestTrace, stageNames } from '../common/request-trace.js'
+import { RequestTrace, Stage, stageNames } from '../common/request-trace.js'
 import type { Waterfall } from '../common/request-trace.js'
 import { ok } from '../common/result.js'
 import type { DiskTimes } from '../store/api.js'
-import type { RpcHandler } from '../transport/api.js'
+import type { RpcHandler, RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
 import { isDataRequest, slowRequestsMax, worstOf } from '../wire/vitals-messages.js'
 import { firstKeyOf } from './first-key.js'
@@ -29,6 +29,7 @@ export class VitalsRecorder implements DiskTimes {
   readonly #engineWrites = new Histogram()
   readonly #slow: SlowLog
   readonly #slowAppends: SlowLog
+  #lastPut: { readonly rpc: RpcHandlerContext; readonly regionId: number; readonly trace: RequestTrace } | undefined
 
   constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {
     this.#clock = env.clock
@@ -46,10 +47,10 @@ export class VitalsRecorder implements DiskTimes {
   #traced(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
     const record = this.#timings.recorder(name)
     return (request, respond, rpc) => {
-      const trace = new RequestTrace(this.#clock, rpc.arrivedAtMs)
       // A copy: the gateway uses one context for several requests.
       const asked = request as { context: RequestContext }
       const { regionId, epoch, peerId, timeoutMs, extras } = asked.context
+      const trace = name === 'RawPut' ? this.#traceOfPut(rpc, regionId) : new RequestTrace(this.#clock, rpc.arrivedAtMs)
       asked.context = { regionId, epoch, peerId, timeoutMs, extras, trace }
       handler(request, result => {
         const totalMs = this.#end(trace) - rpc.arrivedAtMs
@@ -58,6 +59,17 @@ export class VitalsRecorder implements DiskTimes {
         respond(extras?.explain === true && result.ok ? ok({ ...result.value, waterfall: waterfallOf(trace, result) }) : result)
       }, rpc)
     }
+  }
+
+  /**
+   * Puts that came in one message and wait for the same turn of one region pass the stages together, so they share a trace. Should they be
+   * cut into several entries, their totals are still exact, and their stages follow whichever entry moved last.
+   */
+  #traceOfPut(rpc: RpcHandlerContext, regionId: number): RequestTrace {
+    const last = this.#lastPut
+    if (last?.rpc === rpc && last.regionId === regionId && last.trace.stage === Stage.propose) return last.trace
+    this.#lastPut = { rpc, regionId, trace: new RequestTrace(this.#clock, rpc.arrivedAtMs) }
+    return this.#lastPut.trace
   }
 
   /** @returns now */

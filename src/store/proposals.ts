@@ -5,6 +5,7 @@ import type { ServerError } from '../common/errors.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import type { Epoch } from '../common/region.js'
 import { Stage } from '../common/request-trace.js'
+import type { RequestTrace } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { Cf } from '../engine/api.js'
@@ -31,6 +32,7 @@ interface Pending {
   readonly admin: AdminDone | undefined
   /** In which the traces of its writes are. */
   stage?: Stage
+  traces?: readonly RequestTrace[]
   /** Whoever wants to know has heard that it is committed. */
   isCommitted?: boolean
   /** It was said to be undetermined: what comes now only settles it. */
@@ -230,9 +232,16 @@ export class PendingProposals {
   }
 }
 
+/** Neighbours often share one. */
+function tracesOf(writes: readonly QueuedWrite[]): RequestTrace[] {
+  const traces: RequestTrace[] = []
+  for (const { trace } of writes) if (trace !== undefined && trace !== traces.at(-1)) traces.push(trace)
+  return traces
+}
+
 function enter(pending: Pending, stage: Stage, nowMs: number): void {
   pending.stage = stage
-  for (const { trace } of pending.writes) trace?.enter(stage, nowMs)
+  for (const trace of pending.traces ??= tracesOf(pending.writes)) trace.enter(stage, nowMs)
 }
 
 function tellCommitted(pending: Pending): void {

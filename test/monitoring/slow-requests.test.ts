@@ -64,6 +64,9 @@ t.test('whatever is asked for, an answer has 32 slow requests at most', t => pla
   delaySyncs(cluster, ['store-1'], 200)
   await Promise.all(Array.from({ length: 200 }, (_, at) => raw.put(`${at}`.padEnd(1_000), 'v')))
   t.same((await vitalsOf(cluster, 0, 2 ** 32 - 1)).slow.map(({ key }) => key.length <= 64), Array(32).fill(true))
+  const { requests, slow } = await vitalsOf(cluster)
+  t.equal(requests.find(({ kind }) => kind === 'RawPut')?.count, 200, 'puts that share a trace count one by one')
+  t.ok(slow.every(one => blamed(one).endsWith(': append') && one.waterfall.totalMs < 250))
 }))
 
 t.test('a transaction waits for a lock, or for the latch of one that writes', t => play(t, shape, async cluster => {
