@@ -83,8 +83,10 @@ export class Quarantine {
 
   /** A damaged file of which nobody needs a row any more goes, and compactions run again. */
   #dropped(file: EngineDamage): boolean {
-    const { engine, env, leaving, pins } = this.#shared
+    const { engine, env, leaving, peers, pins } = this.#shared
     if (file.cf === Cf.Raft || this.#inside(file).length > 0 || leaving.size > 0) return false
+    // The files of a raft snapshot are in the engine before their replica has its range.
+    if ([...peers.values()].some(peer => peer.isInstalling)) return false
     if (pins.isHeld({ start: file.smallest, end: afterKey(file.largest) })) return false
     try {
       engine.dropFiles(file.cf, file.smallest, file.largest)

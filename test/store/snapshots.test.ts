@@ -1,6 +1,7 @@
 /** Raft snapshots that are slow, many, or broken on their way (SITUATIONS.md). */
 import t from 'tap'
 import { Cf } from '../../src/engine/api.js'
+import type { EngineDamage } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { names, Stores } from './situation-kit.js'
 
@@ -140,5 +141,23 @@ t.test('rows that belong to nobody do not become part of a new replica', t => {
   stores.on(4).engine!.write(new BatchWriter().put(Cf.Default, Uint8Array.of(0), Uint8Array.of(0)).finish())
   stores.addLearner(left, 4)
   stores.mustAgree(t)
+  t.end()
+})
+
+t.test('no damaged file is dropped while a snapshot is installed: its files could go with it', t => {
+  const stores = new Stores(4)
+  stores.mustPut('k', 'v')
+  const engine = stores.on(4).engine!
+  const drops = t.capture(engine, 'dropFiles')
+  const found: EngineDamage[] = []
+  engine.damages = () => found.splice(0)
+  stores.world.onFailpoint = (_, name) => {
+    if (name !== 'store.snapshot-ingested') return
+    engine.flush = () => {}
+    found.push({ cf: Cf.Default, file: '1.sst', smallest: Uint8Array.of(0), largest: Uint8Array.of(255), reason: 'checksum' })
+  }
+  stores.addLearner(1, 4)
+  stores.world.runFor(5_000)
+  t.same([stores.row(stores.on(4), 'k'), found, drops().length], ['v', [], 0])
   t.end()
 })
