@@ -16,6 +16,8 @@ export interface Outcome {
   /** Client operations by outcome. */
   readonly operations: { readonly ok: number; readonly fail: number; readonly info: number }
   readonly faults: Readonly<Record<string, number>>
+  /** Cluster level: how often each event was logged. */
+  readonly logged?: Readonly<Record<string, number>>
   readonly plan: string
   /** Absent: disks were sound. */
   readonly disksFail?: boolean

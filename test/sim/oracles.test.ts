@@ -9,9 +9,11 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import type { OpBatch } from '../../src/engine/log-batch.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
+import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { campaignTransferContext, entry, message } from '../../src/raft/message.js'
 import { EntryType, MessageType } from '../../src/raft/types.js'
 import type { ConfState, Entry } from '../../src/raft/types.js'
+import { routeMistake } from '../../src/sim/cluster/pd-audit.js'
 import { Times } from '../../src/sim/cluster/times.js'
 import { RegionAudit, tilingMistake } from '../../src/sim/cluster/region-audit.js'
 import { OracleFailure } from '../../src/sim/failure.js'
@@ -271,6 +273,21 @@ t.test('regions', async t => {
     breaks(t, rule, () => { audit.look('b', engineWith([[regionOf(1, ['', 'm'], 1, peers), 7]])) })
     breaks(t, rule, () => { audit.look('b', engineWith([[regionOf(1, ['', ''], 1, [[11, 1]]), 7]])) })
     breaks(t, 'a peer id is used once', () => { audit.look('b', engineWith([[regionOf(2, ['', 'a'], 9, [[11, 2]]), 7]])) })
+  })
+  await t.test('epochs grow with the log', async t => {
+    const audit = new RegionAudit()
+    audit.look('a', engineWith([[regionOf(1, ['m', ''], 2, peers), 9]]))
+    audit.look('b', engineWith([[whole, 7]]))
+    breaks(t, 'the epoch of a region only grows', () => { audit.look('b', engineWith([[whole, 10]])) })
+  })
+  await t.test('PD routes to the leaders', async t => {
+    const tree = new RegionTree()
+    const leader = { region: whole, peerId: peerId(11) }
+    t.type(routeMistake(tree, [leader]), 'string')
+    tree.putRegion(whole, leader.peerId)
+    t.equal(routeMistake(tree, [leader]), undefined)
+    t.type(routeMistake(tree, [{ ...leader, peerId: peerId(12) }]), 'string')
+    t.type(routeMistake(tree, [{ ...leader, region: regionOf(1, ['', ''], 2, peers) }]), 'string')
   })
   await t.test('ranges do not overlap', async t => {
     const audit = new RegionAudit()

@@ -30,6 +30,8 @@ export class ClientHost {
     this.#thinkOfTime()
     this.#thinkOfFleeting(this.world.random.fork(`fleeting-${this.node.name}`))
     this.#thinkOfDeath()
+    // A row that nobody writes again, so that no replay brings it back to a replica that has lost it. Splits give it to a new region.
+    this.#later(1, async () => { await this.write('cold') }, () => {})
   }
 
   stop(): void { this.#isStopped = true }

@@ -10,11 +10,21 @@ import type { SimEnv } from '../sim-env.js'
 
 type Options = ClientOptions & { readonly pdTimeoutMs: number }
 
+const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
+
+/** For who asks nodes without the library: one channel an address, opened when it is first wanted. */
+export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
+  const channels = new Map<string, RpcChannel>()
+  return address => {
+    if (!channels.has(address)) channels.set(address, openChannel({ env, address, hello }))
+    return channels.get(address)!
+  }
+}
+
 /** The client library on a simulated machine, as `connect` puts it together on a real one. */
 export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
   const { pdTimeoutMs, ...rest } = options
   const aborts = new AbortWatch()
-  const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, deadlineMs: pdTimeoutMs })
   return new KarstClient({ env, pd, openChannel: open, aborts }, rest)

@@ -18,7 +18,7 @@ import { RaftSafety } from '../oracles/raft-safety.js'
 import { RemovalWatch } from '../oracles/removals.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimNode } from '../sim-env.js'
-import { RegionAudit } from './region-audit.js'
+import { checkReadable, RegionAudit } from './region-audit.js'
 import type { Replica } from './region-audit.js'
 
 const file = 'sim/cluster/oracles.ts'
@@ -183,8 +183,12 @@ export class ClusterOracles {
   look(host: StoreMachine): readonly Replica[] {
     const { store, node, disk } = host
     if (store === undefined) return []
-    for (const info of store.peers(0)) this.#onInfo(host, info)
-    return this.audit.look(node.name, disk.engine, this.view.safePoint())
+    const replicas = this.audit.look(node.name, disk.engine, this.view.safePoint())
+    for (const info of store.peers(0)) {
+      this.#onInfo(host, info)
+      if (info.leaseValid) checkReadable(node.name, info.region, replicas)
+    }
+    return replicas
   }
 
   /** The leader has just changed them. Who fell silent when the change was on its way was none that it could have spared. */

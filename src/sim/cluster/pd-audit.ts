@@ -1,3 +1,6 @@
+import { sameEpoch } from '../../common/region.js'
+import type { RegionTree } from '../../pd/core/region-tree.js'
+import type { PeerInfo } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 import type { PdHost } from './pd-host.js'
 
@@ -29,4 +32,14 @@ export class PdAudit {
         `${node.name}, region ${regionId}: ${textOf(now)} after ${textOf(before)}`, [regionId])
     }
   }
+}
+
+/** Does PD route to these leaders, in their epochs? If they tile, its ranges do then. @returns what is wrong */
+export function routeMistake(tree: RegionTree, leaders: readonly Pick<PeerInfo, 'region' | 'peerId'>[]): string | undefined {
+  for (const { region: { regionId, epoch }, peerId } of leaders) {
+    const known = tree.byId(regionId)
+    if (known === undefined) return `PD does not know region ${regionId}`
+    if (!sameEpoch(known, epoch) || known.leaderId !== peerId) return `PD has region ${regionId} at ${textOf(known)}`
+  }
+  return undefined
 }

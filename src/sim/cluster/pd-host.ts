@@ -1,11 +1,15 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import type { RaftLog } from '../../engine/api.js'
 import type { PdMember } from '../../pd/config.js'
+import { RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RaftLinks, RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/rpc-channel.js'
 import { GcWorker } from '../../server/gc-worker.js'
 import { PdAssembly } from '../../server/pd-assembly.js'
+import { MemberBirth } from '../../server/pd-birth.js'
+import { PdIdentityKeeper } from '../../server/pd-identity.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import type { SimDisk } from '../sim-disk.js'
@@ -20,18 +24,43 @@ const pdPeerPort = 2380
 export class PdHost {
   pd: PdNode | undefined
   links: RaftLinks | undefined
+  /** 0: the machine is spare, or waits to be let in. */
+  memberId: number
+  /** No process of PD runs on it. */
+  isSpare: boolean
+  readonly #founders: readonly PdMember[]
 
-  constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly memberId: number) {}
+  /** @param own  with the id that it has if it is among the founders */
+  constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly own: PdMember) {
+    this.#founders = world.members.slice(0, world.plan.pds)
+    this.isSpare = !this.#founders.includes(own)
+    this.memberId = this.isSpare ? 0 : own.memberId
+  }
 
   boot(): void {
-    this.pd = undefined
+    this.pd = this.links = undefined
     const env = this.node.boot()
-    this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
+    if (!this.isSpare) this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
+  }
+
+  /** As `karst pd --join` on an empty folder. */
+  join(): void {
+    this.isSpare = false
+    this.boot()
+  }
+
+  /** Its member was removed: the folder is thrown away, and a later member gets the same name and address. */
+  retire(): void {
+    this.node.env?.log('info', 'pd.machine-spare', { member: this.memberId })
+    this.isSpare = true
+    this.memberId = 0
+    this.boot()
+    this.disk.wipe()
   }
 
   async #start(env: SimEnv): Promise<void> {
-    const { world, disk, node, memberId } = this
-    const { members, secret } = world
+    const { world, disk, node } = this
+    const { secret } = world
     const assembly = new PdAssembly({
       env, secret, worsen: links => new NoisyLinks(env, this.links = links, world.plan.raft,
         (envelope, to) => {
@@ -39,13 +68,31 @@ export class PdHost {
           world.guarded(() => { world.oracles.onPdSent(node.name, envelope, disk) })
         }, () => world.isHealed),
     })
-    const onFatal = (error: Error): void => { world.fatal(node, env, error) }
-    this.pd = assembly.create(
-      { name: node.name, memberId, raftLog: disk.openLog(env, onFatal), members, config: world.plan.pd, onFatal })
+    const onFatal = (error: Error): void => {
+      if (error instanceof RemovedMemberError) this.retire()
+      else world.fatal(node, env, error)
+    }
+    const raftLog = disk.openLog(env, onFatal)
+    const members = this.memberId === this.own.memberId ? this.#founders : await this.#enter(env, raftLog, assembly)
+    const founderIds = this.#founders.map(member => member.memberId)
+    this.pd = assembly.create({ name: node.name, memberId: this.memberId, raftLog, members, founderIds, config: world.plan.pd, onFatal })
     await assembly.listen(`${node.name}:${pdClientPort}`)
-    if (members.length > 1) await assembly.listenToPeers(`${node.name}:${pdPeerPort}`)
+    if (world.members.length > 1) await assembly.listenToPeers(`${node.name}:${pdPeerPort}`)
     assembly.serve()
     this.#collectVersions(env, this.pd)
+  }
+
+  /** Asks to be let in, unless its folder says that it was. @returns the members as it was told them then */
+  async #enter(env: SimEnv, raftLog: RaftLog, { hello }: PdAssembly): Promise<readonly PdMember[]> {
+    const { own, own: { name }, world: { secret, pdAddresses } } = this
+    const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
+    const known = keeper.load({ name, members: undefined })
+    const { memberId, peers = [] } = known !== undefined && known.memberId !== 0 ? known : await new MemberBirth({
+      ...own, env, keeper, members: [], others: pdAddresses, isJoining: true, clientUrls: () => own.clientUrls, isStopped: () => false,
+      openChannel: address => openChannel({ env, address, hello, secret }),
+    }).run(known)
+    this.memberId = memberId
+    return [...peers.filter(peer => peer.name !== name).map(peer => ({ ...peer, clientUrls: [] })), { ...own, memberId }]
   }
 
   #collectVersions(env: SimEnv, node: PdNode): void {

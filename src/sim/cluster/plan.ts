@@ -1,7 +1,8 @@
+import { defaultPdConfig } from '../../pd/config.js'
 import type { PdConfig } from '../../pd/config.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
-import type { FaultPlan } from '../faults.js'
+import type { FaultKind, FaultPlan } from '../faults.js'
 import { describePlan, drawFaults } from '../faults.js'
 import type { SimRandom } from '../random.js'
 import type { DiskFaultPlan } from './disk-faults.js'
@@ -38,6 +39,10 @@ export interface ClusterPlan {
   readonly barrierMs: number
   /** Mean ms between changes of PD's schedulers; 0: none, and nothing is balanced. */
   readonly schedulersMs: number
+  /** Mean ms between joins, removals and transfers among the members of PD; 0: none. */
+  readonly pdMembersMs: number
+  /** Mean ms between consistency checks; 0: none. */
+  readonly checksMs: number
   /** Mean ms between raft messages that arrive seconds late. */
   readonly oldLettersMs: number
   /** So many processes end while the cluster forms, each at some step of that. */
@@ -104,6 +109,27 @@ export interface AdminPlan {
 
 /** @param disksFail  blocks rot, bits flip and disks run full, in some of the runs; all else is drawn as without */
 export function drawClusterPlan(random: SimRandom, disksFail: boolean): ClusterPlan {
+  const plan = drawSwarm(random, disksFail)
+  return random.fork('everything').chance(0.1) ? withEverything(plan) : plan
+}
+
+/** What is drawn one by one is hardly ever on together. Each fault is rare then, so that the cluster gets something done. */
+function withEverything(plan: ClusterPlan): ClusterPlan {
+  const { faults, admin, store, pd } = plan
+  const { leaderScheduleLimit, regionScheduleLimit, mergeScheduleLimit } = defaultPdConfig
+  const rates = { ...faults.rates }
+  // A lost disk stays as drawn: the wishes that take replicas away depend on it.
+  for (const kind of Object.keys(rates) as FaultKind[]) if (kind !== 'wipe') rates[kind] = kind === 'killAll' ? 0.01 : 0.04
+  return {
+    ...plan, stores: Math.max(4, plan.stores), schedulersMs: 1_000, pdMembersMs: 2_000, checksMs: 700,
+    faults: { ...faults, rates, downMeanMs: Math.min(faults.downMeanMs, 1_000) },
+    admin: { ...admin, split: 2_000, transfer: 2_000, merge: 1_500 },
+    store: { ...store, hibernateAfterMs: 100, splitRequestsMin: 40, splitDetectSeconds: 2 },
+    pd: { ...pd, leaderScheduleLimit, regionScheduleLimit, mergeScheduleLimit },
+  }
+}
+
+function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
   const stalls = random.fork('stalls')
   const expiry = random.fork('expiry')
   const later = random.fork('later')
@@ -157,6 +183,7 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean): ClusterP
       merge: merging.pick([0, 200, 1_000, 4_000])!,
     },
     transactions, placement: drawPlacement(placement, stores), schedulersMs,
+    pdMembersMs: random.fork('pd-members').pick([0, 0, 0, 0, 700, 2_500])!, checksMs: random.fork('checks').pick([0, 0, 0, 400])!,
   }
 }
 
@@ -223,7 +250,8 @@ export function describeCluster(plan: ClusterPlan): string {
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.mergeScheduleLimit} barriers=${plan.barrierMs}ms ` +
-    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.birthKills} schedulers=${plan.schedulersMs}ms; ` +
+    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.birthKills} schedulers=${plan.schedulersMs}ms ` +
+    `pd-members=${plan.pdMembersMs}ms checks=${plan.checksMs}ms sleep=${store.hibernateAfterMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)
 }

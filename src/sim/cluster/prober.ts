@@ -1,11 +1,11 @@
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import { fromUtf8, utf8 } from '../../common/bytes.js'
 import { regionContains } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
-import { openChannel } from '../../transport/rpc-channel.js'
-import { protocolVersion } from '../../wire/messages.js'
 import type { PeerInfo, RequestContext } from '../../wire/messages.js'
 import type { SimEnv } from '../sim-env.js'
+import { channelsFrom } from './connect-from.js'
 import type { StoreMachine } from './oracles.js'
 import type { Scene } from './scene.js'
 
@@ -18,10 +18,13 @@ const burstRequests = 3
  */
 export class Prober {
   readonly #env: SimEnv
-  readonly #channels = new Map<string, RpcChannel>()
+  readonly #channel: (address: string) => RpcChannel
   #isStopped = false
 
-  constructor(readonly world: Scene, env: SimEnv, readonly meanMs: number) { this.#env = env }
+  constructor(readonly world: Scene, env: SimEnv, readonly meanMs: number) {
+    this.#env = env
+    this.#channel = channelsFrom(env)
+  }
 
   start(): void { if (this.meanMs > 0) this.#next() }
   stop(): void { this.#isStopped = true }
@@ -31,6 +34,24 @@ export class Prober {
     this.world.scheduler.after(0, () => {
       if (this.#isStopped || this.meanMs === 0) return
       this.#env.node.enter(this.#env, () => { for (let left = burstRequests; left > 0; left--) this.#act() })
+    })
+  }
+
+  keysOf(region: Region): readonly string[] {
+    return this.world.keys.filter(key => regionContains(region, engineKeyOf(wireKeyOfText(0, key))))
+  }
+
+  /** Each key of these replicas once, if they claim to lead. */
+  sweep(what: 'read' | 'write', isMeant: (host: StoreMachine, info: PeerInfo) => boolean): void {
+    this.#env.post(0, () => {
+      for (const { host, info } of this.#isStopped ? [] : this.world.infos()) {
+        if (info.role !== 'leader' || !isMeant(host, info)) continue
+        for (const key of this.keysOf(info.region)) {
+          const wire = wireKeyOfText(0, key)
+          if (what === 'write') this.#write(host, contextOf(info), key, wire)
+          else this.#read(host, contextOf(info), key, wire)
+        }
+      }
     })
   }
 
@@ -59,7 +80,7 @@ export class Prober {
 
   #read(host: StoreMachine, context: RequestContext, key: string, wire: Uint8Array): void {
     const end = this.world.history.invoke('read', key)
-    this.#channel(host).send('RawGet', { context, key: wire }, { timeoutMs }, result => {
+    this.#channel(host.address).send('RawGet', { context, key: wire }, { timeoutMs }, result => {
       if (!result.answered || !result.result.ok) return end('fail')
       const { value } = result.result.value
       end('ok', value === undefined ? null : fromUtf8(value).split(';')[0])
@@ -70,18 +91,8 @@ export class Prober {
     const name = `v${this.world.nextValue()}`
     const end = this.world.history.invoke('write', key, name)
     const value = utf8(`${name};${'x'.repeat(this.world.plan.valueBytes)}`)
-    this.#channel(host).send('RawPut', { context, key: wire, value, ttlSeconds: 0 }, { timeoutMs }, result => { end(outcomeOf(result)) })
-  }
-
-  #channel(host: StoreMachine): RpcChannel {
-    const { address } = host
-    const known = this.#channels.get(address)
-    if (known !== undefined) return known
-    const hello = (): { protocolVersion: number; clusterId: bigint; role: 'client'; nodeId: number } =>
-      ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
-    const channel = openChannel({ env: this.#env, address, hello })
-    this.#channels.set(address, channel)
-    return channel
+    const request = { context, key: wire, value, ttlSeconds: 0 }
+    this.#channel(host.address).send('RawPut', request, { timeoutMs }, result => { end(outcomeOf(result)) })
   }
 }
 

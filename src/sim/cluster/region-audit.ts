@@ -1,6 +1,6 @@
 import { compareBytes, toHex } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { regionsOverlap } from '../../common/region.js'
+import { epochIsStale, regionsOverlap } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
@@ -43,6 +43,8 @@ export class RegionAudit {
   readonly #shapes = new Map<string, { readonly text: string; readonly node: string }>()
   /** version → regions that ever had it */
   readonly #byVersion = new Map<number, Map<number, Region>>()
+  /** By region, the replica that had applied most. */
+  readonly #furthest = new Map<number, Replica>()
   readonly #homes = new Map<number, string>()
   /** `region:index` → hash of rows; of versions `region:index:safe point` */
   readonly #contents = new Map<string, { readonly hash: number; readonly node: string }>()
@@ -78,6 +80,7 @@ export class RegionAudit {
       replicas.push({ region, appliedIndex: index, hash })
     }
     this.#checkDisjoint(node, replicas)
+    for (const replica of replicas) this.#checkEpoch(node, replica)
     return replicas
   }
 
@@ -141,6 +144,16 @@ export class RegionAudit {
     }
   }
 
+  #checkEpoch(node: string, replica: Replica): void {
+    const { regionId } = replica.region
+    const known = this.#furthest.get(regionId) ?? replica
+    const [earlier, later] = known.appliedIndex <= replica.appliedIndex ? [known, replica] : [replica, known]
+    this.#furthest.set(regionId, later)
+    if (!epochIsStale(later.region.epoch, earlier.region.epoch)) return
+    throw new OracleFailure('the epoch of a region only grows', file, `region ${regionId} (${node}): ${epochOf(earlier.region)} at index ` +
+      `${earlier.appliedIndex}, ${epochOf(later.region)} at ${later.appliedIndex}`, [regionId])
+  }
+
   #checkDisjoint(node: string, replicas: readonly Replica[]): void {
     const sorted = [...replicas].sort((left, right) => compareBytes(left.region.startKey, right.region.startKey))
     for (let at = 1; at < sorted.length; at++) {
@@ -150,6 +163,14 @@ export class RegionAudit {
         `${node}: region ${left.regionId} ${shapeOf(left)}, region ${right.regionId} ${shapeOf(right)}`, [left.regionId, right.regionId])
     }
   }
+}
+
+/** A leader would answer a read of `led` now. While its engine has some of these keys as a neighbour's, it may lack their last writes. */
+export function checkReadable(node: string, led: Region, replicas: readonly Replica[]): void {
+  const other = replicas.find(({ region }) => region.regionId !== led.regionId && regionsOverlap(region, led))?.region
+  if (other === undefined) return
+  throw new OracleFailure('a leader reads only what its engine has as its own', file,
+    `${node}: region ${led.regionId} ${shapeOf(led)}; the engine has ${other.regionId} ${shapeOf(other)}`, [led.regionId, other.regionId])
 }
 
 /** Do these regions cover all keys, each once? @returns what is wrong */

@@ -7,6 +7,7 @@ import { SimRandom } from '../random.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { Trace } from '../trace.js'
 import { leftoversOf } from './leftovers.js'
+import { routeMistake } from './pd-audit.js'
 import { describeCluster, drawClusterPlan } from './plan.js'
 import { epochOf, tilingMistake } from './region-audit.js'
 import { versionsIn } from './transactions.js'
@@ -67,7 +68,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   return {
     seed: options.seed, level: 'cluster', failure: state.failure, hash: trace.hash, phase: state.phase, simulatedMs: world.scheduler.now,
     wallMs: options.wallMs() - startedAt, events: world.scheduler.events, operations: operationsOf(world),
-    faults: Object.fromEntries(world.nemesis.counts), plan: describeCluster(plan),
+    faults: Object.fromEntries(world.nemesis.counts), logged: Object.fromEntries(world.logged), plan: describeCluster(plan),
     ...(options.disksFail === true && { disksFail: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
@@ -121,13 +122,13 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   for (const key of world.keys) void writer.read(key)
   void writer.scan(false)
   await comeToRest(world, runUntil)
-  if (world.plan.schedulersMs > 0) await endBalancing(world, runUntil)
+  if (world.plan.schedulersMs > 0 || world.slowStoreAtMs !== undefined) await endBalancing(world, runUntil)
   await checkQuiet(world, runUntil)
 }
 
-/** One move may call for another when its cooldown is over. That has an end, too. */
+/** One move may call for another when its cooldown is over, and a store that was slow gets leaders back. That has an end, too. */
 async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
-  const places = (): string => [...leaderships(world)].sort().join('; ')
+  const places = (): string => `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
   for (const untilMs = world.scheduler.now + convergeMsMax; ;) {
     const before = places()
     await comeToRest(world, runUntil)
@@ -186,8 +187,9 @@ function unconverged(world: ClusterWorld): string | undefined {
   const mistake = tilingMistake(leaders.map(info => info.region))
   if (mistake !== undefined) return `leaders do not tile: ${mistake}`
   const pd = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd
-  const rules = pd?.leadership?.placement.describe() ?? ''
-  const misplaced = world.schedulers.mistake(pd?.state.scheduling) ?? world.placement.mistake(leaders, rules)
+  if (pd?.leadership === undefined) return 'nobody leads PD'
+  const misplaced = world.schedulers.mistake(pd.state.scheduling) ?? world.placement.mistake(leaders, pd.leadership.placement.describe())
+    ?? world.pdMembers.mistake(pd) ?? routeMistake(pd.leadership.routes.tree, leaders)
   if (misplaced !== undefined) return misplaced
   const wanted = Math.min(3, world.plan.stores)
   for (const leader of leaders) {

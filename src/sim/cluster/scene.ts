@@ -27,6 +27,7 @@ export interface Scene {
   readonly oracles: ClusterOracles
   readonly nemesis: Nemesis
   readonly secret: ClusterSecret
+  /** One for each machine of PD: the founders, then the spare ones. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]
   readonly keys: readonly string[]

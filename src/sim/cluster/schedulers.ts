@@ -55,9 +55,9 @@ export class Schedulers {
   }
 
   /** What is not as in a new cluster yet; it is asked for. @param state  of PD's leader */
-  mistake(state: SchedulingState | undefined): string | undefined {
+  mistake(state: SchedulingState): string | undefined {
     if (this.#scene.plan.schedulersMs === 0) return undefined
-    if (state === undefined || this.#asking > 0) return 'PD has not answered about its schedulers'
+    if (this.#asking > 0) return 'PD has not answered about its schedulers'
     const wishes: readonly Wish[] = [
       ...state.schedulers.filter(({ kind }) => !defaultSchedulers.includes(kind)).map(({ name }): Wish => ['remove', name]),
       ...defaultSchedulers.filter(name => !state.isOn(name)).map((name): Wish => ['add', name]),

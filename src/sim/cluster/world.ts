@@ -35,6 +35,7 @@ import { MergeFaults } from './merge-faults.js'
 import { Mortals } from './mortals.js'
 import { PdHost, pdClientPort, pdMembers } from './pd-host.js'
 import { PdAudit } from './pd-audit.js'
+import { PdMembers } from './pd-members.js'
 import { PdProber } from './pd-prober.js'
 import { Placement, zoneAt } from './placement.js'
 import type { ClusterPlan } from './plan.js'
@@ -44,6 +45,7 @@ import { decodeLogRecord } from '../../store/state-records.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { LogOp } from '../../engine/log-records.js'
 import { tilingMistake } from './region-audit.js'
+import { RegionChecker } from './region-checker.js'
 import { ReplicaProber } from './replica-prober.js'
 import type { Scene } from './scene.js'
 import { StoreHost } from './store-host.js'
@@ -55,6 +57,7 @@ import { Watcher } from './watcher.js'
 
 const file = 'sim/cluster/world.ts'
 const lookMs = 120
+const sparePds = 2
 /** A bound on what may be under way; a cluster of this size has a tenth of it. */
 const pendingEventsMax = 200_000
 const openStreamsMax = 2_000
@@ -98,14 +101,20 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly #operatorPd: PdClient
   readonly secret = clusterSecretOf('the secret of the simulated cluster')
   isHealed = true
+  /** When a member of PD was last seen to hold a store for slow. */
+  slowStoreAtMs: number | undefined
   /** Log lines above 'info'. */
   readonly complaints: string[] = []
+  /** How often each event was logged. */
+  readonly logged = new Map<string, number>()
   readonly #pdAudit = new PdAudit()
   readonly #guests: string[] = []
   readonly book = new VersionBook()
   readonly barriers: Barriers
   readonly placement: Placement
   readonly schedulers: Schedulers
+  readonly pdMembers: PdMembers
+  readonly #checker: RegionChecker
   #failure: unknown
   #value = 0
 
@@ -120,9 +129,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       silentMs: id => this.#silentMs(id),
       hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id), onLeader: host => { this.nemesis.onLeader(host.node) },
     })
-    this.members = pdMembers(plan.pds)
+    this.members = pdMembers(plan.pds + (plan.pdMembersMs > 0 ? sparePds : 0))
     this.keys = Array.from({ length: plan.keys }, (_, at) => `k${at}`)
-    this.pdHosts = this.members.map(member => new PdHost(this, this.#machine(member.name), this.#disk(member.name, true), member.memberId))
+    this.pdHosts = this.members.map(member => new PdHost(this, this.#machine(member.name), this.#disk(member.name, true), member))
     this.storeHosts = Array.from({ length: plan.stores }, (_, at) =>
       new StoreHost(this, this.#machine(`store-${at + 1}`), this.#disk(`store-${at + 1}`, false), zoneAt(at)))
     this.nodes = [...this.storeHosts, ...this.pdHosts].map(host => host.node)
@@ -144,6 +153,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.prober = new Prober(this, prober, plan.probeMs)
     this.pdProber = new PdProber(this, prober, plan.pdProbeMs)
     this.replicaProber = new ReplicaProber(this, prober, this.#operatorPd, () => this.infos())
+    this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
+    this.#checker = new RegionChecker(this, prober, this.book)
     this.letters = new OldLetters(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
     this.pdLetters = new OldLetters(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
   }
@@ -208,6 +219,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.admin.start()
     this.schedulers.start()
     this.diskFaults.start()
+    this.pdMembers.start()
+    this.#checker.start()
     for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
@@ -234,6 +247,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   look(): void {
     for (const { pd } of this.pdHosts) if (pd !== undefined) this.book.safePoint = laterTs(this.book.safePoint, pd.state.gc.safePoint)
+    if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined)) this.slowStoreAtMs = this.scheduler.now
     this.barriers.look()
     for (const host of this.storeHosts) if (host.node.isAlive) this.oracles.look(host)
     for (const host of this.pdHosts) if (host.node.isAlive) this.#pdAudit.look(host)
@@ -322,6 +336,11 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
 
   onLogged(node: SimNode, event: string, level: LogLevel): void {
+    this.logged.set(event, (this.logged.get(event) ?? 0) + 1)
+    // The store would have it replaced, and so hide the bug that lost its rows.
+    if (event === 'peer.damaged' && this.plan.diskFaults.rot + this.plan.diskFaults.log === 0) {
+      this.#failure ??= new OracleFailure('no replica is damaged on a sound disk', file, node.name, this.oracles.safety.regionIds)
+    }
     if (level !== 'info') this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)
     this.#mergeFaults.onLogged(node, event)

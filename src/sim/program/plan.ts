@@ -20,7 +20,7 @@ const lossMax = 0.03
 const syncMeanMsMax = 10
 
 /** The cluster that a seed draws for somebody's program: ordinary settings, and faults of the allowed kinds. */
-export function drawProgramPlan(random: SimRandom, settings: Settings): ClusterPlan {
+export function drawProgramPlan(random: SimRandom, settings: Pick<Settings, 'stores' | 'pd' | 'faults' | 'faultsMs'>): ClusterPlan {
   const { stores, pd, faults: allowed } = settings
   const drawn = { stores: random.pick([3, 3, 4, 5])!, pd: random.pick([1, 1, 3])! }
   const may = (...names: readonly FaultName[]): boolean => names.every(name => allowed.has(name))
@@ -39,7 +39,7 @@ export function drawProgramPlan(random: SimRandom, settings: Settings): ClusterP
     clients: 0, loops: 0, keys: 0, valueBytes: 0, thinkMs: 0, fleetingMs: 0, probeMs: 0, pdProbeMs: 0, oldLettersMs: 0, birthKills: 0,
     barrierMs: 0,
     transactions: { clients: 0, most: 0, workload: 'bank', keys: 0, thinkMs: 0, lockTtlMs: 3_000, isCut: false, death: 0, nap: 0 },
-    placement: undefined, schedulersMs: 0,
+    placement: undefined, schedulersMs: 0, pdMembersMs: 0, checksMs: 0,
   }
 }
 

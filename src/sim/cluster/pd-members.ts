@@ -1,0 +1,53 @@
+import type { PdClient } from '../../pd/api.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import type { SimRandom } from '../random.js'
+import type { PdHost } from './pd-host.js'
+import type { Scene } from './scene.js'
+
+/** Somebody starts members of PD on spare machines, removes members, and hands its leadership over. */
+export class PdMembers {
+  readonly #random: SimRandom
+  #asking = 0
+
+  constructor(readonly world: Scene, readonly pd: PdClient, readonly hosts: readonly PdHost[]) {
+    this.#random = world.random.fork('pd-members')
+  }
+
+  start(): void {
+    const { plan: { pdMembersMs }, scheduler } = this.world
+    if (pdMembersMs === 0) return
+    scheduler.after(this.#random.exponential(pdMembersMs), () => {
+      if (this.world.isHealed) return
+      this.#act(this.#random.pick(this.hosts)!)
+      this.start()
+    })
+  }
+
+  #act(host: PdHost): void {
+    const { memberId } = host
+    if (host.isSpare) return host.join()
+    if (memberId === 0) return
+    if (this.#random.chance(0.4)) return this.#ask(host, 'to lead', this.pd.transferPdLeader(memberId))
+    // Else it has to end by itself.
+    const isStopped = this.#random.chance(0.5)
+    this.#ask(host, 'to leave', this.pd.removeMember(memberId).then(() => { if (isStopped && host.memberId === memberId) host.retire() }))
+  }
+
+  #ask({ node }: PdHost, what: string, answer: Promise<void>): void {
+    node.note('asked', what)
+    this.#asking++
+    void answer.catch((error: unknown) => { node.note('refused', String(error)) }).then(() => { this.#asking-- })
+  }
+
+  /** In the end those that run are the voters, by the list of each of them. @returns what is not so yet */
+  mistake(leader: PdNode): string | undefined {
+    if (this.#asking > 0) return 'PD has not answered about its members'
+    const running = this.hosts.filter(host => !host.isSpare)
+    const wanted = running.map(host => `${host.memberId} voter`).sort().join()
+    for (const pd of [leader, ...running.map(host => host.pd)]) {
+      const listed = pd?.members().map(({ memberId, role }) => `${memberId} ${role}`).sort().join()
+      if (listed !== wanted) return `member ${pd?.memberId ?? 0} of PD lists [${listed ?? ''}], not [${wanted}]`
+    }
+    return undefined
+  }
+}
