@@ -50,7 +50,7 @@ export async function measureTimes(trial: Trial): Promise<void> {
 export async function measureCpu(trial: Trial, regions: number): Promise<void> {
   const [browser, ground] = [await launch(trial), await playground(trial, ...noMerge, '--set', 'schedule.move-cooldown=1s')]
   const cluster = await KarstCluster.open({ pd: ground.endpoints, folder: '', keyspace: 0 })
-  trial.teardown(() => cluster.stop())
+  trial.teardown(() => cluster.stop({ isUnused: true }))
   await cluster.split(Array.from({ length: regions - 1 }, (_, at) => keyOf(1 + at)))
   await cluster.leadersSpread()
   // While regions change PD walks over all of them each second, with or without a page.
