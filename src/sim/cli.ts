@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { InvalidArgumentError } from 'commander'
+import { addCases } from './cases/command.js'
 import type { Level, Outcome } from './outcome.js'
 import { report } from './outcome.js'
 import { addPdModel } from './pd-model/command.js'
@@ -40,6 +41,7 @@ examples
   karst sim --seeds 5 --twice              same seed, same hash`)
     .action(async (flags: Flags) => { process.exitCode = await main(flags) })
   addPdModel(sim)
+  addCases(sim)
 }
 
 async function main(flags: Flags): Promise<number> {

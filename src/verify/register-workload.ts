@@ -1,4 +1,5 @@
 import type { HistoryRecorder } from './history.js'
+import { sleep } from './waiting.js'
 
 /** What the workload needs of a raw client. The library's RawClient fits. */
 export interface RegisterClient {
@@ -11,13 +12,15 @@ export interface RegisterClient {
 export interface RegisterSettings {
   readonly clients: readonly RegisterClient[]
   readonly keys: readonly string[]
-  readonly recorder: HistoryRecorder
+  readonly recorder: Pick<HistoryRecorder, 'record'>
   /** 'certain': it did not happen. 'unknown': it may have. */
   readonly classify: (error: unknown) => 'certain' | 'unknown'
   readonly random: () => number
-  readonly signal: AbortSignal
+  readonly signal: Pick<AbortSignal, 'aborted'>
   /** Pause between operations of one client, ms. */
   readonly thinkMs: number
+  /** Default: in real time. */
+  readonly sleep?: typeof sleep
 }
 
 export interface RegisterTotals {
@@ -40,7 +43,7 @@ export async function runRegister(settings: RegisterSettings): Promise<RegisterT
       const outcome = await oneOperation(settings, client, process, lastSeen, () => ++state.value)
       totals[outcome]++
       if (outcome === 'info') process = state.process++
-      if (settings.thinkMs > 0) await new Promise(resolve => setTimeout(resolve, settings.thinkMs * (0.5 + settings.random())))
+      if (settings.thinkMs > 0) await (settings.sleep ?? sleep)(settings.thinkMs * (0.5 + settings.random()))
     }
   }))
   return totals

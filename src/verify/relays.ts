@@ -42,8 +42,8 @@ const greetingBytesMax = 4_096
 export class Relays {
   readonly #servers: Server[] = []
   readonly #sockets = new Set<Socket>()
-  #island: Island | undefined
-  #disturbed: { readonly island: Island; readonly kind: Disturbance; readonly random: () => number } | undefined
+  #side: readonly Island[] = []
+  #disturbed: { readonly island: Island | 'all'; readonly kind: Disturbance; readonly random: () => number } | undefined
   #hasBitten = false
   /** What lets each halted direction go on. */
   readonly #halted: (() => void)[] = []
@@ -61,10 +61,11 @@ export class Relays {
     await once(server.listen(portOf(address), hostOf(address)), 'listening')
   }
 
-  isolate(island: Island): void { this.#island = island }
+  /** They still hear each other. */
+  isolate(...side: readonly Island[]): void { this.#side = side }
 
   /** All connections to a node, those of clients too, and those that it has dialled to a relay. */
-  disturb(island: Island, kind: Disturbance, random: () => number): void { this.#disturbed = { island, kind, random } }
+  disturb(island: Island | 'all', kind: Disturbance, random: () => number): void { this.#disturbed = { island, kind, random } }
 
   /** Was anything held up or broken since the last `heal`? */
   get hasBitten(): boolean { return this.#hasBitten || this.#halted.length > 0 }
@@ -72,7 +73,8 @@ export class Relays {
   /** @returns `hasBitten` */
   heal(): boolean {
     const { hasBitten } = this
-    this.#island = this.#disturbed = undefined
+    this.#side = []
+    this.#disturbed = undefined
     this.#hasBitten = false
     for (const goOn of this.#halted.splice(0)) goOn()
     return hasBitten
@@ -84,7 +86,7 @@ export class Relays {
   }
 
   #isCut({ from, to }: Passage): boolean {
-    return this.#island !== undefined && from !== undefined && (from === this.#island.nodeId) !== (to === this.#island.address)
+    return from !== undefined && this.#side.some(one => one.nodeId === from) !== this.#side.some(one => one.address === to)
   }
 
   #carry(source: Socket, target: Socket, passage: Passage): void {
@@ -106,7 +108,7 @@ export class Relays {
     if (this.#isCut(passage)) await new Promise<void>(goOn => this.#halted.push(goOn))
     if (this.#disturbed === undefined) return await write(target, bytes)
     const { island, kind, random } = this.#disturbed
-    const isHit = passage.to === island.address || passage.from === island.nodeId
+    const isHit = island === 'all' || passage.to === island.address || passage.from === island.nodeId
     const draw = random()
     if (!isHit || (kind === 'loss' && draw >= breakChance + stallChance)) return await write(target, bytes)
     this.#hasBitten = true

@@ -1,8 +1,11 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { InvalidArgumentError, Option } from 'commander'
+import { Argument, InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
+import { processesFor, runCaseOn } from './cases/processes.js'
+import { caseNames } from './cases/table.js'
+import type { CaseName } from './cases/table.js'
 import { replicas } from './cluster-access.js'
 import { Hosts, HostsError, runInOwnNetwork } from './hosts.js'
 import { checkTransactions } from './isolation/any-history.js'
@@ -118,6 +121,10 @@ export function register(program: Command): void {
     .option('--targets <kinds>', 'in turn', faultList(faultKinds.filter(kind => kind !== 'move')), defaultTargets)
     .option('--writers <n>', 'writes in flight', wholeNumber(1, 1_000), 8)
     .action(async (flags: KillFlags) => { process.exitCode = await killsCommand(flags) })
+  verify.command('cases').description('TinyKV\'s cluster cases, each on five stores of its own')
+    .addArgument(new Argument('[names...]', 'default: all').choices(caseNames))
+    .option('--seed <n>', 'draws operations and faults', wholeNumber(0, 2 ** 32 - 1)).option('--json', 'one JSON object for each case')
+    .action(async (names: readonly CaseName[], flags: CommonFlags) => { process.exitCode = await casesCommand(names, flags) })
   verify.command('check').description('judge a history of registers, lists or a bank (JSON lines)')
     .requiredOption('--history <file>', 'as --history wrote it, or any recorder')
     .option('--order <how>', 'time: equal stamps are concurrent; index: the order of the lines', order, 'byTime')
@@ -183,6 +190,16 @@ async function timestampsCommand(flags: RegisterFlags): Promise<number> {
   return conclude('timestamps', run, flags, seed, run, [
     `timestamps   ${ok} given, ${fail} refused`, `faults       ${countOf(run.faults)}`,
   ])
+}
+
+async function casesCommand(names: readonly CaseName[], flags: CommonFlags): Promise<number> {
+  const seed = flags.seed ?? freshSeed()
+  let code = 0
+  for (const name of names.length > 0 ? names : caseNames) {
+    const run = await withCluster(flags, true, cluster => runCaseOn(cluster!, name, seed), processesFor(name))
+    code = Math.max(code, conclude(name, run, flags, seed, { case: name }, []))
+  }
+  return code
 }
 
 async function tsoCommand(flags: CommonFlags & { readonly rounds: number }): Promise<number> {

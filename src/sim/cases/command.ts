@@ -1,0 +1,42 @@
+import { Argument } from 'commander'
+import type { Command } from 'commander'
+import { caseNames } from '../../verify/cases/table.js'
+import type { CaseName } from '../../verify/cases/table.js'
+import { simulateCase } from './run.js'
+
+interface Flags {
+  readonly seed?: number
+  readonly seeds?: number
+  readonly from: number
+  readonly log?: 'full'
+  readonly json?: boolean
+}
+
+const say = (text: string): void => { process.stdout.write(`${text}\n`) }
+
+/** `karst sim cases`; its flags are those of `karst sim`. */
+export function addCases(sim: Command): void {
+  sim.command('cases').description('TinyKV\'s cluster cases; takes --seed, --seeds, --from, --log and --json')
+    .addArgument(new Argument('[names...]', 'default: all').choices(caseNames))
+    .action(async (names: readonly CaseName[], _flags: unknown, command: Command) => {
+      process.exitCode = await runCases(names.length > 0 ? names : caseNames, command.optsWithGlobals<Flags>())
+    })
+}
+
+/** Seed by seed, so that a run which is cut short has tried all cases equally. @returns the exit code */
+async function runCases(names: readonly CaseName[], flags: Flags): Promise<number> {
+  const first = flags.seed ?? flags.from
+  const count = flags.seed !== undefined ? 1 : flags.seeds ?? 1
+  let failed = 0
+  for (let seed = first; seed < first + count; seed++) {
+    for (const name of names) {
+      const outcome = await simulateCase(name, seed, flags.log === 'full' && flags.json !== true ? say : undefined)
+      const { failure } = outcome
+      if (failure !== undefined) failed++
+      if (flags.json === true) say(JSON.stringify({ case: name, seed, ok: failure === undefined, ...outcome }))
+      else if (failure !== undefined) say(`✗ ${name}  ${failure}\n  replay   npm run sim -- cases ${name} --seed ${seed} --log full`)
+    }
+  }
+  if (flags.json !== true) say(`${failed === 0 ? '✓' : '✗'} sim  ${names.length} cases, ${count} seeds each, ${failed} failed`)
+  return failed === 0 ? 0 : 1
+}

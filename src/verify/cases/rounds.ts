@@ -1,0 +1,92 @@
+import { fromUtf8 } from '../../common/bytes.js'
+import { expect } from './api.js'
+import type { CaseDriver } from './driver.js'
+import { has } from './table.js'
+import type { CaseName } from './table.js'
+
+const rounds = 3
+const electionMs = 1_000
+
+/** One client's keys, numbered from 0 on. A scan shows all that were acknowledged: in order, without a gap, none twice. */
+export class Sequence {
+  readonly #keys: string[] = []
+  /** Written more than once: an attempt whose outcome is unknown may still arrive after the delete. */
+  readonly #repeated = new Set<string>()
+
+  constructor(readonly driver: CaseDriver, readonly prefix: string) {}
+
+  async append(): Promise<void> {
+    const key = `${this.prefix}/${String(this.#keys.length).padStart(6, '0')}`
+    if (await this.driver.put(key, key.padEnd(this.driver.cluster.valueBytes)) > 1) this.#repeated.add(key)
+    this.#keys.push(key)
+  }
+
+  async check(): Promise<void> {
+    const found = await this.#scan()
+    expect(found.join() === this.#keys.join(), `${this.#keys.length} keys were appended to ${this.prefix}; a scan shows [${found.join()}]`)
+  }
+
+  async clear(): Promise<void> {
+    await this.driver.insist(`delete ${this.prefix}`, () => this.driver.cluster.client.raw.batchDelete(this.#keys))
+    const left = (await this.#scan()).filter(key => !this.#repeated.has(key))
+    expect(left.length === 0, `deleted, and still there: ${left.join()}`)
+  }
+
+  /** Appends until there is more than one region. */
+  async fillToSplit(): Promise<void> {
+    await this.driver.until('a split', async () => {
+      if ((await this.driver.regions()).length > 1) return true
+      for (let left = 5; left > 0; left--) await this.append()
+      return false
+    })
+  }
+
+  async #scan(): Promise<readonly string[]> {
+    const range = { start: `${this.prefix}/`, end: `${this.prefix}0` }
+    const rows = await this.driver.until(`scan ${this.prefix}`, () => this.driver.cluster.client.raw.scan(range).toArray())
+    return rows.map(row => {
+      const [key, value] = [fromUtf8(row.key), fromUtf8(row.value).trimEnd()]
+      expect(key === value, `${key} has the value of ${value}`)
+      return key
+    })
+  }
+}
+
+/** Clients append and scan under the faults of the case; then all is healed, read again and deleted. */
+export async function playRounds(driver: CaseDriver, name: CaseName): Promise<void> {
+  const { cluster } = driver
+  for (let round = 0; round < rounds; round++) {
+    const sequences = Array.from({ length: has(name, 'many') ? 5 : 1 }, (_, at) => new Sequence(driver, `c${at}/${round}`))
+    const endMs = cluster.nowMs() + cluster.roundMs
+    const repeat = async (act: () => Promise<void>): Promise<void> => {
+      do await act()
+      while (cluster.nowMs() < endMs)
+    }
+    cluster.setUnreliable(has(name, 'unreliable'))
+    await Promise.all([
+      ...sequences.map(sequence => repeat(async () => {
+        await sequence.append()
+        if (cluster.random() < 0.5) await sequence.check()
+        await cluster.sleep(2 * cluster.thinkMs * cluster.random())
+      })),
+      ...has(name, 'partitions') ? [repeat(() => repartition(driver)).then(() => { cluster.partition([]) })] : [],
+      ...has(name, 'members') ? [repeat(() => changeMember(driver))] : [],
+      cluster.sleep(cluster.roundMs).then(() => { cluster.setUnreliable(false) }),
+    ])
+    if (has(name, 'splits')) await sequences[0]!.fillToSplit()
+    if (has(name, 'crash')) await driver.restart(cluster.stores)
+    await Promise.all(sequences.map(sequence => sequence.check().then(() => sequence.clear())))
+  }
+}
+
+async function repartition({ cluster }: CaseDriver): Promise<void> {
+  cluster.partition(cluster.stores.filter(() => cluster.random() < 0.5))
+  await cluster.sleep(electionMs * (1 + cluster.random()))
+}
+
+async function changeMember(driver: CaseDriver): Promise<void> {
+  const region = driver.pick(await driver.regions())
+  const store = driver.pick(driver.cluster.stores)
+  const isAbsent = (await driver.peerOn(store, region)).peerId === 0
+  if (isAbsent || region.peers.length > 1) await driver.setMember(region.regionId, store, isAbsent)
+}

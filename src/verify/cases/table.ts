@@ -1,0 +1,56 @@
+/**
+ * `many`: five clients, not one. `unreliable`: messages get lost. `crash`: all stores are killed after each round. `partitions`: two
+ * drawn sides, anew every election time. `snapshots`: short logs. `members`: replicas come and go. `splits`: tiny regions.
+ */
+export type Trait = 'many' | 'unreliable' | 'crash' | 'partitions' | 'snapshots' | 'members' | 'splits'
+
+/** The cluster cases of TinyKV's course, under their names there. Those in scripts.ts have a story of their own, the rest rounds.ts. */
+export const cases = {
+  Basic: [],
+  Concurrent: ['many'],
+  Unreliable: ['many', 'unreliable'],
+  OnePartition: [],
+  ManyPartitionsOneClient: ['partitions'],
+  ManyPartitionsManyClients: ['many', 'partitions'],
+
+  PersistOneClient: ['crash'],
+  PersistConcurrent: ['many', 'crash'],
+  PersistConcurrentUnreliable: ['many', 'crash', 'unreliable'],
+  PersistPartition: ['many', 'crash', 'partitions'],
+  PersistPartitionUnreliable: ['many', 'crash', 'partitions', 'unreliable'],
+
+  OneSnapshot: ['snapshots'],
+  SnapshotRecover: ['snapshots', 'crash'],
+  SnapshotRecoverManyClients: ['snapshots', 'many', 'crash'],
+  SnapshotUnreliable: ['snapshots', 'many', 'unreliable'],
+  SnapshotUnreliableRecover: ['snapshots', 'many', 'unreliable', 'crash'],
+  SnapshotUnreliableRecoverConcurrentPartition: ['snapshots', 'many', 'unreliable', 'crash', 'partitions'],
+
+  TransferLeader: [],
+  BasicConfChange: [],
+  ConfChangeRemoveLeader: [],
+  ConfChangeRecover: ['members', 'crash'],
+  ConfChangeRecoverManyClients: ['members', 'many', 'crash'],
+  ConfChangeUnreliable: ['members', 'many', 'unreliable'],
+  ConfChangeUnreliableRecover: ['members', 'many', 'unreliable', 'crash'],
+  ConfChangeSnapshotUnreliableRecover: ['members', 'snapshots', 'many', 'unreliable', 'crash'],
+  ConfChangeSnapshotUnreliableRecoverConcurrentPartition: ['members', 'snapshots', 'many', 'unreliable', 'crash', 'partitions'],
+
+  OneSplit: ['splits'],
+  SplitRecover: ['splits', 'crash'],
+  SplitRecoverManyClients: ['splits', 'many', 'crash'],
+  SplitUnreliable: ['splits', 'many', 'unreliable'],
+  SplitUnreliableRecover: ['splits', 'many', 'unreliable', 'crash'],
+  SplitConfChangeSnapshotUnreliableRecover: ['splits', 'members', 'snapshots', 'many', 'unreliable', 'crash'],
+  SplitConfChangeSnapshotUnreliableRecoverConcurrentPartition:
+    ['splits', 'members', 'snapshots', 'many', 'unreliable', 'crash', 'partitions'],
+} satisfies Record<string, readonly Trait[]>
+
+export type CaseName = keyof typeof cases
+export const caseNames = Object.keys(cases) as CaseName[]
+export const has = (name: CaseName, trait: Trait): boolean => cases[name].some(one => one === trait)
+
+/** Each has a replica of the first region at the start. */
+export const storeCount = 5
+/** Entries that a log keeps where the case has `snapshots`. */
+export const shortLogEntries = 10
