@@ -22,10 +22,11 @@ For when the data of PD is gone: of its only member, or of all. Where one has it
      says what would be made, and what is missing or contradictory; one store is enough if it knows the others
   3. the same with --yes makes it, in an empty folder
   4. start \`karst pd\` as ever, and its other members, if there were any, with empty folders
+  5. set placement rules, labels and schedulers again, for no store knows them; then: karst ctl scheduler resume all
 Ids and timestamps go on above all that was ever given away. What comes back of the old PD is obeyed by no store.
-Placement rules are lost: until they are set again, replicas move to where max-replicas alone wants them.`
+Until step 5 all scheduling is paused: no replica moves, and none that is lost is replaced.`
 
-const lost = ['placement rules', 'schedulers and store limits', 'barriers against garbage collection']
+const lost = ['placement rules', 'labels given by ctl', 'schedulers and store limits', 'barriers against garbage collection']
 
 interface RecoverOptions extends NodeOptions {
   readonly stores: readonly string[]
@@ -99,7 +100,7 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
     return printJson({
       done: isDone, dataDir: resolve(dataDir), clusterId: parts.clusterId.toString(), idsAbove: parts.idBound, regions: regionCount,
       timestampsFrom: new Date(parts.tsoBoundMs).toISOString(), stores: parts.stores, doubts, silent: Object.fromEntries(silent),
-      lost,
+      lost, schedulingPaused: true,
     })
   }
   printLine(`cluster     ${parts.clusterId}`)
@@ -110,6 +111,7 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
   printLine(`timestamps  from ${new Date(parts.tsoBoundMs).toISOString()}`)
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)
   printLine(`No store knows these, so they are gone; set them again as soon as PD runs: ${lost.join(', ')}.`)
+  printLine('Meanwhile nothing is moved or repaired. Afterwards: karst ctl scheduler resume all')
   printLine(isDone ? `Made in ${resolve(dataDir)}. Start it: karst pd --name ${name} --data-dir ${dataDir}, and all else as ever.`
     : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} makes this PD in ${resolve(dataDir)}.`)
 }

@@ -192,7 +192,9 @@ export class Coordinator {
 
   /** @param done  gets undefined when it holds */
   change(change: SchedulingChange, done: (error: ServerError | undefined) => void): void {
-    if (!this.isPossible) return done(schedulingOff)
+    // A PD that was made anew is paused even while a missing store keeps features off. Members that read its state know this command.
+    const endsPause = change.kind === 'resume' && !this.cluster.settings().isUntouched
+    if (!this.isPossible && !endsPause) return done(schedulingOff)
     if (isTuning(change) && !hasFeature(this.#port.state().features, 'tuning')) return done(tuningOff)
     this.#port.propose({ kind: 'changeScheduling', change }, result => {
       this.#isBusy = true

@@ -4,6 +4,7 @@ import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
+import { Model, wish } from './model-kit.js'
 import { peer, region, store } from './samples.js'
 
 const nowMs = 1_800_000_000_000
@@ -29,6 +30,7 @@ t.test('all stores there and of one mind: nothing is doubtful, ids and timestamp
   const member = { name: 'pd-1', memberId: 2 ** 40, clientUrls: [], peerUrls: [] }
   const state = ClusterState.decode(ClusterState.rebuild(parts, new Map([[member, 7]]), [1, 2]).encode())
   t.match(state, { clusterId: 9n, generation: 5, idBound: parts.idBound, tsoBoundMs: parts.tsoBoundMs, isBootstrapped: true, features: 6n })
+  t.ok(state.scheduling.isPaused, 'the rules are lost: nothing moves before people say so')
   t.same([...state.incarnations], [[1, 100], [2, 200], [3, 300]])
   t.same(state.apply({ kind: 'allocIds', count: 1 }), { ok: true, value: parts.idBound + 1 })
   t.same(state.apply({ kind: 'registerStore', store: store(2, { address: 'new' }), incarnation: 201, previous: [200] }), { ok: true, value: 0 })
@@ -64,4 +66,13 @@ t.test('what is missing or contradictory is said', async t => {
   t.match(rebuild(survey(1, [left, right]), survey(2, [other, right]), survey(3, [left, right])).doubts,
     [/region 2 is not the same on stores 1 and 2 in one epoch, 5:2/])
   t.match(all(left, { ...right, startKey: left.startKey }), [/regions 2 and 20 claim the same keys in one version, 2/])
+})
+
+t.test('its pause can be ended although stores that were started since remember no features', async t => {
+  const model = new Model(0)
+  model.pd.state = ClusterState.rebuild(rebuild(survey(1, [left, right])).parts, new Map(), [])
+  model.pd.changeLeader()
+  t.match(model.ask('ChangeScheduling', wish('add', 'shuffle-leader')), { error: { kind: 'Unimplemented' } })
+  model.steer('resume', 'all')
+  t.notOk(model.pd.state.scheduling.isPaused)
 })

@@ -14,7 +14,7 @@ import { GcState } from './gc-state.js'
 import { readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
 import { PlacementState } from './rules/placement-state.js'
-import { SchedulingState } from './schedule/scheduling-state.js'
+import { everything, SchedulingState } from './schedule/scheduling-state.js'
 import { StoreLabels } from './store-labels.js'
 
 /** allocIds: the first id. bootstrap, claimMember: 1 = it is the caller's, 0 = somebody was faster. */
@@ -105,6 +105,8 @@ export class ClusterState {
       state.#awaited.set(member.memberId, token)
     }
     for (const id of retired) state.#retired.add(id)
+    // Placement rules are lost, and the default rule must not undo them before people have set them again.
+    state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
     return state
   }
 
