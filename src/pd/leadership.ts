@@ -107,7 +107,7 @@ export class Leadership {
     })
     this.merger = new RegionMerger({
       env, config, tree, operators: this.operators, takeId: () => this.#takeId(),
-      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region),
+      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region), isOverdue: store => liveness.isOverdue(store, this.#nowMs),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })

@@ -1,7 +1,7 @@
 import type { Env } from '../common/env.js'
 import { listText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
-import type { RegionId } from '../common/ids.js'
+import type { RegionId, StoreId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { keyBytes } from './core/key-text.js'
 import { isSmall, mergeMistake, mergePlan, missingStores, targetFor } from './core/merge-checker.js'
@@ -22,6 +22,8 @@ export interface MergerPort {
   readonly bounds: () => MergeBounds
   /** Per second; 0 unless it is among the busiest of its store. */
   readonly requestsOf: (region: RegionRecord) => number
+  /** It has missed a heartbeat. */
+  readonly isOverdue: (store: StoreId) => boolean
   /** Every node of the cluster knows what a merge is, and several changes of members in one. */
   readonly isPossible: () => boolean
 }
@@ -69,7 +71,13 @@ export class RegionMerger {
   }
 
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {
-    return mergeMistake(source, target, this.#port.bounds().rules, isMoving)
+    return mergeMistake(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
+  }
+
+  /** A merge needs every replica, and PD misses a store sooner than leaders tell of their followers. */
+  #silence(region: RegionRecord): string | undefined {
+    const silent = region.peers().find(peer => this.#port.isOverdue(peer.storeId))
+    return silent && `store ${silent.storeId} has missed a heartbeat`
   }
 
   /** How many ids its new replicas need; the wish was not refused. */
@@ -95,7 +103,7 @@ export class RegionMerger {
     if (this.#port.requestsOf(source) > requestsMax) return `it serves more than ${requestsMax} requests a second`
     if (operators.of(source.regionId) !== undefined) return 'something else is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
-    return typeof target === 'string' ? target : `region ${target.regionId} will take it`
+    return this.#silence(source) ?? (typeof target === 'string' ? target : `region ${target.regionId} will take it`)
   }
 
   /** @param isPaused  no merge is begun */
@@ -156,7 +164,7 @@ export class RegionMerger {
 
   #isFree(region: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
     const { regionId } = region
-    if (this.#port.requestsOf(region) > requestsMax) return false
+    if (this.#port.requestsOf(region) > requestsMax || this.#silence(region) !== undefined) return false
     return !merging.has(regionId) && !this.#splitAtMs.has(regionId) && this.#port.operators.of(regionId) === undefined
   }
 

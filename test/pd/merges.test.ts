@@ -39,7 +39,7 @@ class Model {
   readonly merger = new RegionMerger({
     env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
     tree: this.tree, operators: this.operators,
-    takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true,
+    takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false,
   })
 
   tell(...regions: Shape[]): void { for (const region of regions) this.tree.putBeat(told(region)) }

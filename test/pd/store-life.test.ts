@@ -146,8 +146,7 @@ t.test('a merge that cannot succeed any more gives its slot back', async t => {
     leadership.addOperator({ kind: 'mergeRegion', regionId: source.regionId, epoch: source, target: target.regionId }, result => { t.ok(result.ok) })
     if (trouble === 'split') model.groups.split(source)
     else model.kill(model.first[2])
-    // A leader tells of a silent replica after ten seconds, with its next report.
-    model.until('it is dropped', () => leadership.operators.size === 0, trouble === 'split' ? 1_000 : 22_000)
+    model.until('it is dropped', () => leadership.operators.size === 0, trouble === 'split' ? 1_000 : 10_000)
     model.setRules(['leader', 1, 'dc1'], ['follower', 2, 'dc2', 'dc3'])
     model.until('dc1 leads', () => model.first[1].led.size === model.regions.length, 10_000)
     model.until('three voters live', () => model.regions.every(isWhole(model)), 70_000)

@@ -17,8 +17,14 @@ const nearReserves = 8
 /** A beat that was long on its way makes a clock look late by as much, never early: so many beats have to agree. */
 const clockBeats = 3
 
+/** A heartbeat is missed after this many of the store's last intervals, and no sooner than at the default one: some come out of turn. */
+const overdueIntervals = 1.5
+const overdueMsMin = 7_500
+
 interface Heard {
   readonly atMs: number
+  /** Since the beat before. */
+  readonly intervalMs: number
   readonly stats: StoreStats
   /** By how much the store's clock was ahead in its last beats. */
   readonly aheadMs: readonly number[]
@@ -34,7 +40,8 @@ export class StoreLiveness {
   heard(stats: StoreStats, nowMs: number, wallMs = 0): void {
     const aheadMs = stats.wallMs === 0 || wallMs === 0 ? 0 : stats.wallMs - wallMs
     const before = this.#heard.get(stats.storeId)?.aheadMs ?? []
-    this.#heard.set(stats.storeId, { atMs: nowMs, stats, aheadMs: [...before, aheadMs].slice(-clockBeats) })
+    const intervalMs = this.silentMs(stats.storeId, nowMs)
+    this.#heard.set(stats.storeId, { atMs: nowMs, intervalMs, stats, aheadMs: [...before, aheadMs].slice(-clockBeats) })
   }
 
   forget(storeId: StoreId): void { this.#heard.delete(storeId) }
@@ -66,6 +73,11 @@ export class StoreLiveness {
   }
 
   silentMs(storeId: StoreId, nowMs: number): number { return nowMs - (this.#heard.get(storeId)?.atMs ?? this.sinceMs) }
+
+  /** It has missed a heartbeat: too little to move anything, and enough to give up what can be tried again. */
+  isOverdue(storeId: StoreId, nowMs: number): boolean {
+    return this.silentMs(storeId, nowMs) > Math.max(overdueMsMin, overdueIntervals * (this.#heard.get(storeId)?.intervalMs ?? 0))
+  }
 
   of(storeId: StoreId, nowMs: number): Liveness {
     const silentMs = this.silentMs(storeId, nowMs)
