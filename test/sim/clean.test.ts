@@ -20,11 +20,14 @@ t.test(`${raftSeeds} seeds at raft level break no rule, and do something`, async
 t.test(`${clusterSeeds} seeds at cluster level break no rule, and do something`, async t => {
   let operations = 0
   let faults = 0
+  const unseen = new Set(['region.split', 'merge.grown', 'pd.member-id', 'pd.machine-spare', 'check.equal'])
   for (let seed = 1; seed <= clusterSeeds; seed++) {
     const outcome = await mustPass(t, 'cluster', seed)
+    for (const event of Object.keys(outcome.logged ?? {})) unseen.delete(event)
     operations += outcome.operations.ok
     faults += Object.values(outcome.faults).reduce((sum, count) => sum + count, 0)
   }
   t.ok(operations > 200 * clusterSeeds, `${operations} operations were carried out`)
+  t.same([...unseen], [], 'regions were cut, merged and checked; members of PD came and went')
   t.ok(faults > 5 * clusterSeeds, `${faults} faults struck`)
 })
