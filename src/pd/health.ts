@@ -40,7 +40,7 @@ const clockAheadMsMax = 2_000
 export class Health {
   readonly #port: HealthPort
   readonly #census = new RegionCensus()
-  readonly #pace = new PatrolPace()
+  readonly #pace = new PatrolPace(regionsPerStep)
 
   constructor(port: HealthPort) { this.#port = port }
 
@@ -49,12 +49,13 @@ export class Health {
 
   onTick(): void {
     const { tree, nowMs, circumstances } = this.#port
-    if (this.#census.isUnderWay || this.#pace.begins(nowMs(), tree.size, circumstances)) this.#count()
+    const regions = this.#pace.step(nowMs(), tree.size, this.#census.isUnderWay, circumstances)
+    if (regions > 0) this.#count(regions)
   }
 
-  #count(): void {
+  #count(regions = regionsPerStep): void {
     const stores = new Lazy(this.#port.stores)
-    this.#census.step(this.#port.tree, regionsPerStep, this.#port.state().isBootstrapped, region => this.#judge(region, stores),
+    this.#census.step(this.#port.tree, regions, this.#port.state().isBootstrapped, region => this.#judge(region, stores),
       this.#port.nowMs())
   }
 

@@ -21,7 +21,7 @@ export class SilentRegions {
   readonly #scheduler: ReplicaScheduler
   readonly #isLed: (region: RegionRecord) => boolean
   #after: string | undefined
-  readonly #pace = new PatrolPace()
+  readonly #pace = new PatrolPace(regionsPerTick)
 
   /** @param isLed  by a store that lives: nobody else would carry a wish out, and it would take the place of another */
   constructor(tree: RegionTree, scheduler: ReplicaScheduler, isLed: (region: RegionRecord) => boolean) {
@@ -31,9 +31,9 @@ export class SilentRegions {
   }
 
   onTick(nowMs: number, circumstances: () => string): void {
-    if (this.#after === undefined && !this.#pace.begins(nowMs, this.#tree.size, circumstances)) return
+    let left = this.#pace.step(nowMs, this.#tree.size, this.#after !== undefined, circumstances)
+    if (left === 0) return
     const views = new Lazy(() => this.#scheduler.storeViews())
-    let left = regionsPerTick
     const from = this.#after
     this.#after = undefined
     this.#tree.walkAfter(from, region => {

@@ -132,7 +132,7 @@ export class ClusterState {
   get retiredMembers(): ReadonlySet<number> { return this.#retired }
 
   apply(command: PdCommand): CommandResult {
-    if (command.kind !== 'tsoWindow') this.#changes++
+    if (!['tsoWindow', 'gcSafePoint', 'gcBarrier'].includes(command.kind)) this.#changes++
     switch (command.kind) {
       case 'initCluster':
         if (this.#clusterId === 0n) this.#clusterId = command.clusterId

@@ -1,25 +1,43 @@
 const roundMsMin = 1_000
-/** While nothing changes: a thousand regions are looked at every 3 s, and any number every 20 s. */
+/** While nothing changes: a walk over a thousand regions begins every 3 s, over any number every 20 s. */
 const restMsPerRegion = 3
 const restMsMax = 20_000
+/** Of such a walk, if it needs several steps: a million regions cost no more a second than twenty thousand. */
+const restRegionsPerStep = 100
 
 /**
- * When a walk over all regions begins again: each second while something changes that it depends on. Otherwise it would find what it has
- * found, and is repeated only for what time alone brings.
+ * How fast PD walks over all regions: again each second, at full speed, while something changes that the walk depends on. Otherwise it
+ * would find what it has found, and is repeated slowly, for what time alone brings.
  */
 export class PatrolPace {
   #askedAtMs = -Infinity
   #begunAtMs = -Infinity
   #seen = ''
+  #hasNews = false
+  #isUrgent = false
 
-  /** @param circumstances  the same text for as long as they are the same; asked once a second */
-  begins(nowMs: number, regions: number, circumstances: () => string): boolean {
-    if (nowMs - this.#askedAtMs < roundMsMin) return false
-    this.#askedAtMs = nowMs
-    const seen = circumstances()
-    if (seen === this.#seen && nowMs - this.#begunAtMs < Math.min(restMsMax, restMsPerRegion * regions)) return false
-    this.#seen = seen
-    this.#begunAtMs = nowMs
-    return true
+  constructor(readonly regionsPerStep: number) {}
+
+  /**
+   * Once a tick.
+   * @param circumstances  the same text for as long as they are the same; asked once a second
+   * @returns how many regions to look at now
+   */
+  step(nowMs: number, regions: number, isUnderWay: boolean, circumstances: () => string): number {
+    const isAsking = nowMs - this.#askedAtMs >= roundMsMin
+    if (isAsking) {
+      const seen = circumstances()
+      this.#hasNews ||= seen !== this.#seen
+      this.#seen = seen
+      this.#askedAtMs = nowMs
+    }
+    if (!isUnderWay) {
+      const isDue = this.#hasNews || nowMs - this.#begunAtMs >= Math.min(restMsMax, restMsPerRegion * regions)
+      if (!isAsking || !isDue) return 0
+      this.#begunAtMs = nowMs
+      this.#isUrgent = this.#hasNews
+      this.#hasNews = false
+    }
+    return this.#isUrgent || this.#hasNews || regions <= this.regionsPerStep ? this.regionsPerStep : restRegionsPerStep
   }
 }

@@ -62,9 +62,7 @@ export class RegionFeed {
 /** Sizes count in steps of about a fifth, so that most heartbeats of a busy region are no news. */
 const sizeStep = ({ approximateBytes }: RegionRecord): number => Math.floor(4 * Math.log2(1 + approximateBytes))
 
-const isNews = (now: RegionRecord, before: RegionRecord): boolean =>
-  now.version !== before.version || now.confVer !== before.confVer || now.leaderId !== before.leaderId || now.term !== before.term
-  || now.pending.length !== before.pending.length || now.down.length !== before.down.length || sizeStep(now) !== sizeStep(before)
+const isNews = (now: RegionRecord, before: RegionRecord): boolean => !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
 
 /** None of a region whose leader was never known. Load is not passed on: it is old by the time that it would be used. */
 function beatOf(record: RegionRecord): readonly RegionBeat[] {

@@ -64,6 +64,12 @@ export class RegionRecord {
   /** As it would be with other members, for plans of several moves. */
   withPeers(peers: readonly PeerRef[]): RegionRecord { return RegionRecord.fromRegion({ ...this.region(), peers }, this.leaderId) }
 
+  /** The same range, members and leadership, and as many replicas that lag or are down. */
+  standsAs(other: RegionRecord): boolean {
+    return this.version === other.version && this.confVer === other.confVer && this.leaderId === other.leaderId && this.term === other.term
+      && this.pending.length === other.pending.length && this.down.length === other.down.length
+  }
+
   peerOn(store: StoreId): PeerRef | undefined { return this.peers().find(peer => peer.storeId === store) }
 
   get peerCount(): number { return this.packedPeers.length / idsPerPeer }

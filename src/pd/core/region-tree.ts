@@ -35,7 +35,7 @@ export class RegionTree {
   /** Told of each record that is accepted, with the one that its region had before. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
 
-  /** Records accepted so far. */
+  /** Grows when a region changes in more than its size. */
   changes = 0
 
   get size(): number { return this.#byId.size }
@@ -81,7 +81,7 @@ export class RegionTree {
     }
     this.#byId.set(record.regionId, record)
     this.#count(record, 1)
-    this.changes++
+    if (known === undefined || !record.standsAs(known)) this.changes++
     this.onPut?.(record, known)
     return 'accepted'
   }
