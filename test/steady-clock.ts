@@ -1,6 +1,7 @@
 /**
  * Time without stalls, for tests whose nodes share the test's process and speak over real sockets. The clock stands while the process
  * does not run and while a raft log waits for its disk: a busy machine makes such a test slower, and ends no lease, lock or request.
+ * Native code keeps the real time, so this is not for tests that wait for RocksDB's files to tell what has expired.
  */
 import { addon, logWaitsMs } from '../src/engine/native.js'
 

@@ -5,19 +5,18 @@ import { join } from 'node:path'
 import t from 'tap'
 import { startCluster } from '../../src/index.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { useSteadyClock } from '../steady-clock.js'
-
-useSteadyClock()
 
 const settings = {
   'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms',
   'storage.ttl-check-poll-interval': '300ms', 'raftstore.idle-flush-interval': '1s',
 }
 
-/** Bytes of the engine's tables, of all stores. */
-const tableBytes = (folder: string): number => readdirSync(folder, { recursive: true, encoding: 'utf8' })
+/** Bytes of the engine's tables, of all stores, by name. */
+const tables = (folder: string): Map<string, number> => new Map(readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .filter(name => name.endsWith('.sst'))
-  .reduce((sum, name) => sum + (statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0), 0)
+  .map(name => [name, statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0]))
+const sumOf = (sizes: Map<string, number>): number => [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0)
+const tableBytes = (folder: string): number => sumOf(tables(folder))
 
 t.test('generations of rows that expire leave no space taken, on any replica', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-space-'))
@@ -27,17 +26,24 @@ t.test('generations of rows that expire leave no space taken, on any replica', a
     rmSync(folder, { recursive: true, force: true })
   })
   const { raw } = cluster.client({ timeoutMs: 60_000 })
-  await raw.put('stays', 'here')
+  await raw.put('stays', 'here', { retryUndetermined: true })
   // A store leaves up to 1 MiB of a region lie (storeLimits.expiredBytesMin): three of them are less than a tenth of this.
   const rows = 3_000
   const generationBytes = rows * 4_096 * 3
   let most = 0
   for (let generation = 0; generation < 4; generation++) {
+    // The first rows may be gone before the last are written: each table that was ever there counts.
+    const [old, made] = [tables(folder), new Map<string, number>()]
+    const madeBytes = (): number => {
+      for (const [name, bytes] of tables(folder)) if (!old.has(name) && bytes > 0) made.set(name, bytes)
+      return sumOf(made)
+    }
     for (let from = 0; from < rows; from += 100) {
       const pairs = Array.from({ length: 100 }, (_, at) => [`g${generation}-${from + at}`, randomBytes(4_096)] as const)
       await raw.batchPut(pairs, { ttlSeconds: 2, retryUndetermined: true })
+      madeBytes()
     }
-    await waitFor('a store with the rows on disk', 60_000, () => tableBytes(folder) > generationBytes / 6 ? true : undefined)
+    await waitFor('a store with the rows on disk', 60_000, () => madeBytes() > generationBytes / 6 ? true : undefined)
     most = Math.max(most, tableBytes(folder))
     await waitFor('space that comes back', 120_000, () => tableBytes(folder) < generationBytes / 10 ? true : undefined)
   }
