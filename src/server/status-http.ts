@@ -105,8 +105,11 @@ export class StatusServer {
       (request, response) => { this.#answer(request, response) })
     this.#server.maxConnections = connectionsMax
     this.#server.timeout = stallMsMax
-    this.#server.on('clientError', (_error, socket) => {
-      if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n')
+    this.#server.on('clientError', (error, socket) => {
+      // Browsers connect in advance, and would take an answer to their silence for that to their first request.
+      const isSilent = isCode(error, 'ERR_HTTP_REQUEST_TIMEOUT')
+      if (socket.writable && !isSilent) socket.end('HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n')
+      else socket.destroy()
     })
   }
 

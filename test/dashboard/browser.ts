@@ -26,7 +26,7 @@ export class Viewer {
 
   private constructor(readonly page: Page) {
     page.setDefaultTimeout(patienceMs)
-    page.on('console', message => { if (message.type() === 'error') this.errors.push(message.text()) })
+    page.on('console', message => { if (message.type() === 'error') this.errors.push(`${message.text()} ${message.location().url}`) })
     page.on('pageerror', error => this.errors.push(String(error.stack)))
     page.on('request', request => this.origins.add(new URL(request.url()).origin))
   }
