@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../server/config/live.js'
 import type { ConfigValues } from '../server/config/load.js'
 import { pdSchema, pdSettings } from '../server/config/pd-schema.js'
+import { growHeapAs } from '../server/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
@@ -38,6 +39,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const settings = pdSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
+  growHeapAs('pd')
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new PdProcess({

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../server/config/live.js'
 import type { ConfigValues } from '../server/config/load.js'
 import { storeSchema, storeSettings } from '../server/config/store-schema.js'
+import { growHeapAs } from '../server/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
@@ -46,6 +47,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const settings = storeSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
+  growHeapAs('store')
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({

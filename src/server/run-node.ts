@@ -1,4 +1,3 @@
-import { setFlagsFromString } from 'node:v8'
 import { HungDiskError, OutdatedError, StorageError } from '../common/errors.js'
 import type { LiveConfig } from './config/live.js'
 import { formatLine } from './logging.js'
@@ -28,11 +27,6 @@ export interface RunOptions<T extends Runnable> {
 
 /** Beside 0 (stopped as asked), 1 (does not start, or PD does not want it) and 2 (configuration). */
 export const fatalExitCode = 70
-/**
- * A node's heap is small and its buffers, which V8 counts with it, come and go by the megabyte: with V8's own growing factor
- * that was a full collection every 60 ms under 50 MB/s of writes. Five times what is alive bounds it as well.
- */
-const heapGrowingPercent = 400
 const signals = { SIGINT: 2, SIGTERM: 15 } as const
 const closeMsMaxDefault = 60_000
 const handOverMsMax = 10 * 60_000
@@ -44,7 +38,6 @@ const handOverMsMax = 10 * 60_000
 export async function runNode<T extends Runnable>(options: RunOptions<T>): Promise<number> {
   const { log } = options
   const manager = await openServiceManager(log)
-  setFlagsFromString(`--heap-growing-percent=${heapGrowingPercent}`)
   const die = (error: unknown): never => {
     const isWanted = error instanceof StartupError
     sayFatal(log, node.name, error)

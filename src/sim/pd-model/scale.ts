@@ -1,5 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { growHeapAs } from '../../server/heap-growth.js'
 import { caseMsMax, figuresOf, isBalanced } from './cases.js'
 import type { CaseFigures, ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
@@ -35,6 +36,7 @@ function heapBytes(): number {
 
 /** What a cluster of this size costs PD: hearing of it, keeping it, and filling new stores. @throws OracleFailure */
 export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, storesAdded = Math.ceil(stores / 100)): ScaleFigures {
+  growHeapAs('pd')
   const model = new PdModel(seed, { storeLimit })
   let spentMs = { beats: 0, tick: 0, other: 0 }
   model.meter = (work, run) => {
