@@ -52,11 +52,11 @@ export class LockCleaner {
    */
   async clear(maxTs: Ts, timeoutMs: number): Promise<LockInfo | undefined> {
     const deadline = this.#calls.deadline(timeoutMs)
-    const clean = await this.#survey(maxTs)
+    const clean = (await this.#survey(maxTs)).sort((left, right) => compareBytes(right.start, left.start))
     let oldest: LockInfo | undefined
     for (let at: Uint8Array | undefined = emptyBytes; at !== undefined;) {
       const from: Uint8Array = at
-      const skipped = clean.find(one => compareBytes(one.start, from) <= 0 && (one.end.length === 0 || compareBytes(from, one.end) < 0))
+      const skipped = takeStretchAt(clean, from)
       if (skipped !== undefined) at = skipped.end.length === 0 ? undefined : skipped.end
       else {
         const { page, next } = await this.#page(from, maxTs, deadline)
@@ -70,7 +70,7 @@ export class LockCleaner {
   }
 
   /** Stores that do not answer say nothing of any region: whoever leads those is asked. */
-  async #survey(maxTs: Ts): Promise<readonly Stretch[]> {
+  async #survey(maxTs: Ts): Promise<Stretch[]> {
     const stores = (await this.#parts.pd.getStores()).filter(store => store.state !== 'tombstone')
     const answers = await Promise.all(stores.map(async ({ storeId }) => {
       const channel = await this.#connected(storeId)
@@ -115,6 +115,18 @@ export class LockCleaner {
     this.#parts.pd.close()
     this.#parts.onClose?.()
   }
+}
+
+/**
+ * One that holds the key, for keys that ascend. Each stretch is looked at once: there is about one a region, and this runs on PD's loop.
+ * @param stretches  by their starts, descending; they may overlap
+ */
+export function takeStretchAt(stretches: Stretch[], key: Uint8Array): Stretch | undefined {
+  for (let next = stretches.at(-1); next !== undefined && compareBytes(next.start, key) <= 0; next = stretches.at(-1)) {
+    stretches.pop()
+    if (next.end.length === 0 || compareBytes(key, next.end) < 0) return next
+  }
+  return undefined
 }
 
 /** Of a commit that is under way just now. */
