@@ -189,10 +189,7 @@ export class Leadership {
   }
 
   /** What the judgement of regions depends on (core/patrol-pace.ts). */
-  readonly #circumstances = (): string => {
-    const stores = [...this.scheduler.storeViews().values()].map(store => `${store.liveness} ${store.isBusy} ${store.space.isDiskFull}`)
-    return [this.tree.changes, this.#port.state().changes, this.scheduler.needsSeen, this.operators.size, ...stores].join()
-  }
+  readonly #circumstances = (): string => [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
 
   #enableFeatures(): void {
     const { env, state, memberFeatures, propose } = this.#port

@@ -20,7 +20,7 @@ import type { SchedulingState } from './core/schedule/scheduling-state.js'
 import { StoreLimits } from './core/schedule/store-limits.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
-import { noSpaceKnown } from './core/store-space.js'
+import { isLowSpace, noSpaceKnown } from './core/store-space.js'
 
 export interface SchedulerPort {
   readonly env: Env
@@ -55,7 +55,7 @@ export class ReplicaScheduler {
   readonly priority = new RepairPriority()
   readonly limits: StoreLimits
   /** How often a region was found in need of something that can be done, now or later. */
-  needsSeen = 0
+  #needsSeen = 0
   readonly #port: SchedulerPort
   readonly #lateRegions: Backoffs<RegionId>
   readonly #badStores: Backoffs<StoreId>
@@ -86,6 +86,14 @@ export class ReplicaScheduler {
       })
     }
     return views
+  }
+
+  /** Changes with whatever the checker knows beside the regions and the replicated state. */
+  circumstances(): string {
+    const { config, leadsNot, settings } = this.#port
+    const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) =>
+      [liveness, isBusy, isLowSpace(space, regions, config), leadsNot(id) === undefined, this.#badStores.isPaused(id, this.#nowMs)])
+    return [this.#needsSeen, this.operators.size, settings().isPaused, ...stores].join()
   }
 
   #around(region: RegionRecord, nowMs: number): Circumstances {
@@ -186,11 +194,13 @@ export class ReplicaScheduler {
 
   #schedule(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number): Operator | undefined {
     const { regionId } = record
-    if (this.#port.settings().isPaused || this.#lateRegions.reason(regionId, nowMs) !== undefined) return undefined
+    const isLate = this.#lateRegions.isPaused(regionId, nowMs)
+    if (isLate) this.#needsSeen++
+    if (this.#port.settings().isPaused || isLate) return undefined
     const step = checkReplicas(record, views.value, this.#port.config, this.#around(record, nowMs))
     const isCrowded = step.kind === 'none' ? step.isCrowded === true : step.kind === 'addLearner' && !this.#mayAdd
     if (isCrowded) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
-    if (isCrowded || step.kind !== 'none') this.needsSeen++
+    if (isCrowded || step.kind !== 'none') this.#needsSeen++
     if (step.kind === 'none') return undefined
     if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
     // What ends a learner's time needs no place: it gives one back.

@@ -4,16 +4,16 @@ import { PatrolPace } from '../../src/pd/core/patrol-pace.js'
 
 function secondsOfWalks(regions: number, circumstances: (nowMs: number) => string): number[] {
   const pace = new PatrolPace(2_000)
-  const ticks = Array.from({ length: 450 }, (_, at) => 100 * at)
+  const ticks = Array.from({ length: 1_100 }, (_, at) => 100 * at)
   return ticks.filter(nowMs => pace.step(nowMs, regions, false, () => circumstances(nowMs)) > 0).map(nowMs => nowMs / 1_000)
 }
 
-t.same(secondsOfWalks(10_000, () => 'same'), [0, 20, 40], 'many regions at rest')
-t.same(secondsOfWalks(10_000, nowMs => String(nowMs > 4_500)), [0, 5, 25], 'a change is seen within a second')
-t.equal(secondsOfWalks(10_000, String).length, 45, 'once a second at most')
-t.equal(secondsOfWalks(100, () => 'same').length, 45, 'few regions cost nothing')
+t.same(secondsOfWalks(10_000, () => 'same'), [0, 50, 100], 'many regions at rest')
+t.same(secondsOfWalks(10_000, nowMs => String(nowMs > 4_500)), [0, 5, 55, 105], 'a change is seen within a second')
+t.equal(secondsOfWalks(10_000, String).length, 110, 'once a second at most')
+t.equal(secondsOfWalks(100, () => 'same').length, 110, 'few regions cost nothing')
 
 const pace = new PatrolPace(2_000)
-const steps = [[0, false, 'a'], [20, false, 'a'], [21, true, 'a'], [22, true, 'b'], [23, false, 'b'], [24, false, 'b']] as const
+const steps = [[0, false, 'a'], [60, false, 'a'], [61, true, 'a'], [62, true, 'b'], [63, false, 'b'], [64, false, 'b']] as const
 t.same(steps.map(([second, isUnderWay, seen]) => pace.step(1_000 * second, 1e6, isUnderWay, () => seen)), [2_000, 100, 100, 2_000, 2_000, 0],
   'a walk at rest is slow; news hurries it, and another follows for what it had passed')

@@ -1,8 +1,8 @@
 const roundMsMin = 1_000
-/** While nothing changes: a walk over a thousand regions begins every 3 s, over any number every 20 s. */
-const restMsPerRegion = 3
-const restMsMax = 20_000
-/** Of such a walk, if it needs several steps: a million regions cost no more a second than twenty thousand. */
+/** While nothing changes: a walk over a thousand regions begins every 5 s, over any number each minute. */
+const restMsPerRegion = 5
+const restMsMax = 60_000
+/** Of such a walk, if it needs several steps: a million regions cost no more a second than sixty thousand. */
 const restRegionsPerStep = 100
 
 /**
