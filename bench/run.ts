@@ -15,7 +15,7 @@ import { remarks, summarize, summaryMarkdown, summaryTable } from './report.js'
 import type { Cell, RunSettings, System } from './subject.js'
 import { stampOf } from './templates.js'
 import { missingForEtcd } from './tools.js'
-import type { Workload } from './workloads.js'
+import { isTxn, type Workload } from './workloads.js'
 
 /** In flight at most in an open loop. */
 const openLoopInFlight = 1_024
@@ -26,13 +26,13 @@ const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
 type Variant = Pick<SystemOptions, 'flags' | 'pdFlags' | 'regions'>
 
-/** In rounds shorter than a second a region is never idle, and would be cut for its load. */
+/** Under ten seconds of load a region would be cut, and the native client loads one. */
 const unsplit = ['--set', 'split.qps-threshold=100000000']
 
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: Variant; readonly other: Variant }>> = {
   ws: { own: { flags: ['--set', 'server.sockets=uwebsockets'] }, other: { flags: ['--set', 'server.sockets=ws'] } },
-  untimed: { own: { flags: unsplit }, other: { flags: [...unsplit, '--set', 'server.time-requests=false'] } },
+  untimed: { own: {}, other: { flags: ['--set', 'server.time-requests=false'] } },
   one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {
@@ -49,14 +49,15 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   const machine = machineFacts(folder)
   const systems: System[] = []
   const own = variants[options.vs ?? '']?.own
-  const flags = [...own?.flags ?? [], ...(options.set ?? []).flatMap(one => ['--set', one])]
+  const common = works.some(isTxn) ? [] : unsplit
+  const flags = [...common, ...own?.flags ?? [], ...(options.set ?? []).flatMap(one => ['--set', one])]
   try {
     systems.push(await KarstSystem.start({
       pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
       regions: options.regions, ...own, flags,
     }))
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
-    else if (options.vs !== undefined) systems.push(await startOther(options.vs, folder, options))
+    else if (options.vs !== undefined) systems.push(await startOther(options.vs, folder, options, common))
     const comparison = await measure(works, systems, options, context)
     report(comparison, { machine, options, context })
   } finally {
@@ -65,9 +66,11 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
 }
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */
-async function startOther(vs: string, folder: string, options: BenchOptions): Promise<System> {
+async function startOther(vs: string, folder: string, options: BenchOptions, common: readonly string[]): Promise<System> {
   const [{ keyspace, regions }, hasDoors] = [options, wantsGo(options)]
-  const other = variants[vs]?.other ?? { program: programOf(vs) }
+  const variant = variants[vs]?.other
+  // Another checkout may not know the setting.
+  const other = variant === undefined ? { program: programOf(vs) } : { ...variant, flags: [...common, ...variant.flags ?? []] }
   return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasDoors, regions, ...other }, peerOf(vs))
 }
 
