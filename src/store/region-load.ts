@@ -8,7 +8,7 @@ const samplesMax = 20
 const imbalanceMax = 0.25
 /** The flow is the average of so many seconds. */
 const flowSeconds = 5
-/** A second. */
+/** So many writes a second are a stream. */
 const streamWritesMin = 20
 
 /**

@@ -327,7 +327,7 @@ class SendJob {
     })
   }
 
-  /** The next rows of the view, off the loop and past the caches; what cannot be read ends the transfer and not the store. */
+  /** The next rows of the view, read off the loop; what cannot be read ends the transfer and not the store. */
   #read(take: (page: ScanPage) => void): void {
     const { view, region } = this.#parts
     const options = {
