@@ -16,3 +16,6 @@ export function parseJson(text: string): Result<unknown, string> {
     return err(error instanceof Error ? error.message : String(error))
   }
 }
+
+export const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)

@@ -303,7 +303,7 @@ export class PdNode implements MemberNode {
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
     this.#greetings.onTick()
-    const toLeader = this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
+    const toLeader = this.channelToLeader()
     this.regions.onTick(toLeader)
     this.heat.onTick(toLeader)
     if (this.#env.clock.monotonicMs() - (this.#greetings.removedAtMs ?? Infinity) < lingerMs) return

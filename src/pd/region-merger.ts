@@ -3,7 +3,6 @@ import { listText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
-import { keyBytes } from './core/key-text.js'
 import { isSmall, mergeMistake, mergePlan, missingStores, targetFor } from './core/merge-checker.js'
 import type { MergeBounds, MergeConfig, MergeWish } from './core/merge-checker.js'
 import { isBegun } from './core/operator-steps.js'
@@ -169,10 +168,7 @@ export class RegionMerger {
   }
 
   #neighbours(region: RegionRecord, merging: ReadonlySet<RegionId>): readonly RegionRecord[] {
-    const { tree } = this.#port
-    const left = region.start === '' ? undefined : tree.previous(keyBytes(region.start))
-    const right = region.end === '' ? undefined : tree.byKey(keyBytes(region.end))
-    return [left, right].filter(one => one !== undefined).filter(one => this.#isFree(one, merging))
+    return this.#port.tree.neighboursOf(region).filter(one => this.#isFree(one, merging))
   }
 
   #merge(source: RegionRecord, target: RegionRecord, nowMs: number): boolean {

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { isObject } from '../../common/json.js'
 import { checkPdConfig, defaultPdConfig } from '../../pd/config.js'
 import type { PdConfig } from '../../pd/config.js'
 import { Layout } from '../../pd/core/rules/layout.js'
@@ -15,7 +16,7 @@ import { karstVersion } from '../version.js'
 import type { Call, Handler } from './call.js'
 import { invalid } from './errors.js'
 import { durationText, mebibyte, mibOf } from './go-json.js'
-import { Input, isObject } from './input.js'
+import { Input } from './input.js'
 import { limits } from './stores.js'
 
 type Settings = Record<string, Setting | null>

@@ -1,4 +1,5 @@
 import { fromHex } from '../../common/bytes.js'
+import { isObject } from '../../common/json.js'
 import { invalid } from './errors.js'
 import type { ApiError } from './errors.js'
 
@@ -7,9 +8,6 @@ export function unescaped(text: string): Buffer {
   const bytes = Buffer.from(text).toString('latin1').replaceAll('+', ' ')
   return Buffer.from(bytes.replace(/%([0-9a-f]{2})/gi, (_all, hex: string) => String.fromCharCode(parseInt(hex, 16))), 'latin1')
 }
-
-export const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /** One value of a request: from its path, query or body. Each reader throws an ApiError that says what is allowed. */
 export class Input {

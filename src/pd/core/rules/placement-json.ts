@@ -1,6 +1,6 @@
 import { boundaryMistake } from '../../../common/boundary.js'
 import { fromHex, toHex } from '../../../common/bytes.js'
-import { parseJson } from '../../../common/json.js'
+import { isObject, parseJson } from '../../../common/json.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'
 import { keyBytes, keyText } from '../key-text.js'
@@ -137,9 +137,6 @@ class Fields {
     return []
   }
 }
-
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)
 
 function told(value: unknown): string {
   const text = value === undefined ? 'nothing' : JSON.stringify(value)
