@@ -1,6 +1,7 @@
 import { assert } from './assert.js'
 import { copyBytes, fromUtf8, utf8 } from './bytes.js'
 import { StorageError } from './errors.js'
+import { unboxed } from './ids.js'
 
 /** `varint`: little-endian base-128, PD's records. `wide`: eight bytes, little-endian, those of a store. */
 export type NumberForm = 'varint' | 'wide'
@@ -89,7 +90,7 @@ export class ByteReader {
   uint(): number {
     const value = this.#isWide ? Number(this.u64()) : this.#varint()
     if (!Number.isSafeInteger(value)) this.#fail('number out of range')
-    return value
+    return unboxed(value)
   }
 
   #varint(): number {

@@ -1,4 +1,4 @@
-import { assert } from './assert.js'
+import { assert, AssertionError } from './assert.js'
 
 declare const brand: unique symbol
 type Branded<Name extends string> = number & { readonly [brand]: Name }
@@ -13,9 +13,15 @@ export type LogIndex = Branded<'LogIndex'>
 /** TSO value: physical ms << 18 | logical, about 2^58.7: never a number. */
 export type Ts = bigint & { readonly [brand]: 'Ts' }
 
+/**
+ * The same integer, in the form that V8 stores in place. What comes of floating-point arithmetic is boxed, however small; and one boxed
+ * index in one entry changes the hidden class of all entries, of which compiled code then converts each that it makes.
+ */
+export const unboxed = (value: number): number => (value | 0) === value ? value | 0 : value
+
 function checked(value: number, name: string): number {
-  assert(Number.isSafeInteger(value) && value >= 0, () => `${name} out of range: ${value}`)
-  return value
+  if (!Number.isSafeInteger(value) || value < 0) throw new AssertionError(`${name} out of range: ${value}`)
+  return unboxed(value)
 }
 
 export const regionId = (value: number): RegionId => checked(value, 'RegionId') as RegionId

@@ -1,5 +1,6 @@
 import { assert } from '../common/assert.js'
 import { copyBytes } from '../common/bytes.js'
+import { unboxed } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry, EntryType, HardState } from '../raft/types.js'
 import type { LogStateKind } from './api.js'
@@ -68,8 +69,9 @@ export class RecordWriter {
     const length = payload === undefined ? 0 : payload.length
     const at = this.#header(kind, type, regionId, term, index, length)
     if (payload === undefined) return
+    // The padding, before the payload covers what is none.
+    if (length > 0) this.#u64(this.length - align, 0)
     this.bytes.set(payload, at)
-    this.bytes.fill(0, at + length, this.length)
   }
 
   /** @returns where the payload goes */
@@ -96,7 +98,7 @@ export class RecordWriter {
 function readU64(view: DataView, at: number): number {
   const value = view.getUint32(at + 4, true) * twoTo32 + view.getUint32(at, true)
   assert(Number.isSafeInteger(value), 'a number of the log is below 2^53')
-  return value
+  return unboxed(value)
 }
 
 /** @param bytes  owned records of kind Entry, as the addon read and checked them. @returns entries that share them */

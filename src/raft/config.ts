@@ -63,8 +63,8 @@ export interface RaftConfig {
 
 /** Asserts what a caller can only get wrong in code. */
 export function checkConfig(config: RaftConfig): void {
-  assert(config.id > 0, 'raft id 0 means nobody')
   assert(!isLocalTarget(config.id), 'raft id is reserved for local storage')
+  assert(config.id > 0, 'raft id 0 means nobody')
   assert(config.heartbeatTicks > 0, 'heartbeatTicks must be positive')
   assert(config.electionTicks > config.heartbeatTicks, 'electionTicks must exceed heartbeatTicks')
   assert(config.maxInflightMessages > 0, 'maxInflightMessages must be positive')

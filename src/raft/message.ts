@@ -5,10 +5,13 @@ import { MessageType } from './types.js'
 
 /** "Nobody": no leader, no vote, no transferee. */
 export const noNode = 0 as NodeId
-/** `to` of StorageAppend, `from` of its response: whoever writes this node's log. Never on the wire. */
-export const localAppendThread = Number.MAX_SAFE_INTEGER as NodeId
+/**
+ * `to` of StorageAppend, `from` of its response: whoever writes this node's log. Never on the wire. A small integer: one large number in
+ * these fields would make V8 box them in all messages.
+ */
+export const localAppendThread = -1 as NodeId
 /** `to` of StorageApply, `from` of its response: whoever applies this node's committed entries. */
-export const localApplyThread = (Number.MAX_SAFE_INTEGER - 1) as NodeId
+export const localApplyThread = -2 as NodeId
 
 export const noEntries: readonly Entry[] = []
 const noResponses: readonly Message[] = []
@@ -33,9 +36,18 @@ export interface MessageFields {
   readonly responses?: readonly Message[]
 }
 
-/**
- * The only place a Message is built: every one has the same hidden class. Absent fields are zero or empty.
- */
+export type Draft = { -readonly [Field in keyof Message]: Message[Field] }
+
+/** A message whose other fields are zero or empty, to be filled in. For those that every entry causes: `stamped` reads too many shapes. */
+// hot path: bench put --regions 100
+export function draft(type: MessageType, from: NodeId, to: NodeId, term: number): Draft {
+  return {
+    type, to, from, term: term as Term, logTerm: 0 as Term, index: 0 as LogIndex, entries: noEntries, commit: 0 as LogIndex, vote: noNode,
+    reject: false, rejectHint: 0 as LogIndex, context: emptyBytes, snapshot: undefined, responses: noResponses,
+  }
+}
+
+/** Absent fields are zero or empty. Their order is that of `draft`: every message has the same hidden class. */
 export function stamped(fields: MessageFields, from: number, term: number): Message {
   return {
     type: fields.type,

@@ -1,5 +1,6 @@
 import { assert } from '../common/assert.js'
 import { restoreMembership, sameConfState } from './confchange/restore.js'
+import { draft } from './message.js'
 import { switchTo } from './raft-confchange.js'
 import type { Raft, StepResult } from './raft.js'
 import { MessageType } from './types.js'
@@ -18,12 +19,12 @@ export function handleAppend(raft: Raft, asked: Message): StepResult {
   const { log } = raft
   if (asked.index < log.committed) {
     // Late or repeated: everything up to the commit index is known to agree.
-    raft.send({ type: MessageType.AppendResponse, to: asked.from, index: log.committed })
+    raft.acknowledge(asked.from, log.committed)
     return 'ok'
   }
   const last = log.maybeAppend(asked.index, asked.logTerm, asked.entries, asked.commit)
   if (last !== undefined) {
-    raft.send({ type: MessageType.AppendResponse, to: asked.from, index: last })
+    raft.acknowledge(asked.from, last)
     return 'ok'
   }
   // Tell the leader where our logs may still agree: the last place with a term not above the one it expected.
@@ -38,7 +39,9 @@ export function handleAppend(raft: Raft, asked: Message): StepResult {
 
 export function handleHeartbeat(raft: Raft, asked: Message): StepResult {
   raft.log.commitTo(asked.commit)
-  raft.send({ type: MessageType.HeartbeatResponse, to: asked.from, context: asked.context })
+  const answer = draft(MessageType.HeartbeatResponse, raft.id, asked.from, raft.term)
+  answer.context = asked.context
+  raft.post(answer)
   return 'ok'
 }
 
@@ -53,7 +56,7 @@ export function handleSnapshot(raft: Raft, asked: Message): StepResult {
     peer: asked.from, index: snapshot?.meta.index ?? 0,
   })
   const index = restored ? raft.log.lastIndex() : raft.log.committed
-  raft.send({ type: MessageType.AppendResponse, to: asked.from, index })
+  raft.acknowledge(asked.from, index)
   return 'ok'
 }
 

@@ -1,6 +1,7 @@
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/bytes.js'
-import { entry, noEntries, payloadBytes } from './message.js'
+import { draft, entry, noEntries, payloadBytes } from './message.js'
+import { asIndex, asTerm } from './numbers.js'
 import { MessageType } from './types.js'
 import type { Entry } from './types.js'
 import type { Raft } from './raft.js'
@@ -13,7 +14,7 @@ import type { Progress } from './tracker/progress.js'
  * @returns was anything sent?
  */
 export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean): boolean {
-  if (to.paused) return false
+  if (to.paused || (!sendIfEmpty && to.next === raft.log.lastIndex() + 1)) return false
   const previous = to.next - 1
   const previousTerm = raft.log.term(previous)
   if (typeof previousTerm !== 'number') return maybeSendSnapshot(raft, to)
@@ -23,10 +24,12 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
     : raft.log.entriesFrom(to.next, raft.config.maxSizePerMessage)
   if (entries === 'compacted') return maybeSendSnapshot(raft, to)
   if (entries.length === 0 && !sendIfEmpty) return false
-  raft.send({
-    type: MessageType.Append, to: to.id, index: previous, logTerm: previousTerm, entries,
-    commit: raft.log.committed,
-  })
+  const append = draft(MessageType.Append, raft.id, to.id, raft.term)
+  append.index = asIndex(previous)
+  append.logTerm = asTerm(previousTerm)
+  append.entries = entries
+  append.commit = asIndex(raft.log.committed)
+  raft.post(append)
   to.sentEntries(entries.length, payloadBytes(entries))
   to.sentCommit = raft.log.committed
   return true
@@ -59,7 +62,10 @@ export function broadcastHeartbeat(raft: Raft): void {
     if (progress.id === raft.id) continue
     // Never a commit index that the follower is not known to hold: its log may differ there.
     const commit = Math.min(progress.match, raft.log.committed)
-    raft.send({ type: MessageType.Heartbeat, to: progress.id, commit, context })
+    const beat = draft(MessageType.Heartbeat, raft.id, progress.id, raft.term)
+    beat.commit = asIndex(commit)
+    beat.context = context
+    raft.post(beat)
     progress.sentCommit = commit
   }
 }
@@ -76,12 +82,8 @@ export function appendEntries(raft: Raft, proposed: readonly Entry[]): boolean {
   if (bytes > 0 && held > 0 && held + bytes > raft.maxUncommittedBytes) return false
   raft.uncommittedBytes = held + bytes
   const first = raft.log.lastIndex() + 1
-  const entries: Entry[] = []
-  for (let i = 0; i < proposed.length; i++) {
-    entries.push(entry({ term: raft.term, index: first + i }, proposed[i]!.type, proposed[i]!.data))
-  }
-  const last = raft.log.append(entries)
-  raft.send({ type: MessageType.AppendResponse, to: raft.id, index: last })
+  const entries = proposed.map(({ type, data }, at) => entry({ term: raft.term, index: first + at }, type, data))
+  raft.acknowledge(raft.id, raft.log.append(entries))
   return true
 }
 

@@ -4,8 +4,9 @@ import { checkConfig } from './config.js'
 import type { RaftConfig } from './config.js'
 import type { Membership } from './confchange/changer.js'
 import { restoreMembership, sameConfState } from './confchange/restore.js'
-import { noNode, promisesDurability, stamped } from './message.js'
+import { draft, noNode, promisesDurability, stamped } from './message.js'
 import type { MessageFields } from './message.js'
+import { asIndex } from './numbers.js'
 import { RaftLog } from './raft-log.js'
 import { ReadOnly } from './read-only.js'
 import { TickCount } from './ticks.js'
@@ -140,8 +141,19 @@ export class Raft {
       || type === MessageType.PreVote || type === MessageType.PreVoteResponse
     assert(isVote || term === 0, 'only votes bring their own term')
     if (!isVote && type !== MessageType.Propose && type !== MessageType.ReadIndex) term = this.term
-    const sent = stamped(fields, fields.from || this.id, term)
-    if (promisesDurability(type)) {
+    this.post(stamped(fields, fields.from || this.id, term))
+  }
+
+  /** Tells a leader, who may be this node, that our log agrees with its own up to `index`. */
+  acknowledge(leader: NodeId, index: number): void {
+    const answer = draft(MessageType.AppendResponse, this.id, leader, this.term)
+    answer.index = asIndex(index)
+    this.post(answer)
+  }
+
+  /** Sends a message as it is. */
+  post(sent: Message): void {
+    if (promisesDurability(sent.type)) {
       this.messagesAfterAppend.push(sent)
     } else {
       assert(sent.to !== this.id, 'a node does not send this to itself')

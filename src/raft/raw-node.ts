@@ -4,7 +4,7 @@ import type { RaftConfig } from './config.js'
 import { encodeConfChange, encodeConfChangeV2, toConfChangeV2 } from './confchange/conf-change.js'
 import type { ConfChange, ConfChangeV2 } from './confchange/conf-change.js'
 import {
-  entriesBytes, entry, isLocalMessage, isLocalTarget, isResponse, message, noEntries,
+  draft, entriesBytes, entry, isLocalMessage, isLocalTarget, isResponse, message, noEntries, noNode,
 } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import { implausibility } from './outside.js'
@@ -150,8 +150,9 @@ export class RawNode {
   }
 
   #propose(type: EntryType, data: Uint8Array): ProposeResult {
-    const entries = [entry({ term: 0, index: 0 }, type, data)]
-    const result = step(this.#raft, message({ type: MessageType.Propose, from: this.#raft.id, entries }))
+    const asked = draft(MessageType.Propose, this.#raft.id, noNode, 0)
+    asked.entries = [entry({ term: 0, index: 0 }, type, data)]
+    const result = step(this.#raft, asked)
     return result === 'notFound' || result === 'localMessage' ? 'dropped' : result
   }
 

@@ -1,4 +1,5 @@
-import { localAppendThread, localApplyThread, message } from './message.js'
+import { draft, localAppendThread, localApplyThread } from './message.js'
+import { asIndex, asTerm } from './numbers.js'
 import type { Raft } from './raft.js'
 import { MessageType } from './types.js'
 import type { Entry, HardState, Message, RaftSnapshot } from './types.js'
@@ -25,14 +26,19 @@ export function needsStorageAppend(raft: Raft, write: StorageWrite): boolean {
  * still at hand.
  */
 export function storageAppend(raft: Raft, write: StorageWrite): Message {
-  const responses = [...raft.messagesAfterAppend]
   const done = storageAppendResponse(raft, write.snapshot)
-  if (done !== undefined) responses.push(done)
-  return message({
-    type: MessageType.StorageAppend, to: localAppendThread, from: raft.id, entries: write.entries,
-    term: write.hardState?.term ?? 0, vote: write.hardState?.vote ?? 0, commit: write.hardState?.commit ?? 0,
-    snapshot: write.snapshot, responses,
-  })
+  if (done !== undefined) raft.messagesAfterAppend.push(done)
+  const { hardState } = write
+  const asked = draft(MessageType.StorageAppend, raft.id, localAppendThread, hardState?.term ?? 0)
+  if (hardState !== undefined) {
+    asked.vote = hardState.vote
+    asked.commit = hardState.commit
+  }
+  asked.entries = write.entries
+  asked.snapshot = write.snapshot
+  // The Ready that this is part of takes the list away from the node.
+  if (raft.messagesAfterAppend.length > 0) asked.responses = raft.messagesAfterAppend
+  return asked
 }
 
 /**
@@ -52,20 +58,25 @@ export function storageAppend(raft: Raft, write: StorageWrite): Message {
 export function storageAppendResponse(raft: Raft, snapshot: RaftSnapshot | undefined): Message | undefined {
   const hasUnstable = raft.log.unstable.length > 0
   if (!hasUnstable && snapshot === undefined) return undefined
-  return message({
-    type: MessageType.StorageAppendResponse, to: raft.id, from: localAppendThread, term: raft.term,
-    index: hasUnstable ? raft.log.lastIndex() : 0, logTerm: hasUnstable ? raft.log.lastTerm() : 0, snapshot,
-  })
+  const done = draft(MessageType.StorageAppendResponse, localAppendThread, raft.id, raft.term)
+  if (hasUnstable) {
+    done.index = asIndex(raft.log.lastIndex())
+    done.logTerm = asTerm(raft.log.lastTerm())
+  }
+  done.snapshot = snapshot
+  return done
 }
 
 /** Term 0: what is committed is so in every term. */
 export function storageApply(raft: Raft, entries: readonly Entry[]): Message {
-  return message({
-    type: MessageType.StorageApply, to: localApplyThread, from: raft.id, entries,
-    responses: [storageApplyResponse(raft, entries)],
-  })
+  const asked = draft(MessageType.StorageApply, raft.id, localApplyThread, 0)
+  asked.entries = entries
+  asked.responses = [storageApplyResponse(raft, entries)]
+  return asked
 }
 
 export function storageApplyResponse(raft: Raft, entries: readonly Entry[]): Message {
-  return message({ type: MessageType.StorageApplyResponse, to: raft.id, from: localApplyThread, entries })
+  const done = draft(MessageType.StorageApplyResponse, localApplyThread, raft.id, 0)
+  done.entries = entries
+  return done
 }

@@ -87,13 +87,13 @@ export class Unstable {
     const from = entries[start]!.index
     assert(from <= this.offset + this.#entries.length, 'hole in the unstable log')
     if (from <= this.offset) {
-      this.#entries = []
+      this.#entries = entries.slice(start)
       this.offset = from
       this.offsetInProgress = from
-    } else {
-      this.#entries.length = from - this.offset
-      this.offsetInProgress = Math.min(this.offsetInProgress, from)
+      return
     }
+    if (from < this.offset + this.#entries.length) this.#entries.length = from - this.offset
+    this.offsetInProgress = Math.min(this.offsetInProgress, from)
     for (let i = start; i < entries.length; i++) this.#entries.push(entries[i]!)
   }
 

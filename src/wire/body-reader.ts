@@ -16,9 +16,12 @@ const highMax = 0x1fffff
  */
 export class BodyReader {
   #bytes: Uint8Array = emptyBytes
+  /** Of #bytes: asking for it is a call into V8's runtime. */
+  #buffer: ArrayBufferLike | undefined
   #view = new DataView(emptyBytes.buffer)
 
   reset(bytes: Uint8Array, view: DataView): void {
+    if (bytes !== this.#bytes) this.#buffer = undefined
     this.#bytes = bytes
     this.#view = view
   }
@@ -56,7 +59,7 @@ export class BodyReader {
   /** @returns a view of [from, from + count) */
   slice(from: number, count: number): Uint8Array {
     if (count === 0) return emptyBytes
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, count)
+    return new Uint8Array(this.#buffer ??= this.#bytes.buffer, this.#bytes.byteOffset + from, count)
   }
 
   fieldU8(t: number, vt: number, slot: number): number {

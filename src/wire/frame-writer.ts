@@ -191,9 +191,9 @@ export class FrameWriter {
   setBig(at: number, value: bigint): void { this.#view.setBigUint64(at, value, true) }
 
   setU64(at: number, value: number): void {
-    assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, () => `not an unsigned 53-bit number: ${value}`)
-    this.#view.setUint32(at, value >>> 0, true)
-    this.#view.setUint32(at + 4, value < two32 ? 0 : value / two32, true)
+    const view = this.#view
+    view.setUint32(at + 4, value >>> 0 === value ? 0 : upperHalf(value), true)
+    view.setUint32(at, value, true)
   }
 
   #vector(slot: number, count: number, itemBytes: number): number {
@@ -227,4 +227,9 @@ export class FrameWriter {
     this.#bytes = new Uint8Array(bytes)
     this.#view = new DataView(this.#bytes.buffer)
   }
+}
+
+function upperHalf(value: number): number {
+  assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, () => `not an unsigned 53-bit number: ${value}`)
+  return value / two32
 }

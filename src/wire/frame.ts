@@ -1,4 +1,5 @@
 import { emptyBytes } from '../common/bytes.js'
+import { unboxed } from '../common/ids.js'
 import { limits } from '../common/limits.js'
 import { crc32c } from './crc32c.js'
 import { protocolVersion } from './messages.js'
@@ -97,7 +98,7 @@ export class FrameReader {
     if (idHigh > idHighMax) return this.#damaged({ kind: 'BadBody', path: 'header.requestId' })
     this.kind = view.getUint8(start + 3)
     this.flags = view.getUint32(start + 4, true)
-    this.requestId = idHigh * 0x100000000 + view.getUint32(start + 8, true)
+    this.requestId = unboxed(idHigh * 0x100000000 + view.getUint32(start + 8, true))
     this.bodyStart = start + frameHeaderBytes
     this.bodyEnd = this.#next = this.bodyStart + bodyBytes
     return 'frame'

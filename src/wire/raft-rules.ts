@@ -29,7 +29,7 @@ const travelling: ReadonlySet<number> = new Set<number>(Object.values(types))
 
 /** Terms and indexes leave room to count on: the next ones are below 2^53 as well. */
 const numberMax = 2 ** 52
-/** Peer ids; the two highest numbers are names inside a node (raft/message.ts). */
+/** Peer ids; the two highest numbers are names inside a node of an older version. */
 const peerIdMax = Number.MAX_SAFE_INTEGER - 2
 const contextBytesMax = 1_024
 /** Engine keys of the longest key, generously. */

@@ -1,5 +1,6 @@
 import { assert } from '../../common/assert.js'
 import { copyBytes, emptyBytes } from '../../common/bytes.js'
+import { unboxed } from '../../common/ids.js'
 import { EntryType } from '../types.js'
 import type { NodeId } from '../types.js'
 
@@ -61,7 +62,7 @@ function writeChange(bytes: Uint8Array, at: number, change: ConfChangeSingle): v
 function readChange(bytes: Uint8Array, at: number): ConfChangeSingle | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const type = changeTypes[view.getUint8(at)]
-  const nodeId = view.getUint32(at + 1, true) + view.getUint32(at + 5, true) * 2 ** 32
+  const nodeId = unboxed(view.getUint32(at + 1, true) + view.getUint32(at + 5, true) * 2 ** 32)
   return type === undefined || !Number.isSafeInteger(nodeId) ? undefined : { type, nodeId: nodeId as NodeId }
 }
 
