@@ -36,13 +36,17 @@ export class Driver {
   #hurryTicks: number | undefined
   #hurryTries = 0
   #hurrySince = 0
+  /** The term in which the hurry began, and how many elections were seen since. */
+  #hurryTerm = 0
+  #hurryElections = 0
 
   constructor(clock: Clock, config: DriverConfig) {
     this.#clock = clock
     this.#random = config.random
     this.#leaseTicks = config.leaseTicks
     this.#leaseMs = config.leaseMs
-    this.node = new RawNode({ ...config, ...rules })
+    // A spread that adds fields would give each copy a hidden class of its own: 600 bytes a group, and a slow look-up at each use.
+    this.node = new RawNode(Object.assign({}, config, rules))
   }
 
   get isLeader(): boolean { return this.node.role === 'leader' }
@@ -57,7 +61,8 @@ export class Driver {
     if (this.isLeader) return
     this.#hurryTicks = ticks
     this.#hurryTries = tries
-    this.#hurrySince = 0
+    this.#hurrySince = this.#hurryElections = 0
+    this.#hurryTerm = this.node.term
   }
 
   /** As RawNode's; 0 while a campaign is near. */
@@ -77,11 +82,23 @@ export class Driver {
       return false
     }
     if (this.node.guardTicksLeft > 0) return false
+    this.#hurryTicks = this.#ticksForElection() ?? this.#hurryTicks
     if (this.#hurryTicks-- > 0) return false
     this.#hurryTries--
     this.#hurryTicks = 1 + this.#random.below(3)
     this.node.campaign()
     return true
+  }
+
+  /**
+   * An election has begun since the last look: it gets time, more than the one before, for busy stores are slow to vote. Should the votes
+   * be split, the voters try again one after the other.
+   */
+  #ticksForElection(): number | undefined {
+    const { term, id } = this.node
+    if (term - this.#hurryTerm === this.#hurryElections) return undefined
+    this.#hurryElections = term - this.#hurryTerm
+    return Math.min(3, this.#hurryElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1
   }
 
   /** Has a leader spoken since the tick before? Its word starts the vote guard anew. To be asked right after a tick. */

@@ -255,6 +255,20 @@ t.test('all stores start together, one 20 s later: each region is led within 10 
   t.end()
 })
 
+t.test('two stores that start in the same instant split votes, and not again and again', t => {
+  const stores = new Stores(3)
+  stores.on(1).store!.splitRegion(stores.context(stores.region()), names('k', 199).map(utf8), () => {})
+  stores.world.runFor(1_000)
+  const terms = new Map(stores.on(1).store!.peers(0).map(({ region, term }) => [region.regionId, term]))
+  for (const machine of stores.machines) stores.kill(machine)
+  for (const store of [1, 2]) stores.start(stores.on(store))
+  stores.link()
+  stores.world.runFor(5_000)
+  t.equal([...terms.keys()].filter(id => stores.leader(id) !== undefined).length, 200)
+  t.equal(Math.max(...stores.on(1).store!.peers(0).map(({ region, term }) => term - terms.get(region.regionId)!)), 2)
+  t.end()
+})
+
 t.test('a split that fails each time asks for ids more and more rarely, however much is written', t => {
   const stores = new Stores(3, { regionSplitBytes: 1_000, regionMaxBytes: 1_500 })
   const askedAtMs: number[] = []
