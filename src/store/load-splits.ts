@@ -22,9 +22,12 @@ export class LoadSplits {
       peer.load = load = new RegionLoad()
       this.#shared.asked.add(peer)
     }
+    const wasStreaming = load.isStreaming
     load.count(key, this.#shared.env.random, writtenBytes)
     // Reads are metered where their bytes are known (RegionView.countRead).
-    if (writtenBytes > 0) this.#shared.traffic.write(peer.regionId, writtenBytes)
+    if (writtenBytes === 0) return
+    this.#shared.traffic.write(peer.regionId, writtenBytes)
+    if (load.isStreaming && !wasStreaming) paceCommits(peer)
   }
 
   /** Once a second. */
@@ -34,7 +37,7 @@ export class LoadSplits {
     for (const peer of this.#shared.asked) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
       const key = peer.load?.endSecond(splitRequestsMin, splitDetectSeconds)
-      peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming === true)
+      paceCommits(peer)
       if (key !== undefined) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {
         peer.load = undefined
@@ -53,3 +56,6 @@ export class LoadSplits {
     this.#splits.splitSeen(peer, region, [key], () => {})
   }
 }
+
+/** In a stream the next append tells of a commit, which halves the messages of an entry. */
+function paceCommits(peer: Peer): void { peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming === true) }

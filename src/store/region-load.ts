@@ -20,6 +20,9 @@ export class RegionLoad {
   #requests = 0
   /** In the last whole one. */
   perSecond = 0
+  /** The writes among both. */
+  #writes = 0
+  #writesBefore = 0
   /** How many seconds in a row there were too many. */
   #hotSeconds = 0
   #replicaReadSeconds = 0
@@ -34,7 +37,10 @@ export class RegionLoad {
   /** @param key  of a request, or where its range begins; borrowed */
   count(key: Uint8Array, random: Random, writtenBytes = 0): void {
     if (writtenBytes === 0) this.#total.reads++
-    else this.#total.writes++
+    else {
+      this.#total.writes++
+      this.#writes++
+    }
     this.#total.writtenBytes += writtenBytes
     const requests = ++this.#requests
     // Each of the second is as likely to be among the samples (Vitter's algorithm R).
@@ -50,7 +56,8 @@ export class RegionLoad {
    */
   endSecond(hotMin: number, secondsMin: number): Uint8Array | undefined {
     this.perSecond = this.#requests
-    this.#requests = 0
+    this.#writesBefore = this.#writes
+    this.#requests = this.#writes = 0
     if (this.#replicaReadSeconds > 0) this.#replicaReadSeconds--
     const sampled = this.#sampled
     this.#sampled = []
@@ -78,7 +85,7 @@ export class RegionLoad {
   onReplicaRead(): void { this.#replicaReadSeconds = flowSeconds }
 
   /** The next write comes within milliseconds, and no follower waits to hear of a commit. */
-  get isStreaming(): boolean { return Math.min(this.flow.writes, this.perSecond) >= streamWritesMin && this.#replicaReadSeconds === 0 }
+  get isStreaming(): boolean { return Math.max(this.#writes, this.#writesBefore) >= streamWritesMin && this.#replicaReadSeconds === 0 }
   get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }
 }
 

@@ -33,6 +33,13 @@ t.test('single writes are told at once; of a stream only the last waits, for a h
   t.equal(stores.followerLag, 0)
 })
 
+t.test('a stream is known by twenty writes in a second, before that is over', async t => {
+  const stores = new Streaming(3)
+  // The end of a second may fall among them.
+  stores.puts(40)
+  t.ok(stores.puts(20) < 5)
+})
+
 t.test('not while followers serve reads', async t => {
   const stores = streaming()
   stores.on(1).store!.read(stores.context(stores.region()), { start: emptyBytes, end: emptyBytes, single: false }, view => {
