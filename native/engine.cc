@@ -8,6 +8,8 @@
 #include <rocksdb/table.h>
 #include <rocksdb/utilities/table_properties_collectors.h>
 #include <rocksdb/write_buffer_manager.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <optional>
@@ -28,6 +30,18 @@ class WithoutTimestamp : public rocksdb::SliceTransform {
   const char* Name() const override { return "karst.WithoutTimestamp"; }
   rocksdb::Slice Transform(const rocksdb::Slice& key) const override { return {key.data(), key.size() - kTimestampBytes}; }
   bool InDomain(const rocksdb::Slice& key) const override { return key.size() >= kTimestampBytes; }
+};
+
+/**
+ * Compactions get the processor after all that a client waits for, the read pool included. On a machine that is never idle they keep a
+ * share, and writes are held back before they are far behind.
+ */
+class CompactionsGiveWay : public rocksdb::EventListener {
+ public:
+  void OnSubcompactionBegin(const rocksdb::SubcompactionJobInfo&) override { setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice); }
+
+ private:
+  static constexpr int kNice = 12;
 };
 
 /**
@@ -77,6 +91,12 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   cf.level_compaction_dynamic_level_bytes = true;
   cf.target_file_size_base = 16 << 20;
   cf.max_bytes_for_level_base = 128 << 20;
+  if (family == kFamilyDefault || family == kFamilyWrite) {
+    // Each replica that comes or goes leaves a tiny file over all keys, and compacting those rewrites a whole level. Full memtables
+    // reach max_bytes_for_level_base first, which starts a compaction as well.
+    cf.level0_file_num_compaction_trigger = 12;
+    cf.level0_slowdown_writes_trigger = 28;
+  }
   cf.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
                               rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kLZ4Compression};
   rocksdb::BlockBasedTableOptions table;
@@ -123,7 +143,7 @@ Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* resu
   engine->rows_ = std::make_unique<RowCache>(rowBytes);
   rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
-  dbOptions.listeners = {engine->damage_};
+  dbOptions.listeners = {engine->damage_, std::make_shared<CompactionsGiveWay>()};
   engine->healer_ = std::make_unique<Healer>(options);
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
   rocksdb::Status status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);
