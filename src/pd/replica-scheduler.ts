@@ -215,6 +215,8 @@ export class ReplicaScheduler {
     if (step.kind === 'addLearner') {
       this.learners.wished(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
       this.limits.take(step.storeId, 'add', record.approximateBytes, nowMs)
+      const from = leavingStoreOf(record, views.value)
+      if (from !== undefined) this.limits.take(from.storeId, 'remove', record.approximateBytes, nowMs)
     } else if ('isFailure' in step) this.#badStores.failed(step.peer.storeId, step.reason, nowMs)
     this.operators.add(plan, 'checker', nowMs, step.reason)
     this.#log(plan, 'checker', step.reason)
@@ -224,7 +226,10 @@ export class ReplicaScheduler {
   /** Why a new replica waits although there is a place for it. A region that lacks a copy does not wait for the store's limit. */
   #delay(record: RegionRecord, store: StoreId, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const missing = missingVoters(record, views, this.#port.config)
-    return this.priority.refusal(missing, this.#nowMs) ?? (missing > 0 ? undefined : this.limits.refusal(store, 'add', this.#nowMs))
+    const refusal = this.priority.refusal(missing, this.#nowMs)
+    if (refusal !== undefined || missing > 0) return refusal
+    const from = leavingStoreOf(record, views)
+    return this.limits.refusal(store, 'add', this.#nowMs) ?? (from && this.limits.refusal(from.storeId, 'remove', this.#nowMs))
   }
 
   /** The learners of schedulers have a limit of their own. */
@@ -343,6 +348,10 @@ export class ReplicaScheduler {
     this.#badStores.expire(nowMs)
   }
 }
+
+/** A store that is being emptied keeps its own limit: by those of the receivers alone, all of them would be busy with it at once. */
+const leavingStoreOf = (record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): StoreMeta | undefined =>
+  record.peers().map(({ storeId }) => views.get(storeId)?.meta).find(meta => meta?.state === 'offline')
 
 /** Computed once, when somebody asks. */
 export class Lazy<T> {

@@ -34,6 +34,20 @@ t.test('a store is removing, with progress and time left, and removed only when 
   t.equal(model.groups.leastVoters, 3)
 })
 
+t.test('a living store is emptied within its own limit, however many take from it; a dead one at once', async t => {
+  for (const isDead of [false, true]) {
+    const model = new Model(8)
+    const [leaving] = model.first
+    model.fill(400, evenly(model.first))
+    model.run(minute)
+    if (isDead) model.kill(leaving)
+    model.remove(leaving)
+    model.run(2 * minute)
+    const gone = 150 - leaving.regions
+    t.ok(isDead ? gone > 100 : gone > 20 && gone <= 32, `${gone} replicas in two minutes`)
+  }
+})
+
 t.test('one of three stores cannot be emptied, alive or dead: no replica goes, and PD says what is missing', async t => {
   for (const isDead of [false, true]) {
     const model = new Model(3)
