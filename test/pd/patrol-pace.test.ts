@@ -14,6 +14,6 @@ t.equal(secondsOfWalks(10_000, String).length, 110, 'once a second at most')
 t.equal(secondsOfWalks(100, () => 'same').length, 110, 'few regions cost nothing')
 
 const pace = new PatrolPace(2_000)
-const steps = [[0, false, 'a'], [60, false, 'a'], [61, true, 'a'], [62, true, 'b'], [63, false, 'b'], [64, false, 'b']] as const
-t.same(steps.map(([second, isUnderWay, seen]) => pace.step(1_000 * second, 1e6, isUnderWay, () => seen)), [2_000, 100, 100, 2_000, 2_000, 0],
+const steps = [[0, false, 'a'], [60, false, 'a'], [60.1, true, 'a'], [61, true, 'a'], [62, true, 'b'], [63, false, 'b'], [64, false, 'b']] as const
+t.same(steps.map(([second, isUnderWay, seen]) => pace.step(1_000 * second, 1e6, isUnderWay, () => seen)), [2_000, 1_000, 0, 1_000, 2_000, 2_000, 0],
   'a walk at rest is slow; news hurries it, and another follows for what it had passed')

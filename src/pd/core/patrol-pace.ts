@@ -2,8 +2,8 @@ const roundMsMin = 1_000
 /** While nothing changes: a walk over a thousand regions begins every 5 s, over any number each minute. */
 const restMsPerRegion = 5
 const restMsMax = 60_000
-/** Of such a walk, if it needs several steps: a million regions cost no more a second than sixty thousand. */
-const restRegionsPerStep = 100
+/** Of such a walk, if it needs several steps. It takes one a second, for each begins with a look at all stores. */
+const restRegionsPerStep = 1_000
 
 /**
  * How fast PD walks over all regions: again each second, at full speed, while something changes that the walk depends on. Otherwise it
@@ -38,6 +38,7 @@ export class PatrolPace {
       this.#isUrgent = this.#hasNews
       this.#hasNews = false
     }
-    return this.#isUrgent || this.#hasNews || regions <= this.regionsPerStep ? this.regionsPerStep : restRegionsPerStep
+    if (this.#isUrgent || this.#hasNews || regions <= this.regionsPerStep) return this.regionsPerStep
+    return isAsking ? restRegionsPerStep : 0
   }
 }
