@@ -2,6 +2,7 @@ import type { Env } from '../common/env.js'
 import { peerId } from '../common/ids.js'
 import type { LogIndex, RegionId, Term, Ts } from '../common/ids.js'
 import { afterKey, wholeRegion } from '../common/key-range.js'
+import { sameEpoch } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import type { Result } from '../common/result.js'
 import { tsMax, tsPrevious } from '../common/ts-codec.js'
@@ -23,6 +24,8 @@ export interface LedRegion {
   /** The last entry in which a transaction wrote, or by which the region loses keys: that one from its proposal on. */
   index: LogIndex
   readonly locks: LockIndex
+  /** An `index` at which it had no lock of any kind: while that stands, nobody has to look. */
+  locklessAt: LogIndex | undefined
 }
 
 /** Regions whose locks are read at a time: a store that takes over from another has thousands to read. */
@@ -64,7 +67,7 @@ export class ResolvedTs implements RegionObserver {
   isLed(led: LedRegion): boolean { return this.#led.get(led.region.regionId) === led }
 
   onLeading(region: Region, term: Term, applied: LogIndex): void {
-    const led = { region, term, index: applied, locks: new LockIndex() }
+    const led: LedRegion = { region, term, index: applied, locks: new LockIndex(), locklessAt: undefined }
     this.#led.set(region.regionId, led)
     this.moving.add(led)
     this.#unread.push(led)
@@ -146,7 +149,7 @@ export class ResolvedTs implements RegionObserver {
 
   #read(led: LedRegion, start: Uint8Array): void {
     if (!this.isLed(led)) return this.#readOther()
-    const { endKey } = led.region
+    const { region: { startKey, endKey }, index } = led
     this.#see(led, source => lockRows(source, start, endKey), found => {
       if (!found.ok) {
         this.#env.setTimer(againMs, () => { this.#read(led, start) })
@@ -156,6 +159,7 @@ export class ResolvedTs implements RegionObserver {
       for (const { key, value } of rows) led.locks.found(key, value)
       if (resume !== undefined) return this.#env.defer(() => { this.#read(led, resume) })
       led.locks.complete()
+      if (start === startKey && rows.length === 0) led.locklessAt = index
       this.#readOther()
     })
   }
@@ -179,6 +183,7 @@ export class ResolvedTs implements RegionObserver {
   isFree({ region, index }: RegionAt, maxTs: Ts, done: (isFree: boolean) => void): void {
     const led = this.#led.get(region.regionId)
     if (led === undefined) return done(false)
+    if (led.locklessAt === led.index && index <= led.index && sameEpoch(led.region.epoch, region.epoch)) return done(true)
     const scan = { start: region.startKey, end: region.endKey, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
     this.#see({ region, index: index > led.index ? index : led.index }, source => scanLocks(source, scan), found => {
       done(found.ok && found.value.locks.length === 0 && found.value.resume === undefined)
