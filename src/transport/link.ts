@@ -62,6 +62,7 @@ export class Link implements ConnectionHandler {
   #wasHeard = false
   #isPinged = false
   #silentBeats = 0
+  #pings: FrameWriter | undefined
   #backlogBytes = 0
   #sentBytes = 0
   #drainedBytes = 0
@@ -195,7 +196,8 @@ export class Link implements ConnectionHandler {
   }
 
   #ping(): void {
-    const w = new FrameWriter()
+    const w = this.#pings ??= new FrameWriter()
+    w.reset()
     encodeRequest('Ping', pingId, { sentAtMs: this.#env.clock.monotonicMs() }, w)
     this.send(w.view())
   }
