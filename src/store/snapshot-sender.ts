@@ -21,6 +21,7 @@ import type { Peer } from './peer.js'
 import { sizeOf } from './region-size.js'
 import { readOf } from './shared.js'
 import type { StoreShared } from './shared.js'
+import { SnapshotPace } from './snapshot-pace.js'
 import { applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey } from './state-records.js'
 import type { ApplyState } from './state-records.js'
 
@@ -43,13 +44,13 @@ export class SnapshotSender {
   /** Replicas whose snapshot broke on its way, and those whose range was somebody else's. */
   readonly #replicas = new Backoffs<PeerId>(...storeLimits.snapshotBackoffMs)
   readonly #overlaps = new Backoffs<PeerId>(...storeLimits.snapshotOverlapBackoffMs)
-  readonly #budget: ByteBudget
+  readonly #pace: SnapshotPace
   #counter = 0
 
   constructor(shared: StoreShared, onEnd: (peer: Peer) => void) {
     this.#shared = shared
     this.#onEnd = onEnd
-    this.#budget = new ByteBudget(shared)
+    this.#pace = new SnapshotPace(shared)
   }
 
   get count(): number { return this.#prepared.size + this.#jobs.size }
@@ -123,7 +124,7 @@ export class SnapshotSender {
       return this.#report(peer, message.to, false)
     }
     const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope: peer.envelope(message, to), channel },
-      this.#budget, reason => {
+      this.#pace, reason => {
         this.#onOutcome(to, job, reason)
         if (reason === undefined) this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
         this.#ended(job, peer, message.to, reason)
@@ -173,31 +174,6 @@ export class SnapshotSender {
   }
 }
 
-/** `snap-io-max-bytes-per-sec`, shared by all transfers of a store; holds a tenth of a second. */
-class ByteBudget {
-  readonly #shared: StoreShared
-  #bytes: number
-  #atMs: number
-
-  constructor(shared: StoreShared) {
-    this.#shared = shared
-    this.#bytes = shared.config.snapshotBytesPerSecond / 10
-    this.#atMs = shared.env.clock.monotonicMs()
-  }
-
-  /** Until nothing is owed. */
-  get waitMs(): number {
-    const perMs = this.#shared.config.snapshotBytesPerSecond / 1_000
-    const now = this.#shared.env.clock.monotonicMs()
-    this.#bytes = Math.min(perMs * 100, this.#bytes + (now - this.#atMs) * perMs)
-    this.#atMs = now
-    return Math.max(0, Math.ceil(-this.#bytes / perMs))
-  }
-
-  /** A chunk may be larger than what the bucket holds: it is owed. */
-  take(bytes: number): void { this.#bytes -= bytes }
-}
-
 interface JobParts {
   readonly view: Pin
   readonly region: Region
@@ -212,7 +188,7 @@ interface JobParts {
 class SendJob {
   readonly #shared: StoreShared
   readonly #parts: JobParts
-  readonly #budget: ByteBudget
+  readonly #pace: SnapshotPace
   readonly #done: (failure: string | undefined) => void
   #cf = 0
   #start: Uint8Array
@@ -232,10 +208,10 @@ class SendJob {
   isAccepted = false
   refusal: ServerError | undefined
 
-  constructor(shared: StoreShared, parts: JobParts, budget: ByteBudget, done: (failure: string | undefined) => void) {
+  constructor(shared: StoreShared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
     this.#shared = shared
     this.#parts = parts
-    this.#budget = budget
+    this.#pace = pace
     this.#done = done
     this.#start = parts.region.startKey
   }
@@ -272,7 +248,7 @@ class SendJob {
       if (this.#underWay.length === 0) this.#finish()
       return
     }
-    const waitMs = this.#budget.waitMs
+    const waitMs = this.#pace.waitMs(this)
     this.#isWaiting = true
     const again = (): void => {
       this.#guarded(() => {
@@ -297,7 +273,7 @@ class SendJob {
     this.#crc = this.#shared.checksum(rows, this.#crc)
     this.#parts.view.renew(storeLimits.pinMsMax)
     this.bytesSent += rows.length
-    this.#budget.take(rows.length)
+    this.#pace.take(this, rows.length)
     const request = { snapshotId, sequence: this.#sequence++, rows, crc32c: crc }
     this.#underWay.push(request)
     if (!this.#isBroken) this.#transmit(request)

@@ -161,3 +161,24 @@ t.test('no damaged file is dropped while a snapshot is installed: its files coul
   t.same([stores.row(stores.on(4), 'k'), found, drops().length], ['v', [], 0])
   t.end()
 })
+
+t.test('beside clients a replica that is only moved travels slowly; one that is missed does not, nor any on an idle store', t => {
+  const travelMs = (hasClients: boolean, isRepair: boolean): number => {
+    const stores = new Stores(4, { snapshotChunkBytes: 256 << 10, snapshotBytesPerSecond: 100 << 20 })
+    for (const key of names('k', 32)) stores.mustPut(key, 'v'.repeat(256 << 10))
+    if (isRepair) stores.kill(stores.on(3))
+    stores.world.runFor(4_000)
+    if (hasClients) stores.mustPut('a', 'value')
+    const sentAtMs: number[] = []
+    stores.onChunk = chunk => {
+      sentAtMs.push(stores.world.nowMs)
+      return chunk
+    }
+    stores.addLearner(1, 4)
+    stores.must('the snapshot', () => (stores.infoOn(4, 1)?.applied ?? 0) > 0)
+    return sentAtMs.at(-1)! - sentAtMs[0]!
+  }
+  const [moved, repaired, idle] = [travelMs(true, false), travelMs(true, true), travelMs(false, false)]
+  t.ok(moved > 250 && repaired < 100 && idle < 100, `8 MiB took ${moved}, ${repaired} and ${idle} ms`)
+  t.end()
+})
