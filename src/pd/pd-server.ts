@@ -188,8 +188,8 @@ export class PdServer {
     return {
       RegionHeartbeat: this.#asLeader<'RegionHeartbeat'>((leadership, asked, respond) => {
         const answer = leadership.regionHeartbeat(asked)
-        if (asked.led !== undefined && !answer.knowsAll) leadership.routes.onDigest(asked.led)
-        respond(ok(answer))
+        const isInherited = asked.led !== undefined && leadership.routes.onDigest(asked.led, answer.knowsAll)
+        respond(ok({ operators: answer.operators, knowsAll: answer.knowsAll || isInherited }))
       }),
       AskSplit: this.#asLeader<'AskSplit'>((leadership, { region, count }, respond) => {
         const refusal = outside(count, 'splitCountMax', config.splitCountMax)

@@ -21,6 +21,8 @@ export class Routes {
   #inherited: RegionTree | undefined
   /** Digests that matched, for the next walk over the inherited tree. */
   #matched = new Map<StoreId, LedRegions>()
+  /** All stores of which one has. */
+  readonly #vouching = new Set<StoreId>()
   #walk: Timer | undefined
   #isAdopting = false
 
@@ -46,11 +48,29 @@ export class Routes {
     return record?.leaderId === leaderId ? record : undefined
   }
 
-  /** A digest that the confirmed regions alone do not explain. */
-  onDigest(led: LedRegions): void {
-    if (this.#inherited?.confirm(led.storeId, led, this.#env.clock.monotonicMs()) !== true) return
-    this.#matched.set(led.storeId, led)
-    if (this.#walk === undefined) this.#beginWalk()
+  /**
+   * @param isConfirmed  the confirmed regions alone explain it
+   * @returns does the inherited tree? Then the store need not tell of its regions
+   */
+  onDigest(led: LedRegions, isConfirmed = false): boolean {
+    const inherited = this.#inherited
+    if (inherited?.confirm(led.storeId, led, this.#env.clock.monotonicMs()) !== true) return false
+    this.#vouching.add(led.storeId)
+    let vouchedFor = 0
+    for (const store of this.#vouching) vouchedFor += inherited.countsOf(store).leaders
+    if (vouchedFor === inherited.size) this.#adoptAll(inherited)
+    else if (!isConfirmed) {
+      this.#matched.set(led.storeId, led)
+      if (this.#walk === undefined) this.#beginWalk()
+    }
+    return true
+  }
+
+  /** A walk over a million regions takes many seconds, and as much memory again. */
+  #adoptAll(inherited: RegionTree): void {
+    this.#walk?.cancel()
+    this.#confirmed.become(inherited)
+    this.#inherited = undefined
   }
 
   #beginWalk(): void {

@@ -172,10 +172,7 @@ export class StoreAssembly {
       remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
       onMembers: addresses => { if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one))) },
       channelFor: address => openChannel({ env, address, hello, secret }),
-      onLeaderFound: () => {
-        this.adapter?.onLeaderFound()
-        this.store?.onPdForgot()
-      },
+      onLeaderFound: () => { this.store?.onPdForgot() },
     })
     this.#closers.add(() => { pd.close() })
     return pd

@@ -56,7 +56,6 @@ export class StorePdAdapter implements StorePd {
   #beats = new Map<RegionId, RegionBeat>()
   /** The store has told all, once #beats have left. */
   #led: (() => LedSummary) | undefined
-  #lastLed: (() => LedSummary) | undefined
   /** Operators name their region: whoever told of regions last gets them all. */
   #answer: BeatsDone | undefined
   #isBeating = false
@@ -128,18 +127,8 @@ export class StorePdAdapter implements StorePd {
       this.#beats.set(beat.region.regionId, beat)
     }
     this.#led = led ?? this.#led
-    this.#lastLed = led ?? this.#lastLed
     this.#answer = done
     this.#sendBeats()
-  }
-
-  /**
-   * A new leader of PD may have inherited all that was told to the old one. The digest goes ahead of the heartbeats, which take long
-   * where there are many; what PD wishes comes again with the answers to those.
-   */
-  onLeaderFound(): void {
-    if (this.#lastLed === undefined || this.#isClosed) return
-    this.#ask('RegionHeartbeat', this.#pd.regionHeartbeat([], { storeId: this.#options.storeId, ...this.#lastLed() }), () => {})
   }
 
   #sendBeats(): void {

@@ -265,7 +265,7 @@ export interface DiskTimes {
   /** A synced append to the raft log has ended. @param isDiskSlow  all of them are slow, for seconds now */
   onLogSynced(ms: number, isDiskSlow: boolean): void
   /** A batch goes to the engine. @returns to be called when the engine has it */
-  onEngineWrite(): () => void
+  onEngineWrite(): (() => void) | undefined
 }
 
 export interface StoreDependencies {
@@ -377,7 +377,7 @@ export interface StoreApi extends RegionStore {
   onLinkUp(storeId: StoreId): void
   /** PD tells whose disks are full, and whose may soon be. */
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void
-  /** PD has a new leader, or a new store: it hears of all regions that are led here. */
+  /** PD has a new leader, or a new store: it hears again of the regions that are led here, by and by if it knows them. */
   onPdForgot(): void
   /** PD tells up to where old versions may go. */
   onSafePoint(safePoint: Ts): void

@@ -15,6 +15,8 @@ const busyShare = 30
 /** Replicas whose size is measured anew with one report, and the share (one in …) by which it must differ to be told. */
 const measuredPerReport = 512
 const sizeShare = 8
+/** Regions that a new leader of PD hears of with each report, although it seems to know them. */
+export const retoldPerReport = 64
 
 interface BeatEvents {
   /** Of a snapshot under way. */
@@ -27,6 +29,7 @@ interface BeatEvents {
 interface Told {
   readonly beat: RegionBeat
   readonly visibleIndex: LogIndex
+  readonly atMs: number
   /** Of the whole engine, when the region's size was last found to be right; 'resized': it is not. */
   measuredAt: number | 'resized'
 }
@@ -43,6 +46,9 @@ export class RegionBeats {
   #lap: Iterator<Peer, undefined> | undefined
   #isBeatScheduled = false
   #isReportDue = false
+  #hasReported = false
+  /** The latest news last. */
+  #toRetell: Peer[] = []
 
   constructor(shared: StoreShared, events: BeatEvents) {
     this.#shared = shared
@@ -63,6 +69,24 @@ export class RegionBeats {
     this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
     for (const peer of this.#shared.peers.values()) if (peer.isLeader && this.#newsless(peer, now) === undefined) this.#due.add(peer)
+    this.#hasReported = true
+    this.#retellSome()
+  }
+
+  /**
+   * A new leader of PD has inherited what the old one knew, but for the latest news: those go at once, then the digest. The rest follows
+   * by and by, for what no digest covers. If all stores told all, a large cluster would keep it from serving.
+   */
+  retell(): void {
+    const toldAtMs = (peer: Peer): number => this.#told.get(peer)?.atMs ?? 0
+    this.#toRetell = [...this.#shared.peers.values()].filter(peer => peer.isLeader).sort((left, right) => toldAtMs(left) - toldAtMs(right))
+    // A digest says that this is all, which a store that has just started does not know.
+    if (this.#hasReported) this.#retellSome()
+    else this.#tellAll()
+  }
+
+  #retellSome(): void {
+    for (const peer of this.#toRetell.splice(-retoldPerReport)) this.#due.add(peer)
     this.#isReportDue = true
     if (!this.#isBeatScheduled) this.#beat()
   }
@@ -87,7 +111,8 @@ export class RegionBeats {
   }
 
   /** PD may know nothing of us: it hears all that we would tell now, and what it was told of those that have been silent. */
-  tellAll(): void {
+  #tellAll(): void {
+    this.#toRetell = []
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#due.add(peer)
     if (!this.#isBeatScheduled) this.#beat()
   }
@@ -134,7 +159,7 @@ export class RegionBeats {
     this.#shared.deps.pd.regionHeartbeat(beats, (operators, isKnown) => {
       this.#shared.guarded(() => {
         for (const operator of operators) this.#events.onOperator(operator)
-        if (isKnown === false) this.tellAll()
+        if (isKnown === false) this.#tellAll()
       })
     }, isReport ? this.#led : undefined)
   }
@@ -157,7 +182,7 @@ export class RegionBeats {
       approximateBytes: size.bytes, approximateKeys: size.keys,
       pendingProgress: this.#progressOf(peer, pendingPeers), unknownOperator, requestsPerSecond: peer.load?.perSecond ?? 0,
     }
-    this.#told.set(peer, { beat, visibleIndex: state.visibleIndex, measuredAt: 0 })
+    this.#told.set(peer, { beat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
     return beat
   }
 

@@ -443,7 +443,7 @@ class Store implements StoreApi {
 
   onLinkUp(storeId: StoreId): void { this.#hibernation.onLinkUp(storeId) }
 
-  onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#beats.tellAll() }) }
+  onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#beats.retell() }) }
 
   observe(observer: RegionObserver): void { this.#shared.observers.add(observer) }
 

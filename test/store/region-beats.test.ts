@@ -1,5 +1,6 @@
 // What PD hears of regions: each change at once, and of those in which nothing happens a digest.
 import t from 'tap'
+import { retoldPerReport } from '../../src/store/region-beats.js'
 import { StoreCluster } from './kit.js'
 
 const intervalMs = 1_000
@@ -37,6 +38,27 @@ t.test('a PD that knows something else hears of all of them, and a new leader of
   cluster.world.runFor(1.5 * intervalMs)
   cluster.pdForgets = false
   t.same([...new Set(cluster.told)].sort(), all)
+  t.end()
+})
+
+t.test('of many regions a new leader of PD hears the latest news at once, and the rest by and by; one that knows none hears all', t => {
+  const cluster = new StoreCluster(1)
+  cluster.bootstrap(1)
+  for (let at = 100; at < 299; at++) cluster.mustSplit(`k${at}`)
+  cluster.world.runFor(3 * intervalMs)
+  cluster.mustPut('k100', 'news')
+  cluster.world.runFor(3 * intervalMs)
+  const { store } = cluster.machines[0]!
+  cluster.told.length = 0
+  store!.onPdForgot()
+  cluster.world.runFor(20)
+  t.same([cluster.told.length, cluster.told.some(id => id === cluster.at('k100'))], [retoldPerReport, true])
+  cluster.world.runFor(4 * intervalMs)
+  t.equal(new Set(cluster.told.splice(0)).size, 200)
+  cluster.pdForgets = true
+  store!.onPdForgot()
+  cluster.world.runFor(intervalMs / 10)
+  t.equal(new Set(cluster.told).size, 200)
   t.end()
 })
 

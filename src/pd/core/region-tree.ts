@@ -26,11 +26,11 @@ export type PutResult = 'accepted' | 'stale'
  * There may be holes, right after PD started or between the two halves' reports of a split.
  */
 export class RegionTree {
-  readonly #byStart = new RegionIndex<RegionRecord>()
-  readonly #holes = new RegionHoles()
-  readonly #byId = new Map<RegionId, RegionRecord>()
-  readonly #counts = new Map<StoreId, Counts>()
-  readonly byStore = new StoreRegions()
+  #byStart = new RegionIndex<RegionRecord>()
+  #holes = new RegionHoles()
+  #byId = new Map<RegionId, RegionRecord>()
+  #counts = new Map<StoreId, Counts>()
+  byStore = new StoreRegions()
 
   /** Told of each record that is accepted, with the one that its region had before. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
@@ -84,6 +84,16 @@ export class RegionTree {
     if (known === undefined || !record.standsAs(known)) this.changes++
     this.onPut?.(record, known)
     return 'accepted'
+  }
+
+  /** From now on this is the other one, in no time. Nobody may use that any more. */
+  become(other: RegionTree): void {
+    this.#byStart = other.#byStart
+    this.#holes = other.#holes
+    this.#byId = other.#byId
+    this.#counts = other.#counts
+    this.byStore = other.byStore
+    this.changes++
   }
 
   /** The next digest of its leader's store differs then, and the store tells of it again. */
