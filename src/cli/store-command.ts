@@ -26,7 +26,7 @@ The same as a file:
   data-dir = "./data/store-1"
 
 SIGTERM or Ctrl-C hands leaderships over, then ends; a second signal ends at once.
-SIGHUP reopens the log file and takes what changed under [log] in --config; other keys wait for a restart, and the log names them.
+SIGHUP reopens the log file and takes [log] and server.time-requests from --config; other keys wait for a restart, the log names them.
 Exit codes: 0 stopped as asked, 1 does not start, 2 configuration, 70 a broken disk or a bug (the last log line says which).`
 
 export function register(program: Command): void {
@@ -56,6 +56,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
       openStorage: (_env, onDiskError) => openStoreOnDisk(
         settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),
     }),
+    onReloaded: node => { node.timeRequests(storeSettings(config.values).isTimed) },
     onReady: node => {
       if (options.json) {
         printJson({

@@ -19,10 +19,10 @@ export class Histogram {
   #sumMs = 0
 
   // hot path: bench put
-  observe(ms: number): void {
+  observe(ms: number, times = 1): void {
     const at = ms <= firstBoundMs ? 0 : ms > lastBoundMs ? boundCount : 32 - firstBoundLog2Us - Math.clz32(Math.ceil(ms * 1_000) - 1)
-    this.#buckets[at]!++
-    this.#sumMs += ms
+    this.#buckets[at]! += times
+    this.#sumMs += ms * times
   }
 
   read(): Latencies {

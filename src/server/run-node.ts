@@ -19,6 +19,8 @@ export interface RunOptions<T extends Runnable> {
   readonly config: LiveConfig
   readonly create: (onFatal: (error: Error) => void) => T
   readonly onReady: (node: T) => void
+  /** `config` was read again. */
+  readonly onReloaded?: (node: T) => void
   /** The end of standard input is the end of the whole cluster: stop, hand nothing over. For who starts many nodes. */
   readonly stopWithStdin: boolean
   /** How long a stop may take in all, beyond what the hand-over is given; then the process ends as it is. */
@@ -69,7 +71,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     }
     let reloading = Promise.resolve()
     process.on('SIGHUP', () => {
-      const run = (): Promise<void> => reload(options, node.name)
+      const run = (): Promise<void> => reload(options, node.name).then(() => options.onReloaded?.(node))
       reloading = reloading.then(() => manager === undefined ? run() : manager.reloading(run))
     })
     if (options.stopWithStdin) onStdinEnd(() => { if (stopping.reason === undefined) stop('end of input', 0) })

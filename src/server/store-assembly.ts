@@ -47,7 +47,6 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'reg
   readonly leaderLocks?: LeaderLockLimits
   readonly advanceMs?: number
   readonly slowLog?: SlowLogSettings
-  readonly isTimed?: boolean
   /** What this program says that it understands. */
   readonly features: bigint
   readonly keeper: IdentityKeeper
@@ -74,7 +73,7 @@ const pdDeadlineMs = 3_000
 /** One store, put together: its sockets, its place in the cluster, and the regions behind them. Production and simulator use this one. */
 export class StoreAssembly {
   readonly #place: StorePlace
-  readonly #vitals: VitalsRecorder
+  readonly vitals: VitalsRecorder
   readonly #door: RpcDoor
   readonly #bearers = new Bearers()
   readonly #closers = new Closers()
@@ -98,8 +97,8 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
-    this.#vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
-    this.#door = new RpcDoor(storeRequests, place.isTimed === false ? undefined : this.#vitals.timed)
+    this.vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
+    this.#door = new RpcDoor(storeRequests, this.vitals.timed)
   }
 
   readonly hello = (): Hello => ({
@@ -150,7 +149,7 @@ export class StoreAssembly {
       env, storeId: identity.storeId, checks: store.checks, channelTo: to => directory.requestChannel(to),
     })
     this.#closers.add(() => { checks.close() })
-    this.#door.open({ ...storeHandlers(store, env, this.txns), ...checks.handlers, StoreVitals: this.#vitals.answer })
+    this.#door.open({ ...storeHandlers(store, env, this.txns), ...checks.handlers, StoreVitals: this.vitals.answer })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
@@ -211,13 +210,13 @@ export class StoreAssembly {
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring,
       versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf,
-      diskTimes: this.#place.isTimed === false ? undefined : this.#vitals,
+      diskTimes: this.vitals,
       ...(diskSpace !== undefined && { diskSpace }),
     })
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return mergeFigures([this.store, this.txns, this.#links, this.#checks, this.#vitals].map(part => part?.metrics()))
+    return mergeFigures([this.store, this.txns, this.#links, this.#checks, this.vitals].map(part => part?.metrics()))
   }
 
   /** Ends a wait for PD. */

@@ -66,6 +66,7 @@ export class StoreNode implements StoreFace {
   /** On the monotonic clock: the wall may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
+  #isTimed: boolean
   #server: RpcServer | undefined
   #door: Door | undefined
   #status: StatusServer | undefined
@@ -79,6 +80,7 @@ export class StoreNode implements StoreFace {
 
   constructor(options: StoreNodeOptions) {
     this.#options = options
+    this.#isTimed = options.settings.isTimed
     const { env, metrics, close } = openNodeEnv({
       ...options, connections: connectionLimits(options.settings.connections, openFilesMax()),
       log: (_node, level, event, fields) => { options.log(this.name, level, event, fields) },
@@ -110,6 +112,12 @@ export class StoreNode implements StoreFace {
     return this.#storage?.diskSpace === undefined ? undefined : this.#diskSpace(this.#storage.diskSpace).availableBytes
   }
   readonly config = (): unknown => this.#options.config?.() ?? {}
+
+  /** `server.time-requests`, from now on. */
+  timeRequests(isOn: boolean): void {
+    this.#isTimed = isOn
+    if (this.#assembly !== undefined) this.#assembly.vitals.isOn = isOn
+  }
 
   get isServing(): boolean { return this.#state === 'serving' }
   /** For `systemctl status`. */
@@ -165,7 +173,7 @@ export class StoreNode implements StoreFace {
     const assembly: StoreAssembly = new StoreAssembly({
       env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
       advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
-      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog, isTimed: settings.isTimed,
+      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
       whoAnswers: address => whoAnswers({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
       onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
@@ -175,6 +183,7 @@ export class StoreNode implements StoreFace {
       },
       ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
     })
+    assembly.vitals.isOn = this.#isTimed
     return assembly
   }
 

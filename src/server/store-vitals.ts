@@ -3,14 +3,15 @@ import type { Clock, Env } from '../common/env.js'
 import { mergeFigures } from '../common/figures.js'
 import { Histogram } from '../common/histogram.js'
 import type { StoreId } from '../common/ids.js'
-import { RequestTrace, Stage, stageNames } from '../common/request-trace.js'
-import type { Waterfall } from '../common/request-trace.js'
+import { stageNames } from '../common/request-trace.js'
+import type { RequestTrace, Waterfall } from '../common/request-trace.js'
 import { ok } from '../common/result.js'
 import type { DiskTimes } from '../store/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
 import { isDataRequest, slowRequestsMax, worstOf } from '../wire/vitals-messages.js'
 import { firstKeyOf } from './first-key.js'
+import { Party } from './request-party.js'
 import { keyErrorOf, RequestTimings } from './request-timings.js'
 import { SlowLog } from './slow-log.js'
 import type { SlowLogSettings } from './slow-log.js'
@@ -29,7 +30,9 @@ export class VitalsRecorder implements DiskTimes {
   readonly #engineWrites = new Histogram()
   readonly #slow: SlowLog
   readonly #slowAppends: SlowLog
-  #lastPut: { readonly rpc: RpcHandlerContext; readonly regionId: number; readonly trace: RequestTrace } | undefined
+  #lastPuts: Party | undefined
+  /** `server.time-requests`. Requests under way end as they began. */
+  isOn = true
 
   constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {
     this.#clock = env.clock
@@ -40,62 +43,61 @@ export class VitalsRecorder implements DiskTimes {
     this.#slowAppends = new SlowLog(env, storeId, settings, lineMsMin.appends)
   }
 
-  readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> =>
-    isDataRequest(name) ? this.#traced(name, handler) : this.#timings.timed(name, handler)
+  readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
+    if (isDataRequest(name)) return this.#traced(name, handler)
+    const timed = this.#timings.timed(name, handler)
+    return (request, respond, rpc) => { (this.isOn ? timed : handler)(request, respond, rpc) }
+  }
 
   // hot path: bench put, bench get
   #traced(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
     const record = this.#timings.recorder(name)
     return (request, respond, rpc) => {
-      // A copy: the gateway uses one context for several requests.
+      if (!this.isOn) return handler(request, respond, rpc)
       const asked = request as { context: RequestContext }
-      const { regionId, epoch, peerId, timeoutMs, extras } = asked.context
-      const trace = name === 'RawPut' ? this.#traceOfPut(rpc, regionId) : new RequestTrace(this.#clock, rpc.arrivedAtMs)
-      asked.context = { regionId, epoch, peerId, timeoutMs, extras, trace }
+      const party = name === 'RawPut' ? this.#partyOfPut(asked.context, rpc) : new Party(this.#clock, asked.context, rpc.arrivedAtMs)
+      asked.context = party.context
       handler(request, result => {
-        const totalMs = this.#end(trace) - rpc.arrivedAtMs
+        const nowMs = this.#clock.monotonicMs()
+        const totalMs = nowMs - rpc.arrivedAtMs
         record(totalMs, result)
-        if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc.remote, totalMs)
-        respond(extras?.explain === true && result.ok ? ok({ ...result.value, waterfall: waterfallOf(trace, result) }) : result)
+        if (++party.answered === party.size) this.#end(party, nowMs)
+        if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc, nowMs)
+        const isExplained = party.context.extras?.explain === true && result.ok
+        respond(isExplained ? ok({ ...result.value, waterfall: waterfallOf(party.trace, result) }) : result)
       }, rpc)
     }
   }
 
-  /**
-   * Puts that came in one message and wait for the same turn of one region pass the stages together, so they share a trace. Should they be
-   * cut into several entries, their totals are still exact, and their stages follow whichever entry moved last.
-   */
-  #traceOfPut(rpc: RpcHandlerContext, regionId: number): RequestTrace {
-    const last = this.#lastPut
-    if (last?.rpc === rpc && last.regionId === regionId && last.trace.stage === Stage.propose) return last.trace
-    this.#lastPut = { rpc, regionId, trace: new RequestTrace(this.#clock, rpc.arrivedAtMs) }
-    return this.#lastPut.trace
+  #partyOfPut(context: RequestContext, { arrivedAtMs }: RpcHandlerContext): Party {
+    if (this.#lastPuts?.admit(context, arrivedAtMs) !== true) this.#lastPuts = new Party(this.#clock, context, arrivedAtMs)
+    return this.#lastPuts
   }
 
-  /** @returns now */
-  #end(trace: RequestTrace): number {
-    const nowMs = this.#clock.monotonicMs()
+  #end({ trace, size }: Party, nowMs: number): void {
     trace.end(nowMs)
     const { spentMs } = trace
-    for (let stage = 0; stage < spentMs.length; stage++) if (spentMs[stage]! > 0) this.#stages[stage]!.observe(spentMs[stage]!)
-    return nowMs
+    for (let stage = 0; stage < spentMs.length; stage++) if (spentMs[stage]! > 0) this.#stages[stage]!.observe(spentMs[stage]!, size)
   }
 
-  #onSlow(kind: RpcName, request: Requests[RpcName], result: RpcResult<RpcName>, client: string, totalMs: number): void {
+  #onSlow(kind: RpcName, request: Requests[RpcName], result: RpcResult<RpcName>, rpc: RpcHandlerContext, nowMs: number): void {
     const { regionId, trace } = (request as Requests['RawGet']).context
-    this.#slow.add(totalMs, () => ({
-      kind, regionId, key: firstKeyOf(kind, request), client, waterfall: waterfallOf(trace!, result),
+    trace!.end(nowMs)
+    this.#slow.add(nowMs - rpc.arrivedAtMs, () => ({
+      kind, regionId, key: firstKeyOf(kind, request), client: rpc.remote, waterfall: waterfallOf(trace!, result),
       outcome: result.ok ? keyErrorOf(result.value)?.kind ?? 'ok' : result.error.kind,
     }))
   }
 
-  onEngineWrite(): () => void {
+  onEngineWrite(): (() => void) | undefined {
+    if (!this.isOn) return undefined
     const fromMs = this.#clock.monotonicMs()
     return () => { this.#engineWrites.observe(this.#clock.monotonicMs() - fromMs) }
   }
 
   /** A store that leads nothing has no requests of clients by which its slow disk would show. */
   onLogSynced(ms: number, isDiskSlow: boolean): void {
+    if (!this.isOn) return
     this.#syncs.observe(ms)
     if (!isDiskSlow && ms < this.#slow.settings.thresholdMs) return
     const waterfall = { totalMs: ms, stages: [{ name: 'append', ms }], blocksRead: 0, versionsSkipped: 0 }

@@ -22,6 +22,7 @@ export class LiveConfig {
 
   all(): ReturnType<ConfigValues['all']> { return this.#values.all() }
 
+  get values(): ConfigValues { return this.#values }
   get log(): LogOptions { return logOptions(this.#values) }
 
   /** Until the next reload. @returns how to log from now on */

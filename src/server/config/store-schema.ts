@@ -258,7 +258,7 @@ const beatFields: readonly Field[] = [
   },
   {
     key: 'server.snap-io-max-bytes-per-sec', kind: 'size', default: initial.snapshotBytesPerSecond, min: 64 * kib, max: 64 * gib,
-    doc: 'Limit of snapshots sent by this store.',
+    doc: 'Limit of snapshots sent by this store. While it serves clients, regions that lack no copy get a fifth, or 20 MiB if more.',
   },
   {
     key: 'server.concurrent-send-snap-limit', kind: 'integer', default: initial.snapshotConcurrencyMax, min: 1, max: 64,
@@ -272,7 +272,7 @@ const beatFields: readonly Field[] = [
 
 const timingFields: readonly Field[] = [
   {
-    key: 'server.time-requests', kind: 'boolean', default: true,
+    key: 'server.time-requests', kind: 'boolean', default: true, isLive: true,
     doc: 'Requests and writes to the disk are timed. Without it there are no histograms of them, no slow requests and no explanations.',
   },
   {
