@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../server/config/live.js'
 import type { ConfigValues } from '../server/config/load.js'
 import { storeSchema, storeSettings } from '../server/config/store-schema.js'
-import { growHeapAs } from '../server/heap-growth.js'
+import { growHeapAs, shrinkHeapWhenIdle } from '../server/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
@@ -48,6 +48,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
   growHeapAs('store')
+  shrinkHeapWhenIdle()
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({

@@ -1,4 +1,4 @@
-import { setFlagsFromString } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 /** By how much the heap may exceed what was alive at the last full collection. */
 const growingPercent = {
@@ -11,3 +11,34 @@ const growingPercent = {
 
 /** For the whole process. */
 export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`) }
+
+const lookMs = 2_000
+/** Share of the time in which the event loop of an idle process works, at most. */
+const idleShareMax = 0.05
+const grownBytesMin = 16 << 20
+/** V8's memory reducer asks every 8 s whether it should begin. */
+const shrinkLooks = 6
+
+/**
+ * Has the heap given back what a busy time has left in it, once the process is idle. By itself V8 does that minutes later; while it is
+ * told that size matters, at once, and still in small steps. For the whole process.
+ */
+export function shrinkHeapWhenIdle(): void {
+  const heapBytes = (): number => getHeapStatistics().total_heap_size
+  let settledBytes = heapBytes()
+  let before = performance.eventLoopUtilization()
+  let looksLeft = 0
+  setInterval(() => {
+    const now = performance.eventLoopUtilization()
+    const { utilization } = performance.eventLoopUtilization(now, before)
+    before = now
+    const wasShrinking = looksLeft > 0
+    if (utilization > idleShareMax) looksLeft = 0
+    else if (!wasShrinking) {
+      const bytes = heapBytes()
+      settledBytes = Math.min(settledBytes, bytes)
+      if (bytes > settledBytes + grownBytesMin) looksLeft = shrinkLooks
+    } else if (--looksLeft === 0) settledBytes = heapBytes()
+    if (looksLeft > 0 !== wasShrinking) setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
+  }, lookMs).unref()
+}
