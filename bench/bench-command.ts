@@ -33,6 +33,10 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./idle.js')).runIdle(...of) },
   { name: 'regions', about: 'what --regions cost: memory, idle CPU, the first write, the death of a store, a start of all',
     run: async (...of) => await (await import('./region-cost.js')).runRegionCost(...of) },
+  { name: 'mass-start', about: 'all stores with 5,000 regions are killed and started, one of them 20 s later: time until the regions are led',
+    run: async (...of) => await (await import('./mass-start.js')).runMassStart(...of) },
+  { name: 'pd', about: 'three members of PD hear of a million regions: heartbeats a second, memory, the death of their leader',
+    run: async (...of) => await (await import('./pd-scale.js')).runPdScale(...of) },
   { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes', run: async (...of) => await (await import('./loop.js')).runLoop(...of) },
   { name: 'cold', about: '5 GiB, the page cache emptied: how long calls into the engine keep the event loops, also under 50 MB/s of writes',
     run: async (...of) => await (await import('./cold.js')).runCold(...of) },
@@ -101,6 +105,7 @@ export function register(program: Command): void {
     .option('--seed <n>', 'of keys and values', parse.seed, 1)
     .option('--client <list>', 'typescript, native, 1 or n connections: all of these if not given; go: client-go through gRPC', parse.client, [])
     .option('--regions <n>', 'cut the raw keys into so many regions', parse.regions, 1)
+    .option('--store-cpu <share>', 'hot-spot: each store gets so much of a core, as if on a machine of its own', parse.storeCpu)
     .option('--pd <addresses>', 'a cluster that runs already', parse.address)
     .option('--keyspace <id>', 'where the keys go', parse.keyspace, 1_000)
     .option('--set <key=value>', 'workloads: a setting of the own stores; once or more', (text, before: string[] = []) => [...before, text])

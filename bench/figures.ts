@@ -40,3 +40,9 @@ export function median(values: readonly number[]): number {
 export class BenchError extends Error {
   override readonly name = 'BenchError'
 }
+
+/** One figure of a Prometheus page. */
+export function metric(text: string, name: string, label: string): number | undefined {
+  const line = text.split('\n').find(one => one.startsWith(name) && /[{ ]/.test(one.charAt(name.length)) && one.includes(label))
+  return line === undefined ? undefined : Number(line.substring(line.lastIndexOf(' ') + 1))
+}

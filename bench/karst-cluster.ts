@@ -1,14 +1,15 @@
 import { engineKeyOf, wireKeyOfText } from '../src/rawkv/codec.js'
 import { toTxnKey } from '../src/client/txn/keys.js'
 import { emptyBytes, equalBytes, toHex } from '../src/common/bytes.js'
+import type { StoreId } from '../src/common/ids.js'
 import { regionCovers } from '../src/common/region.js'
 import { defaultScheduleConfig } from '../src/pd/core/schedule/config.js'
 import { ProcessCluster, type NodeProcess } from '../src/verify/process-cluster.js'
 import type { RequestContext } from '../src/wire/messages.js'
 import { openConnection, type Connection } from '../src/server/connection.js'
 import { noLog } from '../src/server/logging.js'
-import { BenchError } from './figures.js'
-import { pause, temporaryFolder } from './processes.js'
+import { BenchError, metric } from './figures.js'
+import { inParallel, pause, temporaryFolder } from './processes.js'
 
 export interface LeaderRoute {
   readonly address: string
@@ -16,7 +17,7 @@ export interface LeaderRoute {
   readonly context: RequestContext
   /** Does the region hold all keys asked for? */
   readonly coversAll: boolean
-  readonly voters: number
+  readonly voters: readonly StoreId[]
 }
 
 const readyMsMax = 120_000
@@ -96,7 +97,7 @@ export class KarstCluster {
   async replicated(key: string): Promise<number> {
     const started = performance.now()
     for (;;) {
-      const { voters } = await this.route(key, key)
+      const { voters: { length: voters } } = await this.route(key, key)
       if (voters >= ownStores || this.processes === undefined) return performance.now() - started
       if (performance.now() - started > replicatedMsMax) throw new BenchError(`the region still has ${voters} of ${ownStores} replicas`)
       await pause(100)
@@ -108,7 +109,11 @@ export class KarstCluster {
 
   async #routeOf(first: Uint8Array, last: Uint8Array): Promise<LeaderRoute> {
     const { pd } = this.connection
-    const found = await pd.getRegion(first)
+    let found = await pd.getRegion(first)
+    // Clients find a leader before PD has heard of it.
+    for (const untilMs = performance.now() + splitMsMax; !found?.leader && performance.now() < untilMs; await pause(50)) {
+      found = await pd.getRegion(first)
+    }
     const leader = found?.leader
     if (!found || !leader) throw new BenchError('PD knows no leader for the keys')
     const store = (await pd.getStores()).find(one => one.storeId === leader.storeId)
@@ -117,7 +122,7 @@ export class KarstCluster {
     return {
       address: store.address, storeId: leader.storeId,
       context: { regionId: region.regionId, epoch: region.epoch, peerId: leader.peerId, timeoutMs: 10_000 },
-      voters: region.peers.filter(peer => peer.role === 'voter').length,
+      voters: region.peers.filter(peer => peer.role === 'voter').map(peer => peer.storeId),
       coversAll: regionCovers(region, first, last),
     }
   }
@@ -141,6 +146,20 @@ export class KarstCluster {
       if (!answer.result.ok) throw new BenchError(`split: ${answer.result.error.kind}`)
       await this.#known(some)
     }
+  }
+
+  /** The stores lead the regions of these keys in turn. PD would wait half a minute after a split, and tolerates a difference. */
+  async dealLeaders(keys: readonly string[]): Promise<void> {
+    const untilMs = performance.now() + spreadMsMax
+    await inParallel(keys.length, 16, async at => {
+      for (; ; await pause(100)) {
+        const { address, storeId, context, voters } = await this.route(keys[at]!, keys[at]!)
+        const toStoreId = voters[at % voters.length]!
+        if (storeId === toStoreId) return
+        if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} does not take region ${context.regionId}`)
+        await this.connection.channel(address).call('TransferLeader', { context, toStoreId }, context)
+      }
+    })
   }
 
   /** Waits until PD has balanced the leaders. */
@@ -212,4 +231,10 @@ export async function untilReady(node: NodeProcess): Promise<void> {
     if (await fetch(`http://${node.statusAddress}/ready`, { signal: AbortSignal.timeout(1_000) }).then(answer => answer.ok, () => false)) return
   }
   throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
+}
+
+/** @param name  of a figure without labels in /metrics, behind `karst_` @returns 0 while the node does not tell it */
+export async function figureOf({ statusAddress }: NodeProcess, name: string): Promise<number> {
+  const text = await fetch(`http://${statusAddress}/metrics`).then(answer => answer.text()).catch(() => '')
+  return metric(text, `karst_${name}`, '') ?? 0
 }

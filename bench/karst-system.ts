@@ -78,8 +78,9 @@ export class KarstSystem implements System {
       onProgress(done += pairs.length)
     })
     if (this.regions === 1) return
-    await this.cluster.split(Array.from({ length: this.regions - 1 }, (_, at) => keyOf(Math.floor((at + 1) * records / this.regions))))
-    await this.cluster.leadersSpread()
+    const starts = Array.from({ length: this.regions }, (_, at) => keyOf(Math.floor(at * records / this.regions)))
+    await this.cluster.split(starts.slice(1))
+    await this.cluster.dealLeaders(starts)
   }
 
   /** Reads keys back: as many carry the stamp of the run as puts at random must have hit. */
@@ -143,7 +144,8 @@ export class KarstSystem implements System {
     if (!work.mix) throw new BenchError(`${work.name} has no prepared requests`)
     const { cluster } = this
     const route = await cluster.route(keyOf(0), keyOf(settings.records))
-    if (cluster.processes && route.voters < 3) throw new BenchError(`the region has ${route.voters} replicas now: this would not be equal durability`)
+    const voters = route.voters.length
+    if (cluster.processes && voters < 3) throw new BenchError(`the region has ${voters} replicas now: this would not be equal durability`)
     if (!route.coversAll) throw new BenchError('the keys lie in several regions; the native client loads one, use --client typescript')
     return await runNative({
       program: 'karst', address: route.address, connections, window: Math.max(1, Math.floor(inFlight / connections)),

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { RunContext } from './bench-command.js'
-import { BenchError, type LoadFigures } from './figures.js'
+import { BenchError, metric, type LoadFigures } from './figures.js'
 import { KarstSystem } from './karst-system.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
@@ -127,12 +127,6 @@ function take(store: StoreFigures, text: string): void {
   store.turnsOver5Percent = 100 * over5 / all
   store.turnsOver50 = over50
   store.residentMaxMib = worst(store.residentMaxMib, metric(text, 'karst_process_resident_memory_bytes', ''), 1 / 2 ** 20)
-}
-
-/** One figure of a Prometheus page. */
-export function metric(text: string, name: string, label: string): number | undefined {
-  const line = text.split('\n').find(one => one.startsWith(name) && /[{ ]/.test(one.charAt(name.length)) && one.includes(label))
-  return line === undefined ? undefined : Number(line.substring(line.lastIndexOf(' ') + 1))
 }
 
 function show(phases: readonly Phase[], load: Load, to: { readonly options: BenchOptions; readonly context: RunContext; readonly facts: string }): void {

@@ -18,6 +18,8 @@ export interface BenchOptions {
   readonly theta: number
   readonly seed: number
   readonly regions: number
+  /** Share of a core. */
+  readonly storeCpu?: number
   readonly client: readonly string[]
   readonly pd?: readonly string[]
   readonly keyspace: number
@@ -79,7 +81,8 @@ export const parse = {
   batchKeys: whole(2, optionLimits.batchKeysMax),
   scanRows: whole(1, limits.scanRowsMax),
   seed: whole(1, 2 ** 31 - 1),
-  regions: whole(1, 100_000),
+  regions: whole(1, 1_000_000),
+  storeCpu: positive(1),
   keyspace: whole(0, keyspaceMax),
   theta: (text: string): number => {
     const value = Number(text)

@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { BenchError } from './figures.js'
 
 const running = new Set<ChildProcess>()
 const folders = new Set<string>()
@@ -74,4 +75,11 @@ export async function inParallel(count: number, lanes: number, one: (at: number)
   await Promise.all(Array.from({ length: Math.min(lanes, count) }, async () => {
     while (next < count) await one(next++)
   }))
+}
+
+/** @throws BenchError after ten minutes */
+export async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
+  for (const untilMs = performance.now() + 600_000; !await isSo(); await pause(250)) {
+    if (performance.now() > untilMs) throw new BenchError(`${what}: not within ten minutes`)
+  }
 }

@@ -13,6 +13,7 @@ import { keyOf } from './workloads.js'
 /** Longer than a region stays awake. */
 const asleepMs = 10_000
 const wakeSamples = 200
+const unmeetableRule = { group_id: 'pd', id: 'fourth', start_key: '', end_key: '', role: 'voter', count: 1 }
 
 type Note = (head: string, value: string) => void
 
@@ -52,6 +53,8 @@ async function measure(cluster: KarstCluster, keys: readonly string[], signal: A
   const again = await idleOf(cluster.named(), signal)
   note('RSS after it', memoryOf(again))
   note('idle CPU after it', cpuOf(again))
+  await cluster.connection.pd.setPlacement(JSON.stringify(unmeetableRule))
+  note('with a rule that nobody meets', cpuOf(await idleOf(cluster.named(), signal, 5_000)))
 }
 
 const memoryOf = (idle: readonly Idle[]): string => idle.map(one => one.residentMib.toFixed(0)).join(', ')

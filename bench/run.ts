@@ -14,13 +14,14 @@ import { Progress } from './progress.js'
 import { remarks, summarize, summaryMarkdown, summaryTable } from './report.js'
 import type { Cell, RunSettings, System } from './subject.js'
 import { stampOf } from './templates.js'
+import { startTimedAndUntimed } from './timing-switch.js'
 import { missingForEtcd } from './tools.js'
 import { isTxn, type Workload } from './workloads.js'
 
 /** In flight at most in an open loop. */
 const openLoopInFlight = 1_024
 /** What is compared with is called so in tables. */
-const peerOf = (vs: string): string => vs === 'etcd' || vs in variants ? vs : 'before'
+const peerOf = (vs: string): string => vs === 'etcd' || vs === 'untimed' || vs in variants ? vs : 'before'
 
 const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
@@ -32,7 +33,6 @@ const unsplit = ['--set', 'split.qps-threshold=100000000']
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: Variant; readonly other: Variant }>> = {
   ws: { own: { flags: ['--set', 'server.sockets=uwebsockets'] }, other: { flags: ['--set', 'server.sockets=ws'] } },
-  untimed: { own: {}, other: { flags: ['--set', 'server.time-requests=false'] } },
   one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {
@@ -51,13 +51,14 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   const own = variants[options.vs ?? '']?.own
   const common = works.some(isTxn) ? [] : unsplit
   const flags = [...common, ...own?.flags ?? [], ...(options.set ?? []).flatMap(one => ['--set', one])]
+  const ours: SystemOptions = {
+    pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
+    regions: options.regions, ...own, flags,
+  }
   try {
-    systems.push(await KarstSystem.start({
-      pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasDoors: wantsGo(options),
-      regions: options.regions, ...own, flags,
-    }))
+    systems.push(...options.vs === 'untimed' ? await startTimedAndUntimed(ours) : [await KarstSystem.start(ours)])
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
-    else if (options.vs !== undefined) systems.push(await startOther(options.vs, folder, options, common))
+    else if (options.vs !== undefined && options.vs !== 'untimed') systems.push(await startOther(options.vs, folder, options, common))
     const comparison = await measure(works, systems, options, context)
     report(comparison, { machine, options, context })
   } finally {

@@ -6,6 +6,7 @@ import { spreadOf } from '../src/sim/pd-model/model.js'
 import type { StoreStatus } from '../src/wire/schedule-messages.js'
 import { buildShim } from '../test/engine/shim.js'
 import type { RunContext } from './bench-command.js'
+import { limitCpu } from './cpu-share.js'
 import { BenchError } from './figures.js'
 import { untilReady } from './karst-cluster.js'
 import { MovingCluster, type MovingPlan } from './moving-cluster.js'
@@ -85,12 +86,21 @@ export async function runHotSpot(options: BenchOptions, context: RunContext): Pr
   await MovingCluster.run(options, context, { flags: [], nextRecord: () => zipf.nextRank(), writeShare: 0.05 }, async cluster => {
     const { pd } = cluster.connection
     const requests = async (): Promise<string> => (await pd.getScheduling()).stores.map(store => store.requests).join('/')
-    await cluster.phase('warm-up', () => pause(3_000))
-    await cluster.steady('hot spot')
-    const before = await requests()
-    await cluster.phase('up to two minutes', () => pause(Math.max(0, 117_000 - 1_000 * options.seconds)))
-    await cluster.steady('afterwards')
-    return [`requests a second by store: ${before}, then ${await requests()}`]
+    const stores = cluster.processes.stores.flatMap(node => node.child ?? [])
+    const endLimit = options.storeCpu === undefined ? undefined : limitCpu(stores, options.storeCpu)
+    try {
+      // So that "before" is as warm as "afterwards".
+      await pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+      await cluster.phase('warm-up, PD paused', () => pause(15_000))
+      await cluster.steady('hot spot')
+      const before = await requests()
+      await pd.changeScheduling({ action: 'resume', scheduler: 'all' })
+      await cluster.phase('PD at work', () => pause(Math.max(30_000, 105_000 - 2_000 * options.seconds)))
+      await cluster.steady('afterwards')
+      return [`requests a second by store: ${before}, then ${await requests()}`]
+    } finally {
+      endLimit?.()
+    }
   })
 }
 

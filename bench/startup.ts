@@ -107,9 +107,9 @@ async function etcdStartup(folder: string, rounds: number, signal: AbortSignal):
   return { system: 'etcd', coldMs, replicatedMs, warmMs, idle }
 }
 
-export async function idleOf(processes: readonly { readonly name: string; readonly pid: number }[], signal: AbortSignal): Promise<Idle[]> {
+export async function idleOf(processes: readonly { readonly name: string; readonly pid: number }[], signal: AbortSignal, afterMs = settleMs): Promise<Idle[]> {
   const wait = async (ms: number): Promise<void> => { for (let left = ms; left > 0 && !signal.aborted; left -= 250) await pause(250) }
-  await wait(settleMs)
+  await wait(afterMs)
   const before = processes.map(({ pid }) => cpuSeconds(pid))
   const started = performance.now()
   await wait(idleSeconds * 1_000)

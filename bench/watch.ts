@@ -1,6 +1,5 @@
 import type { KarstCluster } from './karst-cluster.js'
-import { BenchError } from './figures.js'
-import { metric } from './loop.js'
+import { BenchError, metric } from './figures.js'
 import { residentBytes } from './processes.js'
 
 const sampleMs = 250

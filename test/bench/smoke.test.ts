@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { firstSuccess } from '../../bench/failover.js'
 import { hitsAreEnough } from '../../bench/karst-system.js'
-import { metric } from '../../bench/loop.js'
+import { metric } from '../../bench/figures.js'
 import { readH2load } from '../../bench/etcd-system.js'
 import type { Measurement, Summary } from '../../bench/report.js'
 import { missingForEtcd } from '../../bench/tools.js'
@@ -49,6 +49,14 @@ t.test('karst bench: every client of both systems does what it counts', { timeou
   t.match(out.command, /^karst bench put ycsb-a/)
   t.match(said, /\| put \|/, 'a section for RESULTS.md')
   t.same(readdirSync(join(folder, 'data')), [], 'no data is left behind')
+})
+
+t.test('timing is turned off and on by reloads; PD takes modelled stores', { timeout: secondsMax * 1_000 }, async t => {
+  const dir = mkdtempSync(join(tmpdir(), 'karst-bench-'))
+  t.teardown(() => { rmSync(dir, { recursive: true, force: true }) })
+  const small = ['--in-flight', '4', '--client', 'typescript', '--rounds', '2', '--seconds', '0.2', '--warm-up', '0', '--records', '100']
+  t.match(await karst('bench', 'put', '--vs', 'untimed', ...small, '--dir', dir), { code: 0, said: /put +4 +karst .*\nput +4 +untimed / })
+  t.match(await karst('bench', 'pd', '--regions', '10000', '--dir', dir), { code: 0, said: /to scheduling +\d+/ })
 })
 
 t.test('the first success counts, however many attempts hang or fail', async t => {
