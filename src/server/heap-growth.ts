@@ -15,6 +15,8 @@ export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFr
 const lookMs = 2_000
 /** Share of the time in which the event loop of an idle process works, at most. */
 const idleShareMax = 0.05
+/** In a row. A shrunken heap slows the next load down, so a pause between two is no reason. */
+const idleLooksMin = 5
 const grownBytesMin = 16 << 20
 /** V8's memory reducer asks every 8 s whether it should begin. */
 const shrinkLooks = 6
@@ -27,13 +29,15 @@ export function shrinkHeapWhenIdle(): void {
   const heapBytes = (): number => getHeapStatistics().total_heap_size
   let settledBytes = heapBytes()
   let before = performance.eventLoopUtilization()
+  let idleLooks = 0
   let looksLeft = 0
   setInterval(() => {
     const now = performance.eventLoopUtilization()
     const { utilization } = performance.eventLoopUtilization(now, before)
     before = now
     const wasShrinking = looksLeft > 0
-    if (utilization > idleShareMax) looksLeft = 0
+    idleLooks = utilization > idleShareMax ? 0 : idleLooks + 1
+    if (idleLooks < idleLooksMin) looksLeft = 0
     else if (!wasShrinking) {
       const bytes = heapBytes()
       settledBytes = Math.min(settledBytes, bytes)
