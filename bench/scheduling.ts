@@ -109,7 +109,7 @@ export async function runSlowStore(options: BenchOptions, context: RunContext): 
   const firstStore: MovingPlan['firstStore'] = folder => ({ environment: { LD_PRELOAD: buildShim(folder), KARST_SHIM_CONTROL: control(folder) } })
   await MovingCluster.run(options, context, { ...ycsbB(options), writeShare: 0.5, firstStore }, async cluster => {
     await cluster.phase('leaders spread', () => untilBalanced(cluster, 3))
-    await cluster.steady('quiet')
+    await cluster.phase('quiet', () => pause(1_000 * Math.min(30, options.seconds)))
     const id = await cluster.storeIdAt(0)
     const leadersOf = (stores: readonly StoreStatus[]): number => stores.find(store => store.storeId === id)!.leaders
     writeFileSync(control(cluster.processes.folder), 'syncDelayMs 50\n')
