@@ -87,6 +87,8 @@ async function repartition({ cluster }: CaseDriver): Promise<void> {
 async function changeMember(driver: CaseDriver): Promise<void> {
   const region = driver.pick(await driver.regions())
   const store = driver.pick(driver.cluster.stores)
-  const isAbsent = (await driver.peerOn(store, region)).peerId === 0
-  if (isAbsent || region.peers.length > 1) await driver.setMember(region.regionId, store, isAbsent)
+  const { peerId } = await driver.peerOn(store, region)
+  // The last voter stays. It need not be alone: a split in the middle of a change leaves the new region a learner.
+  const hasOtherVoter = region.peers.some(peer => peer.peerId !== peerId && peer.role === 'voter')
+  if (peerId === 0 || hasOtherVoter) await driver.setMember(region.regionId, store, peerId === 0)
 }
