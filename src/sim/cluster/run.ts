@@ -121,6 +121,9 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   await world.watcher?.settle(() => versionsIn(world.book), pass)
   for (const key of world.keys) void writer.read(key)
   void writer.scan(false)
+  // A region that loses its old versions may become small enough to be merged.
+  const { mergeScheduleLimit = 0, gcLifeTimeMs = 0 } = world.plan.pd
+  if (mergeScheduleLimit > 0) await runUntil(world.scheduler.now + gcLifeTimeMs)
   await comeToRest(world, runUntil)
   if (world.plan.schedulersMs > 0 || world.slowStoreAtMs !== undefined) await endBalancing(world, runUntil)
   await checkQuiet(world, runUntil)
