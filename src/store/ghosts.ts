@@ -77,7 +77,9 @@ export class Ghosts {
    * @param context  of the answer
    */
   isFree(peer: Peer, context: Uint8Array): boolean {
-    const heir = this.#shared.peers.get(idOfRegion(Number(readTs(context, 0))))
+    const id = context.length === tsBytes ? Number(readTs(context, 0)) : NaN
+    if (!Number.isSafeInteger(id)) return false
+    const heir = this.#shared.peers.get(idOfRegion(id))
     peer.isOver = true
     return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, peer.regionId))
   }

@@ -103,7 +103,7 @@ export class Lifecycle {
     if (region === undefined) return false
     if (region.peers.some(one => one.peerId === from.peerId) || epoch.confVer >= region.epoch.confVer) return false
     if (!votes.has(message.type)) return false
-    this.#tellGone(peer, from, message)
+    this.#tellGone(peer, from, { ...message, context: emptyBytes })
     return true
   }
 
@@ -116,8 +116,9 @@ export class Lifecycle {
 
   #onTombstone(peer: Peer, envelope: RaftEnvelope): void {
     if (envelope.to.peerId !== peer.peerId || peer.isInstalling || envelope.epoch.confVer <= peer.confVerKnown) return
-    const { context } = envelope.message
-    if (context.length === 0) this.destroy(peer, 'told that it was removed')
+    const { type, context } = envelope.message
+    // Older versions send a vote back as it came, and that of a transfer has a context.
+    if (context.length === 0 || votes.has(type)) this.destroy(peer, 'told that it was removed')
     else if (this.#ghosts.isFree(peer, context)) this.destroy(peer, 'told that its region is part of another')
   }
 

@@ -6,6 +6,7 @@ import { regionId } from '../../src/common/ids.js'
 import { isJoint } from '../../src/common/region.js'
 import type { Region } from '../../src/common/region.js'
 import { LogStateKind } from '../../src/engine/api.js'
+import { campaignTransferContext, message as raftMessage } from '../../src/raft/message.js'
 import { MessageType } from '../../src/raft/types.js'
 import { decodeLogRecord } from '../../src/store/state-records.js'
 import type { RaftEnvelope } from '../../src/wire/messages.js'
@@ -71,6 +72,23 @@ t.test('a child that hears its group before its split, and again after its remov
     }
     mustBeTombstone(t, stores, 4, child, 'a000')
     stores.mustAgree(t)
+  }
+  t.end()
+})
+
+t.test('word of a removal may repeat the vote of a transfer; word of a merge that names no region is dropped', t => {
+  const words = [
+    [MessageType.Vote, campaignTransferContext, true], [MessageType.Heartbeat, new Uint8Array(8), false],
+    [MessageType.Heartbeat, new Uint8Array(3), false],
+  ] as const
+  for (const [type, context, goes] of words) {
+    const stores = new Stores(3)
+    const { peers: [from, , to], ...region } = stores.region(1)
+    stores.on(3).store!.onRaft({
+      ...region, epoch: { ...region.epoch, confVer: region.epoch.confVer + 1 }, from: from!, to: to!, isTombstone: true,
+      message: raftMessage({ type, from: to!.peerId, to: from!.peerId, term: 9, context }),
+    })
+    t.same([stores.infoOn(3, 1) === undefined, stores.fatal], [goes, []])
   }
   t.end()
 })
