@@ -17,11 +17,13 @@ export interface ReadIndexRequest {
 export class ReadOnly implements AckedIndexes {
   #waiting: ReadIndexRequest[] = []
   #confirmed = 0
-  readonly #acked = new Map<number, number>()
+  /** Made with the first read: followers need none. */
+  #acked: Map<number, number> | undefined
 
   get waiting(): number { return this.#waiting.length }
 
   add(asked: Message, commit: number): void {
+    this.#acked ??= new Map()
     this.#waiting.push({ asked, index: commit })
   }
 
@@ -38,14 +40,14 @@ export class ReadOnly implements AckedIndexes {
     if (context.length !== 8) return
     const number = new DataView(context.buffer, context.byteOffset, 8).getFloat64(0, true)
     if (!Number.isSafeInteger(number) || number > this.#confirmed + this.#waiting.length) return
-    if (number > (this.#acked.get(from) ?? 0)) this.#acked.set(from, number)
+    if (number > (this.ackedIndex(from) ?? 0)) this.#acked?.set(from, number)
   }
 
   acknowledgeOwn(self: number): void {
-    this.#acked.set(self, this.#confirmed + this.#waiting.length)
+    this.#acked?.set(self, this.#confirmed + this.#waiting.length)
   }
 
-  ackedIndex(id: number): number | undefined { return this.#acked.get(id) }
+  ackedIndex(id: number): number | undefined { return this.#acked?.get(id) }
 
   /** Takes out what a quorum has confirmed, in order. */
   takeConfirmed(voters: JointVoters): readonly ReadIndexRequest[] {
@@ -58,12 +60,12 @@ export class ReadOnly implements AckedIndexes {
 
   /** Whoever left the group confirms nothing more. */
   retain(isMember: (id: number) => boolean): void {
-    for (const id of this.#acked.keys()) if (!isMember(id)) this.#acked.delete(id)
+    for (const id of this.#acked?.keys() ?? []) if (!isMember(id)) this.#acked?.delete(id)
   }
 
   reset(): void {
     this.#waiting = []
     this.#confirmed = 0
-    this.#acked.clear()
+    this.#acked = undefined
   }
 }

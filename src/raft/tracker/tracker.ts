@@ -40,20 +40,22 @@ export class ProgressTracker implements AckedIndexes {
   /** Ascending by id: loops over it are in a stable order and allocate nothing. */
   members: readonly Progress[] = []
   readonly votes = new Map<number, boolean>()
-  readonly #byId = new Map<number, Progress>()
 
   constructor(limits: ProgressLimits) {
     this.limits = limits
   }
 
-  get(id: number): Progress | undefined { return this.#byId.get(id) }
+  /** They are few, and a store has thousands of groups: no map. */
+  get(id: number): Progress | undefined {
+    const { members } = this
+    for (let at = 0; at < members.length; at++) if (members[at]!.id === id) return members[at]
+    return undefined
+  }
 
   /** @param members in any order; owned by the tracker afterwards */
   use(config: TrackerConfig, members: readonly Progress[]): void {
     this.config = config
     this.members = [...members].sort((left, right) => left.id - right.id)
-    this.#byId.clear()
-    for (const progress of this.members) this.#byId.set(progress.id, progress)
   }
 
   isVoter(id: number): boolean {
@@ -78,7 +80,7 @@ export class ProgressTracker implements AckedIndexes {
     }
   }
 
-  ackedIndex(id: number): number | undefined { return this.#byId.get(id)?.match }
+  ackedIndex(id: number): number | undefined { return this.get(id)?.match }
 
   /**
    * Highest index that a quorum holds. Whether it may be committed is the caller's question (own term only).
