@@ -20,7 +20,7 @@ export interface CallOptions {
 export interface RpcChannel {
   readonly address: string
   readonly isConnected: boolean
-  /** Calls wait, and for a second or more the other end has said nothing, not even to a ping. */
+  /** Calls wait, and for half a second or more the other end has said nothing, not even to a ping. */
   readonly isSilent?: boolean
   /** Told once a second as long as that is so. */
   onSilent?: (() => void) | undefined

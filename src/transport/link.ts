@@ -24,7 +24,7 @@ export interface LinkOwner {
   onDown(reason: string, aliveMs: number): void
   /** Something is owed by the other side: silence means death, so ask with pings. */
   expectsAnswers(): boolean
-  /** A ping has not been answered for a beat; told at each further one. */
+  /** A ping has not been answered for half a beat; told again at each beat. */
   onSilent?: (() => void) | undefined
 }
 
@@ -60,6 +60,7 @@ export class Link implements ConnectionHandler {
   #timer: Timer | undefined
   #readyAtMs = 0
   #wasHeard = false
+  #isPingLate = false
   #isPinged = false
   #silentBeats = 0
   #pings: FrameWriter | undefined
@@ -77,7 +78,7 @@ export class Link implements ConnectionHandler {
   }
 
   get isReady(): boolean { return this.#state === 'ready' }
-  get isSilent(): boolean { return this.#silentBeats > 0 && !this.#wasHeard }
+  get isSilent(): boolean { return (this.#silentBeats > 0 || this.#isPingLate) && !this.#wasHeard }
 
   /** @returns false when the connection is gone: onDown follows */
   send(bytes: Uint8Array): boolean {
@@ -176,12 +177,21 @@ export class Link implements ConnectionHandler {
     if (this.#state !== 'ready') return
     const isDraining = this.#isDraining()
     this.#silentBeats = this.#wasHeard || !this.#isPinged || isDraining ? 0 : this.#silentBeats + 1
-    this.#wasHeard = false
+    this.#wasHeard = this.#isPingLate = false
     if (this.#silentBeats >= transportLimits.silentBeatsMax) return this.#fail('silent: pings are not answered')
     this.#isPinged = this.#owner.expectsAnswers()
     if (this.#isPinged) this.#ping()
     if (this.#silentBeats > 0) this.#owner.onSilent?.()
-    this.#timer = this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
+    const isWatched = this.#isPinged && this.#backlogBytes === 0 && this.#owner.onSilent !== undefined
+    this.#timer = isWatched ? this.#env.setTimer(transportLimits.beatMs / 2, this.#halfBeat)
+      : this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
+  }
+
+  /** Who could turn to another store hears of silence about when that has been elected. */
+  readonly #halfBeat = (): void => {
+    this.#timer = this.#env.setTimer(transportLimits.beatMs / 2, this.#beat)
+    this.#isPingLate = !this.#wasHeard
+    if (this.#isPingLate && this.#silentBeats === 0) this.#owner.onSilent?.()
   }
 
   /** A backlog that moves is a sign of life: our pings wait behind it. */
