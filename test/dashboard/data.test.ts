@@ -115,7 +115,7 @@ t.test('of many stores, one that is being emptied comes first with its progress;
   stores[0]!.diedAtMs = undefined
   await board.run(8)
   const [first] = troubledFirst((await board.ask('overview')).stores)
-  t.match(`store ${first!.storeId}: ${movingText(first!)}`, /^store 61: removing \d+ %/)
+  t.match(`store ${first!.storeId}: ${movingText(first!)}`, /^store 61: removing \d+(\.\d)? %, \d+ s left$/)
 })
 
 t.test('readings are kept for an hour; a peak outlives thinning, and time without any is a gap', async t => {
