@@ -55,8 +55,19 @@ export class VersionBook {
 
   /** A row as an engine gets it. */
   onPut(cf: Cf, key: Uint8Array, value: Uint8Array): void {
-    if (cf === Cf.Write) this.#writes.set(toHex(key), { key, value })
+    if (cf === Cf.Write && !this.#replacesCollected(key, value)) this.#writes.set(toHex(key), { key, value })
     else if (cf === Cf.Default && key[0] !== rawMode) this.#values.set(toHex(key), value)
+  }
+
+  /**
+   * A calculated commit timestamp may be another transaction's start. When that is rolled back after the version was collected, the
+   * rollback takes its key. In the place of a version that may still be read, it is a lost write.
+   */
+  #replacesCollected(key: Uint8Array, value: Uint8Array): boolean {
+    const before = this.#writes.get(toHex(key))
+    if (before === undefined || value[0] !== WriteType.Rollback || !isData(decodeWrite(before.value))) return false
+    const readable = new Readable(this.safePoint)
+    return !this.writes.filter(row => readable.has(row)).includes(before)
   }
 
   /** In key order, newest first. */
