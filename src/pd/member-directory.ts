@@ -18,7 +18,8 @@ export class MemberDirectory {
     this.#recorded = recorded
   }
 
-  get listedIds(): readonly number[] { return this.#listed.map(member => member.memberId) }
+  /** Until a list is heard, those that it began with: the raft of a new member knows only the founders, who may be gone. */
+  get listedIds(): readonly number[] { return (this.#listed.length > 0 ? this.#listed : this.#configured).map(member => member.memberId) }
 
   told(memberId: number, peerUrls: readonly string[]): void { this.#told.set(memberId, peerUrls) }
   listed(members: readonly PdMember[]): void { this.#listed = members }

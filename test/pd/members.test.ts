@@ -58,6 +58,19 @@ t.test('a removed member is not needed again, whoever loses power right then', a
   }
 })
 
+t.test('a member that is removed before raft has reached it ends, also when the founders are gone', t => play(t, { members: 1, stores: 0 }, async c => {
+  await c.startMember('pd-2')
+  await votes(c, 'pd-2')
+  const { memberId } = await c.startMember('pd-3')
+  c.kill('pd-3')
+  await c.pd.removeMember(memberId)
+  await c.pd.removeMember(1)
+  await c.until('the founder ends', () => c.members.size === 1)
+  await c.startMember('pd-3')
+  await c.sleep(30_000)
+  t.equal(c.ended.splice(0).filter(text => text.includes('was removed from PD')).length, 2)
+}))
+
 t.test('a member that never starts is listed as such and does not count', t => play(t, { members: 3, stores: 0 }, async c => {
   const ghost = await c.pd.addMember('ghost')
   t.equal(await c.pd.addMember('ghost'), ghost)
