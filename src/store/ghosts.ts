@@ -1,5 +1,5 @@
 import { emptyBytes } from '../common/bytes.js'
-import { regionId as idOfRegion, term, ts } from '../common/ids.js'
+import { peerId, regionId as idOfRegion, term, ts } from '../common/ids.js'
 import type { RegionId } from '../common/ids.js'
 import type { PeerRef, Region } from '../common/region.js'
 import { readTs, tsBytes, writeTs } from '../common/ts-codec.js'
@@ -27,11 +27,17 @@ export class Ghosts {
   /** PD knows no such region; it does not know all regions at all times. */
   ask(peer: Peer): void {
     const { region, strangers } = peer
-    this.#askThem(peer, region?.peers ?? [...strangers.values()])
+    this.#askThem(peer, region?.peers ?? (strangers.size > 0 ? [...strangers.values()] : this.#knownStores()))
     if (region === undefined) return
     this.#shared.deps.pd.getRegion(region.startKey, heir => {
       this.#shared.guarded(() => { if (heir !== undefined && !peer.isRemoved) this.#askThem(peer, heir.peers) })
     })
+  }
+
+  /** For a peer without rows, which forgets in a restart who called it. The lowest id is taken for nobody's successor. */
+  #knownStores(): readonly PeerRef[] {
+    const stores = new Set([...this.#shared.peers.values()].flatMap(({ region }) => region?.peers.map(one => one.storeId) ?? []))
+    return Array.from(stores, storeId => ({ peerId: peerId(1), storeId, role: 'voter' }))
   }
 
   #askThem(peer: Peer, others: readonly PeerRef[]): void {

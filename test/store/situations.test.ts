@@ -93,6 +93,25 @@ t.test('word of a removal may repeat the vote of a transfer; word of a merge tha
   t.end()
 })
 
+t.test('a learner without rows goes, too, when its region was merged away while its store restarted', t => {
+  const stores = new Stores(4, { peerStaleMs: 5_000 })
+  stores.mustPut('a', 'value')
+  const [source, target] = [stores.splitOff('g'), stores.splitOff('m')]
+  stores.addLearner(1, 4)
+  stores.mustAgree(t)
+  stores.onChunk = () => 'lost'
+  stores.addLearner(source, 4)
+  stores.world.runFor(1_000)
+  stores.kill(stores.on(4))
+  stores.remove(source, 4)
+  stores.merge(source, target)
+  stores.start(stores.on(4))
+  t.same(stores.infoOn(4, source)?.region.peers, [])
+  stores.world.runFor(6_500)
+  t.equal(stores.infoOn(4, source), undefined)
+  t.end()
+})
+
 t.test('a learner that was removed and merged away while it was cut off goes with one stale check, and makes room', t => {
   for (const isAsleep of [false, true]) {
     const stores = new Stores(4, { peerStaleMs: 5_000 })
