@@ -208,8 +208,7 @@ export class RegionIndex {
     this.#dropFrom(region, first)
     for (const entry of entries) {
       const run = region.runs[region.runs.length - 1]
-      // A push would make room for seventeen, in each of thousands of regions.
-      if (run === undefined || run.term !== entry.term) region.runs = region.runs.concat({ index: entry.index, term: entry.term })
+      if (run === undefined || run.term !== entry.term) region.runs.push({ index: entry.index, term: entry.term })
       region.cached.push(entry)
       this.#cachedBytes += entry.data.length + entryOverheadBytes
     }
