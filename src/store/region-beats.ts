@@ -78,11 +78,11 @@ export class RegionBeats {
    * by and by, for what no digest covers. If all stores told all, a large cluster would keep it from serving.
    */
   retell(): void {
+    // A digest says that this is all, which a store that has just started does not know.
+    if (!this.#hasReported) return this.#tellAll()
     const toldAtMs = (peer: Peer): number => this.#told.get(peer)?.atMs ?? 0
     this.#toRetell = [...this.#shared.peers.values()].filter(peer => peer.isLeader).sort((left, right) => toldAtMs(left) - toldAtMs(right))
-    // A digest says that this is all, which a store that has just started does not know.
-    if (this.#hasReported) this.#retellSome()
-    else this.#tellAll()
+    this.#retellSome()
   }
 
   #retellSome(): void {

@@ -271,12 +271,17 @@ t.test('a transfer to a follower that is many large entries behind is refused, a
   t.end()
 })
 
-t.test('all stores start together, one 20 s later: each region is led within 10 s, after three elections at most', t => {
+function killedWith200Regions(): { readonly stores: Stores; readonly terms: ReadonlyMap<number, number> } {
   const stores = new Stores(3)
   stores.on(1).store!.splitRegion(stores.context(stores.region()), names('k', 199).map(utf8), () => {})
   stores.world.runFor(1_000)
   const terms = new Map(stores.on(1).store!.peers(0).map(({ region, term }) => [region.regionId, term]))
   for (const machine of stores.machines) stores.kill(machine)
+  return { stores, terms }
+}
+
+t.test('all stores start together, one 20 s later: each region is led within 10 s, after three elections at most', t => {
+  const { stores, terms } = killedWith200Regions()
   for (const store of [1, 2]) {
     stores.start(stores.on(store))
     // No two machines tick in the same millisecond.
@@ -293,11 +298,7 @@ t.test('all stores start together, one 20 s later: each region is led within 10 
 })
 
 t.test('two stores that start in the same instant split votes, and not again and again', t => {
-  const stores = new Stores(3)
-  stores.on(1).store!.splitRegion(stores.context(stores.region()), names('k', 199).map(utf8), () => {})
-  stores.world.runFor(1_000)
-  const terms = new Map(stores.on(1).store!.peers(0).map(({ region, term }) => [region.regionId, term]))
-  for (const machine of stores.machines) stores.kill(machine)
+  const { stores, terms } = killedWith200Regions()
   for (const store of [1, 2]) stores.start(stores.on(store))
   stores.link()
   stores.world.runFor(5_000)
