@@ -1,5 +1,4 @@
 /** Three real members of PD that hear of very many regions over their sockets; then their leader is killed. */
-import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { PdClient } from '../src/pd/api.js'
 import { defaultClusterSecretFile, readClusterSecret } from '../src/server/cluster-secret.js'
@@ -14,7 +13,7 @@ import { figureOf } from './karst-cluster.js'
 import { describe, machineFacts } from './machine.js'
 import { modelledBeat, ModelledStore, type ModelledCluster } from './modelled-stores.js'
 import type { BenchOptions } from './options.js'
-import { cpuSeconds, inParallel, pause, temporaryFolder, until } from './processes.js'
+import { cpuSeconds, inParallel, pause, residentBytes, temporaryFolder, until } from './processes.js'
 import { printSection } from './section.js'
 
 const storeCount = 100
@@ -73,7 +72,7 @@ async function hearAll(processes: ProcessCluster, pd: PdClient, stores: readonly
   ]
 }
 
-const peakMib = ({ child }: NodeProcess): number => Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${child?.pid}/status`, 'latin1'))?.[1]) >> 10
+const peakMib = ({ child }: NodeProcess): number => Math.floor(residentBytes(child!.pid!, 'VmHWM') / 2 ** 20)
 
 async function killLeader(processes: ProcessCluster, pd: PdClient, cluster: ModelledCluster): Promise<Row[]> {
   const leader = await leaderOf(processes, pd)
