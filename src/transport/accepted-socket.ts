@@ -1,5 +1,6 @@
 import type { Connection, ConnectionHandler, Env } from '../common/env.js'
 import type { Admission, Standing } from './admission.js'
+import { transportLimits } from './limits.js'
 
 /** A close reason on the wire holds 123 bytes. */
 const reasonCharsMax = 120
@@ -19,6 +20,8 @@ export interface LowerSocket {
 export class AcceptedSocket implements Connection {
   handler: ConnectionHandler | undefined
   isLocal = false
+  /** Frees the large-message slot of this connection, if it has one. */
+  freeSlot: (() => void) | undefined
   #standing: Standing = 'stranger'
   readonly #env: Env
   readonly #admission: Admission
@@ -49,6 +52,8 @@ export class AcceptedSocket implements Connection {
     if (this.#isEnded || this.#standing !== 'stranger') return
     this.#standing = this.#admission.admit(this.#address, isPeer ? 'peer' : 'client')
     if (this.#standing === 'refused') this.#end(1013, 'too many connections')
+    // An authenticated node is trusted with memory, and must not keep a slot from a client.
+    if (isPeer) this.freeSlot?.()
   }
 
   close(reason: string): void { this.#end(1000, reason) }
@@ -65,8 +70,12 @@ export class AcceptedSocket implements Connection {
   /** @param message lent */
   onMessage(message: Uint8Array, isBinary: boolean): void {
     if (this.#isEnded) return
-    if (isBinary) this.handler?.onMessage(message)
-    else this.#end(1003, 'binary messages only')
+    if (!isBinary) return this.#end(1003, 'binary messages only')
+    const { pieceBytesMax } = transportLimits
+    if (this.#standing !== 'stranger' || message.length <= pieceBytesMax) return this.handler?.onMessage(message)
+    // Requests may follow Hello in the same message. Hello is delivered first, so that they do not count against hello-size.
+    this.handler?.onMessage(message.subarray(0, pieceBytesMax))
+    if (!this.#isEnded) this.handler?.onMessage(message.subarray(pieceBytesMax))
   }
 
   /** It was answered with a pong. Nobody else counts those that are not read. */
@@ -79,6 +88,7 @@ export class AcceptedSocket implements Connection {
 
   onGone(reason: string): void {
     this.#admission.goes(this.#address, this.#standing)
+    this.freeSlot?.()
     this.#socket = undefined
     if (this.#isEnded) return
     this.#isEnded = true

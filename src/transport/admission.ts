@@ -4,12 +4,14 @@ export interface DoorLimits {
   readonly sockets: 'auto' | 'uwebsockets' | 'ws'
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
+  /** Connections that may send WebSocket messages above 16 KiB (large-messages.ts). */
+  readonly largeMessageConnectionsMax: number
   /** With so many files open nobody is let in any more: the log and the engine need theirs. Infinity: it is not looked at. */
   readonly filesMax: number
 }
 
 export const defaultDoorLimits: DoorLimits = {
-  sockets: 'auto', connectionsMax: 10_000, connectionsPerAddressMax: 4_096, filesMax: Infinity,
+  sockets: 'auto', connectionsMax: 10_000, connectionsPerAddressMax: 4_096, largeMessageConnectionsMax: 32, filesMax: Infinity,
 }
 
 /** Of all connections, a tenth is kept for peers, but no more than this. */

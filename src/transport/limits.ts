@@ -4,11 +4,11 @@ import { limits } from '../common/limits.js'
 export const transportLimits = {
   /** Frames of one turn are joined until a message has this size; then it leaves before the turn ends. */
   messageBytesSoft: 1 << 20,
-  /** What a message from a server may have at most: the soft size and one frame of the largest kind behind it. */
+  /** Largest message from a server or from a connection with a large-message slot: the soft size plus one frame of the largest size. */
   messageBytesMax: limits.frameBytesMax + (1 << 20),
   /**
-   * What a message to a server may have: a frame that is longer goes on in the next one. What gathers a message is a library
-   * that we cannot ask how much it holds, so a connection costs this much at the most, whatever it leaves unfinished.
+   * Largest message to a server, unless the connection has a slot (large-messages.ts). A longer frame continues in the next message.
+   * The WebSocket library does not report how much it buffers, so this bounds what an incomplete message can cost.
    */
   pieceBytesMax: 16 << 10,
 

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import type { Connection, ConnectionHandler, Env } from '../common/env.js'
 import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
+import { maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
@@ -58,7 +59,7 @@ export class DialledSocket implements Connection, MessageSink {
     this.#tcp = socket
     socket.on('connect', () => {
       socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
-        + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n\r\n`)
+        + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
     })
     socket.on('drain', () => { if (!this.#isEnded) this.#handler.onDrain?.() })
     socket.on('error', error => { this.#lastError ||= error.message })

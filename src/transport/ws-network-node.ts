@@ -11,6 +11,7 @@ import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { Admission, provingMax } from './admission.js'
 import type { DoorLimits } from './admission.js'
+import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
 import { messageToClient } from './ws-message.js'
@@ -21,6 +22,12 @@ const upgradeHeaderBytesMax = 8 << 10
 const beatMs = 1_000
 /** After half of the time that it may be silent, a connection is pinged. */
 const pingMs = transportLimits.silentMsMax / 2
+
+const upgrader = (maxPayload: number): WebSocketServer => new WebSocketServer({
+  noServer: true, clientTracking: false, perMessageDeflate: false, skipUTF8Validation: true, autoPong: false, maxPayload,
+})
+
+interface Upgraded { readonly address: string; readonly isLocal: boolean; readonly freeSlot: (() => void) | undefined }
 
 /** The `ws` package on node:http. */
 export class WsListener implements Listener {
@@ -33,10 +40,9 @@ export class WsListener implements Listener {
   readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: beatMs }, (request, response) => {
     response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('this port speaks karst, over WebSocket\n')
   })
-  readonly #ws = new WebSocketServer({
-    noServer: true, clientTracking: false, perMessageDeflate: false, skipUTF8Validation: true, autoPong: false,
-    maxPayload: transportLimits.pieceBytesMax,
-  })
+  readonly #slots: LargeMessageSlots
+  readonly #small = upgrader(transportLimits.pieceBytesMax)
+  readonly #large = upgrader(transportLimits.messageBytesMax)
   #accepted = 0
   #beat: NodeJS.Timeout | undefined
 
@@ -45,6 +51,7 @@ export class WsListener implements Listener {
   ) {
     this.#env = env
     this.#admission = new Admission(limits)
+    this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
     this.#place = place
     this.#accept = accept
     this.#onGone = onGone
@@ -67,7 +74,7 @@ export class WsListener implements Listener {
     })
   }
 
-  metrics(): Record<string, number> { return this.#admission.metrics() }
+  metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
 
   close(): void {
     clearInterval(this.#beat)
@@ -86,19 +93,26 @@ export class WsListener implements Listener {
       return
     }
     let isOpen = false
-    // What is wrong with its upgrade, `ws` tells it.
-    tcp.once('close', () => { if (!isOpen) this.#admission.goes(address, 'stranger') })
-    this.#ws.handleUpgrade(request, tcp, head, ws => {
+    const freeSlot = this.#slots.take(String(request.headers[maxMessageHeader] ?? ''), address)
+    // `ws` itself responds to a malformed upgrade request, and closes the socket.
+    tcp.once('close', () => {
+      if (isOpen) return
+      this.#admission.goes(address, 'stranger')
+      freeSlot?.()
+    })
+    const server = freeSlot === undefined ? this.#small : this.#large
+    server.handleUpgrade(request, tcp, head, ws => {
       isOpen = true
-      this.#onOpen(ws, tcp, { address, isLocal: isLocalUpgrade(address, name => name in request.headers) })
+      this.#onOpen(ws, tcp, { address, isLocal: isLocalUpgrade(address, name => name in request.headers), freeSlot })
     })
   }
 
-  #onOpen(ws: WebSocket, tcp: Socket, { address, isLocal }: { readonly address: string; readonly isLocal: boolean }): void {
+  #onOpen(ws: WebSocket, tcp: Socket, { address, isLocal, freeSlot }: Upgraded): void {
     this.#accepted++
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, address, `${address}#${this.#accepted}`)
     accepted.isLocal = isLocal
+    accepted.freeSlot = freeSlot
     this.#sockets.add(socket)
     tcp.setNoDelay(true)
     tcp.on('drain', () => accepted.onDrain())

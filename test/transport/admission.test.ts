@@ -12,7 +12,7 @@ import { hello, patienceMs, realNode, secret, usedSockets } from './real.js'
 
 useSteadyClock()
 
-const limits: DoorLimits = { sockets: usedSockets(), connectionsMax: 50, connectionsPerAddressMax: 20, filesMax: Infinity }
+const limits: DoorLimits = { sockets: usedSockets(), connectionsMax: 50, connectionsPerAddressMax: 20, largeMessageConnectionsMax: 4, filesMax: Infinity }
 
 t.test('clients of one address fill their share and no more; peers of that address still come', t => {
   const admission = new Admission(limits)

@@ -115,7 +115,7 @@ t.test('a frame that does not end in time, in words; one that does is served', a
 })
 
 t.test('a message over the limit is not gathered', async t => {
-  const { address, check } = await serve(t)
+  const { address, check } = await serve(t, undefined, { largeMessageConnectionsMax: 0 })
   const header = Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0, 0xff, 0, 0, 0, 0, 0, 0])
   const one = await greeted(address)
   one.socket.write(header)

@@ -27,6 +27,12 @@ export const connectionFields = (table: string): readonly Field[] => [
     doc: 'Connections of one IP address at a time, those of stores and PD apart.',
   },
   {
+    key: `${table}max-large-message-connections`, kind: 'integer',
+    default: defaultDoorLimits.largeMessageConnectionsMax, min: 0, max: 1_000_000,
+    doc: 'Connections that may send WebSocket messages of up to 17 MiB, as clients of the first release do. Each may buffer that much. '
+      + 'Further connections, and clients that announce small messages, are limited to 16 KiB per message.',
+  },
+  {
     key: `${table}hello-timeout`, kind: 'duration', default: initial.helloMsMax, min: 100, max: 60_000,
     doc: 'A connection that has not said Hello by then is ended.',
   },
@@ -61,7 +67,8 @@ export function connectionSettings(values: Values, table: string): DoorLimits {
   return {
     sockets: choices.find(choice => choice === sockets) ?? defaultDoorLimits.sockets,
     connectionsMax: values.number(`${table}max-connections`),
-    connectionsPerAddressMax: values.number(`${table}max-connections-per-address`), filesMax: Infinity,
+    connectionsPerAddressMax: values.number(`${table}max-connections-per-address`),
+    largeMessageConnectionsMax: values.number(`${table}max-large-message-connections`), filesMax: Infinity,
   }
 }
 
