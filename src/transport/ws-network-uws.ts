@@ -8,6 +8,7 @@ import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { Admission } from './admission.js'
 import type { DoorLimits } from './admission.js'
+import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
 import { openFiles } from './ws-network-files.js'
@@ -25,7 +26,12 @@ const filesLookMs = { min: 50, max: 1_000, files: 50 } as const
 /** How many must be free again before the door opens. */
 const filesFreeShare = 0.95
 
-interface UserData { accepted: AcceptedSocket | undefined; readonly address: string; readonly isLocal: boolean }
+interface UserData {
+  accepted: AcceptedSocket | undefined
+  readonly address: string
+  readonly isLocal: boolean
+  readonly freeSlot: (() => void) | undefined
+}
 
 /** Closed with answers unread: a close frame would only queue behind them. */
 const politeCloseBytesMax = 1 << 20
@@ -53,6 +59,7 @@ export class UwsListener implements Listener {
   readonly #env: Env
   readonly #accept: (connection: Connection) => ConnectionHandler
   readonly #admission: Admission
+  readonly #slots: LargeMessageSlots
   readonly #limits: DoorLimits
   #accepted = 0
   #isClosed = false
@@ -63,6 +70,7 @@ export class UwsListener implements Listener {
     env: Env, uws: Uws, limits: DoorLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
   ) {
     this.#admission = new Admission(limits)
+    this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
     this.#limits = limits
     this.#env = env
     this.#uws = uws
@@ -70,7 +78,9 @@ export class UwsListener implements Listener {
     this.#accept = accept
     this.#onGone = onGone
     this.#app = uws.App() as App
-    this.#app.ws<UserData>('/*', this.#behavior())
+    // The message size limit belongs to a route. Both patterns match every path, and each route yields what belongs to the other.
+    this.#app.ws<UserData>('/*', this.#behavior(false))
+    this.#app.ws<UserData>('/*large', this.#behavior(true))
   }
 
   get address(): string { return formatAddress(this.#place) }
@@ -100,7 +110,7 @@ export class UwsListener implements Listener {
     this.#look = setTimeout(() => { this.#watchFiles() }, lookMs).unref()
   }
 
-  metrics(): Record<string, number> { return this.#admission.metrics() }
+  metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
 
   close(): void {
     if (this.#isClosed) return
@@ -110,22 +120,28 @@ export class UwsListener implements Listener {
     this.#onGone()
   }
 
-  #behavior(): Parameters<TemplatedApp['ws']>[1] & object {
+  #behavior(isLarge: boolean): Parameters<TemplatedApp['ws']>[1] & object {
     return {
       compression: this.#uws.DISABLED,
-      maxPayloadLength: transportLimits.pieceBytesMax,
+      maxPayloadLength: isLarge ? transportLimits.messageBytesMax : transportLimits.pieceBytesMax,
       // The limit is ours: a dropped message would tear a hole into the stream. 0: none here.
       maxBackpressure: 0,
       idleTimeout: transportLimits.silentMsMax / 1_000,
       sendPingsAutomatically: true,
       upgrade: (response, request, context) => {
+        const announced = request.getHeader(maxMessageHeader)
+        if (this.#slots.wouldGrant(announced) !== isLarge) {
+          request.setYield(true)
+          return
+        }
         const address = Buffer.from(response.getRemoteAddressAsText()).toString()
         if (!this.#admission.comes(address)) {
           response.writeStatus('503 Service Unavailable').writeHeader('retry-after', '1').end('too many connections', true)
           return
         }
         const isLocal = isLocalUpgrade(address, name => request.getHeader(name) !== '')
-        response.upgrade({ accepted: undefined, address, isLocal }, request.getHeader('sec-websocket-key'),
+        const freeSlot = this.#slots.take(announced, address)
+        response.upgrade({ accepted: undefined, address, isLocal, freeSlot }, request.getHeader('sec-websocket-key'),
           request.getHeader('sec-websocket-protocol'), request.getHeader('sec-websocket-extensions'), context)
       },
       open: ws => this.#onOpen(ws as WebSocket<UserData>),
@@ -138,9 +154,10 @@ export class UwsListener implements Listener {
 
   #onOpen(ws: WebSocket<UserData>): void {
     this.#accepted++
-    const { address, isLocal } = ws.getUserData()
+    const { address, isLocal, freeSlot } = ws.getUserData()
     const accepted = new AcceptedSocket(this.#env, new UwsSocket(ws), this.#admission, address, `${address}#${this.#accepted}`)
     accepted.isLocal = isLocal
+    accepted.freeSlot = freeSlot
     ws.getUserData().accepted = accepted
     accepted.handler = this.#accept(accepted)
   }
