@@ -2,7 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { closeSync, fdatasyncSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs'
 import { availableParallelism, cpus, release, totalmem } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { isCheckout, manifest, packageRoot } from '#package'
+import { socketLibraryStatus, type SocketLibraryStatus } from '../src/transport/ws-network-library.js'
 import { median } from './figures.js'
 
 /** What figures depend on and a reader cannot guess. */
@@ -14,12 +15,13 @@ export interface Machine {
   readonly memoryGib: number
   readonly kernel: string
   readonly node: string
+  /** What nodes started from this installation listen with, unless their `sockets` setting says otherwise. */
+  readonly sockets: SocketLibraryStatus
   /** Median of fdatasync after 4 KiB on the disk that holds the data; no write can be faster. */
   readonly syncMs: number
   readonly isMemoryDisk: boolean
 }
 
-const root = fileURLToPath(new URL('../../', import.meta.url))
 const tmpfsMagic = 0x0102_1994
 const syncProbes = 100
 
@@ -28,18 +30,22 @@ export function machineFacts(folder: string): Machine {
   return {
     date: new Date().toISOString().substring(0, 16).replace('T', ' '), commit: commitId(), cores: availableParallelism(),
     cpu: cpus()[0]?.model.trim() ?? 'unknown', memoryGib: Math.round(totalmem() / 2 ** 30), kernel: `Linux ${release()}`, node: process.version,
-    syncMs: probeSync(folder), isMemoryDisk: statfsSync(folder).type === tmpfsMagic,
+    sockets: socketLibraryStatus(), syncMs: probeSync(folder), isMemoryDisk: statfsSync(folder).type === tmpfsMagic,
   }
 }
 
 export function describe(machine: Machine): string {
   return `${machine.date} UTC, commit ${machine.commit}, ${machine.cores} cores (${machine.cpu}), ${machine.memoryGib} GiB, ${machine.kernel}, ` +
-    `Node ${machine.node}, fdatasync ${machine.syncMs.toFixed(2)} ms${machine.isMemoryDisk ? ' (IN MEMORY: no durability is measured)' : ''}`
+    `Node ${machine.node}, fdatasync ${machine.syncMs.toFixed(2)} ms${machine.isMemoryDisk ? ' (IN MEMORY: no durability is measured)' : ''}` +
+    (machine.sockets.fallback ? `, sockets ws (FALLBACK: ${machine.sockets.reason})` : `, sockets ${machine.sockets.library}`)
 }
 
 function commitId(): string {
+  // Around an installed package, git would find the user's own repository.
+  if (!isCheckout()) return `unknown (release ${manifest.version})`
   try {
-    const git = (...args: string[]): string => execFileSync('git', ['-C', root, ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] })
+    const git = (...args: string[]): string => execFileSync('git', ['-C', packageRoot, ...args],
+      { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] })
     const isChanged = git('status', '--porcelain', '--untracked-files=no').trim() !== ''
     return `${git('rev-parse', '--short=10', 'HEAD').trim()}${isChanged ? ' with changes' : ''}`
   } catch (error) {

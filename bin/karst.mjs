@@ -1,2 +1,12 @@
 #!/usr/bin/env node
-import '../dist/src/cli/main.js'
+// @ts-check
+import { pathToFileURL } from 'node:url'
+import { entryPath, SetupError } from '../scripts/install/first-use.mjs'
+
+try {
+  await import(pathToFileURL(entryPath('cli')).href)
+} catch (error) {
+  if (!(error instanceof SetupError)) throw error
+  process.stderr.write(`karst: ${error.message}\n`)
+  process.exitCode = 1
+}

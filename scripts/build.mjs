@@ -2,11 +2,10 @@
 // Transpiles src/, test/ and bench/ into dist/, one output per source file: Piscina and worker_threads
 // need real paths, and stack traces stay simple. Types are checked by `npm run check`, not here.
 import { build } from 'esbuild'
-import { readdirSync, rmSync, statSync, existsSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { mkdirSync, readdirSync, rmSync, statSync, existsSync, writeFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-
-const root = join(dirname(fileURLToPath(import.meta.url)), '..')
+import { entryPoints as publicEntries, packageRoot as root } from './install/package-root.mjs'
 
 function sources(folder) {
   const found = []
@@ -46,6 +45,17 @@ const buildPage = () => build({
   logLevel: 'warning',
 })
 
+/** Points entry/index.js and entry/sim.js at dist/ (see entry/README.md). */
+function linkEntries() {
+  mkdirSync(join(root, 'entry/built'), { recursive: true })
+  const imports = {}
+  for (const name of ['index', 'sim']) {
+    writeFileSync(join(root, `entry/built/${name}.js`), `export * from '../../dist/${publicEntries[name]}.js'\n`)
+    imports[`#${name}`] = `./built/${name}.js`
+  }
+  writeFileSync(join(root, 'entry/package.json'), `${JSON.stringify({ type: 'module', imports })}\n`)
+}
+
 export async function buildAll() {
   await buildPage()
   const entryPoints = ['src', 'test', 'bench'].filter(folder => existsSync(join(root, folder))).flatMap(sources)
@@ -58,10 +68,12 @@ export async function buildAll() {
     platform: 'node',
     target: 'node20',
     sourcemap: 'linked',
+    sourcesContent: false,
     logLevel: 'warning',
   })
   const wanted = new Set(entryPoints.map(path => join(root, 'dist', path.replace(/\.ts$/, '.js'))))
   for (const folder of ['src', 'test', 'bench']) sweep(join(root, 'dist', folder), wanted)
+  linkEntries()
   return entryPoints.length
 }
 

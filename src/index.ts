@@ -7,36 +7,17 @@
  *   const client = await connect({ pd: cluster.pdAddresses })
  *   await client.raw.put('hello', 'world')
  */
-export { clientMetrics, connect } from './server/connection.js'
-export type { ConnectOptions } from './server/connection.js'
-export { startCluster } from './server/cluster.js'
+import type { Cluster, ClusterOptions } from './server/cluster.js'
+
+export * from './server/client-exports.js'
 export type { ClientSettings, Cluster, ClusterOptions, ClusterStore } from './server/cluster.js'
-export type { KarstClient } from './client/client.js'
-export type { CasOptions, PutOptions, PutPair, RawClient, ReadOptions, ScanOptions, Swap, WriteOptions } from './client/raw-client.js'
-export type { Bytes, KeyRangeInput, Priority, RawKey, RawKeyInput, ReadFrom, TxnKey, TxnKeyInput } from './client/arguments.js'
-export type { Explained, ExplainOption } from './client/explain.js'
-export type { Waterfall } from './common/request-trace.js'
-export { rawKeys, txnKeys } from './client/typed-keys.js'
-export type { TypedKeys } from './client/typed-keys.js'
-export { bigInteger, boolean, bytes, double, integer, text } from './client/key-elements.js'
-export type { KeyElement } from './client/key-elements.js'
-export {
-  AbortedError, ClosedError, ClusterMismatchError, InvalidArgumentError, KarstError, LimitExceededError, PartialWriteError,
-  PdUnreachableError, PermissionDeniedError, RefusedError, TimeoutError, TooOldError, UndeterminedError, UnsupportedError,
-} from './client/errors.js'
-export type { KarstErrorCode } from './client/errors.js'
-export {
-  CommitUndeterminedError, DeadlockError, KeyExistsError, LockTimeoutError, RetryableTxnError, TxnEndedError, TxnLostError,
-  WriteConflictError,
-} from './client/txn/errors.js'
-export type { DeadlockEdge, TxnTicket } from './client/txn/errors.js'
-export type { LargeTransaction, LargeTxnOptions } from './client/txn/large-transaction.js'
-export type { TxnScan, TxnScanOptions } from './client/txn/scan.js'
-export type { Snapshot, SnapshotOptions } from './client/txn/snapshot.js'
-export type { LockOptions, Transaction, TxnOptions } from './client/txn/transaction.js'
-export type { Watch, WatchOptions } from './client/txn/watch.js'
-export type { Change } from './client/txn/watch-feed.js'
-export type { TransactOptions, TxnFate } from './client/txn/txn-client.js'
 export { StartupError } from './server/startup-error.js'
 export type { StartupCode } from './server/startup-error.js'
-export { limits } from './common/limits.js'
+
+/**
+ * Starts PD and stores on loopback in this process, and resolves when the cluster serves requests. The first call loads the server,
+ * and compiles the storage addon if the install did not.
+ */
+export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
+  return await (await import('./server/cluster.js')).startCluster(options)
+}

@@ -1,3 +1,4 @@
+import { SetupError } from '#first-use'
 import { KarstError } from '../client/errors.js'
 import { OutdatedError } from '../common/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
@@ -32,6 +33,7 @@ export function failureOf(error: unknown): Failure {
   if (error instanceof StartupError) {
     return { code: error.code, message: error.message, exitCode: error.code === 'config' ? exitCodes.usage : exitCodes.failed }
   }
+  if (error instanceof SetupError) return { code: error.code, message: error.message, exitCode: exitCodes.failed }
   if (error instanceof OutdatedError) return { code: 'Outdated', message: error.message, exitCode: exitCodes.failed }
   const { code: errno } = error as NodeJS.ErrnoException
   if (errno === 'EMFILE' || errno === 'ENFILE') {

@@ -13,6 +13,7 @@ const commands: readonly { readonly name: string; readonly about: string; readon
   { name: 'top', about: 'stores, hot ranges, slow requests and lock waits, refreshed', load: () => import('./top-command.js') },
   { name: 'pd', about: 'run a member of the Placement Driver', load: () => import('./pd-command.js') },
   { name: 'store', about: 'run a store', load: () => import('./store-command.js') },
+  { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./setup-command.js') },
   { name: 'bench', about: 'measure a cluster, also against etcd', load: () => optional('bench', '../../bench/bench-command.js') },
   { name: 'verify', about: 'check consistency while nodes are killed', load: () => optional('verify', '../verify/verify-command.js') },
   { name: 'sim', about: 'run clusters in a simulator, replay a seed', load: () => optional('sim', '../sim/cli.js') },

@@ -3,7 +3,8 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import { addonPath } from '#first-use'
+import { programPath } from '#package'
 import type { Playground } from '../dashboard/api.js'
 import { createClusterSecretFile } from '../server/cluster-secret.js'
 import { loopbackPorts } from '../server/loopback-ports.js'
@@ -13,8 +14,6 @@ import { answerQuestions, tell } from './playground-link.js'
 
 /** `key=value` of the configuration: whose? */
 export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
-
-const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 
 /** What a child says in its readiness line. */
 export interface ReadyLine {
@@ -62,7 +61,7 @@ export class Child {
   constructor(readonly plan: ChildPlan, readonly logDir: string) {
     const args = [...plan.args, '--json', '--stop-with-stdin', '--in-playground', '--log-file', join(logDir, `${plan.name}.log`)]
     // A process group of its own: Ctrl-C reaches us alone, and we end them in order.
-    this.#process = spawn(process.execPath, [program, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
+    this.#process = spawn(process.execPath, [programPath, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
     this.#process.stdin?.on('error', () => { /* it is gone; `gone` says so */ })
     createInterface({ input: this.#process.stderr! }).on('line', line => {
       this.#errors.push(line)
@@ -129,6 +128,8 @@ const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260 }
 
 /** All nodes at once: the stores ask PD until it answers. */
 export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
+  // Compiled here if need be, because the children's standard error is not shown.
+  addonPath()
   const wishes = (count: number, first: number, step: number): number[] =>
     Array.from({ length: count }, (_, at) => plan.pdPort === 0 ? 0 : first + at * step)
   const groups = [

@@ -1,7 +1,7 @@
 import type { Env } from '../common/env.js'
 import { openClusterSecret } from '../server/cluster-secret.js'
 import { quietLog } from '../server/logging.js'
-import { openNodeEnv } from '../server/node-env.js'
+import { openClientEnv } from '../server/client-env.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import type { RpcChannel } from '../transport/api.js'
 import { ownFeatures, spoken } from '../wire/features.js'
@@ -16,7 +16,7 @@ export interface Trusted {
 /** For commands that speak to stores with PD's authority, and so need the cluster's secret. @throws StartupError */
 export function openTrusted(name: string, secretFile: string): Trusted {
   const secret = openClusterSecret(secretFile)
-  const node = openNodeEnv({ name, log: quietLog() })
+  const node = openClientEnv({ name, log: quietLog() })
   const { env } = node
   const channels = new Map<string, RpcChannel>()
   const open = (address: string): RpcChannel => {

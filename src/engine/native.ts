@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module'
+import { loadAddon } from '#first-use'
 import { StorageError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 
@@ -68,12 +68,8 @@ export interface Addon {
   crc32c(bytes: Uint8Array, seed?: number): number
 }
 
-/** From dist/src/engine/. KARST_ADDON names another build of the addon (the ASan run). */
-export const addon = createRequire(import.meta.url)(
-  process.env['KARST_ADDON'] ?? '../../../build/Release/karst.node') as Addon
-
-/** Milliseconds with fraction since boot, suspended time included (CLOCK_BOOTTIME). */
-export const bootTimeMs = (): number => addon.bootTimeMs()
+/** Importing this module compiles the addon if no build exists yet, so client code must never import it. */
+export const addon = loadAddon() as Addon
 
 /** @returns a descriptor that holds the file's lock until it is closed; undefined: somebody else has it. @throws StorageError */
 export function lockFile(path: string): number | undefined {
@@ -87,22 +83,6 @@ export function lockFile(path: string): number | undefined {
 
 /** CRC-32C by the processor's own instruction. @param before  that of the bytes before these */
 export const fastCrc32c = (bytes: Uint8Array, before: number): number => addon.crc32c(bytes, before)
-
-/** Processor time that this thread has had. */
-export const threadCpuMs = (): number => addon.threadCpuMs()
-
-export interface TurnCpu {
-  readonly turns: number
-  readonly over5Ms: number
-  readonly over50Ms: number
-  readonly maxMs: number
-}
-
-/** Counting begins with the first call of a thread (native/turn_clock.cc). */
-export function turnCpu(): TurnCpu {
-  const [turns, over5Ms, over50Ms, maxMs] = addon.turnCpu() as [number, number, number, number]
-  return { turns, over5Ms, over50Ms, maxMs }
-}
 
 /** One datagram to a unix socket: `/path`, or `@name` in the abstract namespace. @returns 0, or why it was not taken (errno) */
 export const notify = (address: string, message: string): number => addon.notify(address, message)

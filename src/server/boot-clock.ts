@@ -1,14 +1,27 @@
-/** Without the addon (a cluster in memory in a folder where nothing was compiled) there is less to tell. */
-const native = await import('../engine/native.js').catch(() => undefined)
+import { loadAddon } from '#first-use'
+import type { Clock } from '../common/env.js'
+import type { Addon } from '../engine/native.js'
 
-/**
- * CLOCK_BOOTTIME through the addon: it goes on while the machine sleeps, and leases need that. Without the addon the process
- * clock does: nothing that lasts depends on it there.
- */
-export const monotonicMs: () => number = native?.bootTimeMs ?? (() => performance.now())
+let loaded: Addon | undefined
 
-/** Processor time of this thread. Without the addon the time that passes is all that is known. */
-export const cpuMs = native?.threadCpuMs
+/** Loaded when a node starts, not on import: `karst ctl` imports server modules and must work without a compiler. */
+const addon = (): Addon => loaded ??= loadAddon() as Addon
 
-/** Processor time that the event loop of this thread has taken at a time, since it was first asked for. */
-export const turnCpu = native?.turnCpu
+/** The clock of PD members and stores. Leases need CLOCK_BOOTTIME, which keeps counting while the machine is suspended. */
+export function bootClock(): Clock {
+  const native = addon()
+  return { monotonicMs: () => native.bootTimeMs(), wallMs: Date.now, cpuMs: () => native.threadCpuMs() }
+}
+
+export interface TurnCpu {
+  readonly turns: number
+  readonly over5Ms: number
+  readonly over50Ms: number
+  readonly maxMs: number
+}
+
+/** CPU time per event-loop iteration of this thread, counted from the first call (native/turn_clock.cc). */
+export function turnCpu(): TurnCpu {
+  const [turns, over5Ms, over50Ms, maxMs] = addon().turnCpu() as [number, number, number, number]
+  return { turns, over5Ms, over50Ms, maxMs }
+}

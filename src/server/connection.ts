@@ -11,10 +11,10 @@ import type { ClusterSecret } from '../transport/handshake.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
+import { openClientEnv } from './client-env.js'
 import { isAddress, withoutScheme } from './config/fields.js'
 import { exposition } from './exposition.js'
 import type { LogSink } from './logging.js'
-import { openNodeEnv } from './node-env.js'
 
 export interface ConnectionOptions {
   /** In log lines. */
@@ -45,7 +45,7 @@ export interface Connection {
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
   const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret } = options
-  const node = openNodeEnv({ name: options.name, log: options.log })
+  const node = openClientEnv({ name: options.name, log: options.log })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()

@@ -1,4 +1,6 @@
 import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { packageRoot } from '#package'
 import { actions, apiPrefix } from '../dashboard/api.js'
 import type { Playground } from '../dashboard/api.js'
 import { Dashboard } from '../dashboard/dashboard.js'
@@ -13,7 +15,7 @@ import type { RequestTimings } from './request-timings.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
 /** scripts/build.mjs makes it. */
-const bundle = new URL('../../dashboard/', import.meta.url)
+const bundle = join(packageRoot, 'dist/dashboard')
 const index = ['index.html', 'text/html'] as const
 const files = new Map<string, readonly [name: string, type: string]>([
   ['/', index], ['/dashboard', index], ['/dashboard/', index], ['/dashboard/main.js', ['main.js', 'text/javascript']],
@@ -42,7 +44,7 @@ export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playgrou
   page: async request => {
     const file = request.method === 'GET' ? files.get(request.path) : undefined
     if (file !== undefined) {
-      return { kind: 'bytes', body: await readFile(new URL(file[0], bundle)), contentType: `${file[1]}; charset=utf-8`, headers }
+      return { kind: 'bytes', body: await readFile(join(bundle, file[0])), contentType: `${file[1]}; charset=utf-8`, headers }
     }
     if (!request.path.startsWith(apiPrefix)) return await pages.page?.(request)
     try {

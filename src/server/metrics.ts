@@ -21,7 +21,7 @@ export class NodeMetrics {
     this.#lateLabels = lateLabels
     this.add(processFigures)
     this.add(() => loopDelay.figures())
-    turnCpu?.()
+    turnCpu()
     this.add(turnFigures)
   }
 
@@ -64,7 +64,6 @@ const loopDelay = new LoopDelay()
 
 /** What a turn of the event loop asks of a core; its delay (LoopDelay) is mostly the wait for one. */
 function turnFigures(): Record<string, number> {
-  if (turnCpu === undefined) return {}
   const { turns, over5Ms, over50Ms, maxMs } = turnCpu()
   return {
     event_loop_turns_total: turns, 'event_loop_turns_over_total{ms="5"}': over5Ms, 'event_loop_turns_over_total{ms="50"}': over50Ms,

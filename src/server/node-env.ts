@@ -1,6 +1,7 @@
 import type { Env } from '../common/env.js'
 import type { DoorLimits } from '../transport/admission.js'
 import { createWsNetwork } from '../transport/ws-network.js'
+import { bootClock } from './boot-clock.js'
 import { createFailpoints } from './failpoints.js'
 import type { LogSink } from './logging.js'
 import { RealEnv } from './real-env.js'
@@ -28,7 +29,7 @@ export interface NodeEnvOptions {
 export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
   let network: ReturnType<typeof createWsNetwork> | undefined
   const env = new RealEnv({
-    name: options.name, log: options.log, failpoint: createFailpoints(options.failpoints ?? []),
+    name: options.name, log: options.log, clock: bootClock(), failpoint: createFailpoints(options.failpoints ?? []),
     network: real => {
       network = createWsNetwork(real, options.connections)
       return options.faults?.network(network) ?? network

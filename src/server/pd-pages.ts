@@ -3,6 +3,7 @@ import type { Leadership } from '../pd/leadership.js'
 import type { PdNode } from '../pd/pd-node.js'
 import { scheduleFigures } from '../pd/schedule-views.js'
 import { viewCluster, viewStatus } from '../pd/status-views.js'
+import type { SocketLibraryStatus } from '../transport/ws-network-library.js'
 import type { NodeMetrics } from './metrics.js'
 import type { PdApi } from './pd-api/api.js'
 import type { ApiHost } from './pd-api/call.js'
@@ -17,6 +18,7 @@ export interface PdFace extends ApiHost {
   /** On the monotonic clock: the wall may step back. */
   readonly startedAtMs: number
   readonly config: () => unknown
+  readonly sockets?: SocketLibraryStatus
 }
 
 export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
@@ -39,6 +41,7 @@ function pdStatus(face: PdFace): Record<string, unknown> {
     role: 'pd', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, clusterId: node.clusterId,
     addresses: face.clientAddresses, startedAt: new Date(face.startedAtWallMs).toISOString(),
     uptimeSeconds: Math.round((env.clock.monotonicMs() - face.startedAtMs) / 1000), pd: viewStatus(node), cluster: viewCluster(node),
+    sockets: face.sockets,
   }
 }
 

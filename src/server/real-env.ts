@@ -1,12 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import { createHistogram } from 'node:perf_hooks'
 import type { Clock, Env, LogFields, LogLevel, Network, Random, Timer } from '../common/env.js'
-import { monotonicMs, cpuMs } from './boot-clock.js'
 import type { LogSink } from './logging.js'
 
 export interface RealEnvOptions {
   readonly name: string
   readonly log: LogSink
+  /** Default: the process clock, which needs no addon. Nodes that hold leases pass `bootClock()`. */
+  readonly clock?: Clock
   /** Made for this Env: the network's connections end with it. */
   readonly network: (env: Env) => Network
   readonly failpoint?: ((name: string) => void) | undefined
@@ -25,10 +26,10 @@ const longRoundMs = 2
 /** Of Node: what is longer ends at once. */
 const timeoutMsMax = 2 ** 31 - 1
 
-/** The world as it is: CLOCK_BOOTTIME, Node's timers, dice seeded by the kernel. */
+/** The production Env: a real clock, Node's timers and randomness seeded by the kernel. */
 export class RealEnv implements Env {
   readonly name: string
-  readonly clock: Clock = { monotonicMs, wallMs: Date.now, cpuMs }
+  readonly clock: Clock
   readonly random: Random
   readonly network: Network
   readonly #log: LogSink
@@ -40,6 +41,7 @@ export class RealEnv implements Env {
 
   constructor(options: RealEnvOptions) {
     this.name = options.name
+    this.clock = options.clock ?? { monotonicMs: () => performance.now(), wallMs: Date.now }
     this.random = new SeededRandom()
     this.#log = options.log
     this.#failpoint = options.failpoint
@@ -48,14 +50,14 @@ export class RealEnv implements Env {
 
   setTimer(delayMs: number, run: () => void, isRough = false): Timer {
     if (this.#isDead) return { cancel: () => {} }
-    const exactMs = monotonicMs() + delayMs
+    const exactMs = this.clock.monotonicMs() + delayMs
     const stepMs = isRough ? coarse.find(({ fromMs }) => delayMs >= fromMs)?.stepMs : undefined
     const dueMs = stepMs === undefined ? exactMs : Math.ceil((exactMs - earlyMsMax) / stepMs) * stepMs
     const wait = (leftMs: number): NodeJS.Timeout => {
       const armed = setTimeout(() => {
         this.#timers.delete(armed)
         // Node counts whole milliseconds, so it may be up to one early, and knows no long ones.
-        const stillMs = dueMs - monotonicMs()
+        const stillMs = dueMs - this.clock.monotonicMs()
         if (stillMs > 0) {
           timeout = wait(stillMs)
           return
@@ -66,7 +68,7 @@ export class RealEnv implements Env {
       this.#timers.add(armed)
       return armed
     }
-    let timeout = wait(dueMs - monotonicMs())
+    let timeout = wait(dueMs - this.clock.monotonicMs())
     return {
       cancel: () => {
         this.#timers.delete(timeout)
@@ -89,9 +91,9 @@ export class RealEnv implements Env {
   readonly #runDeferred = (): void => {
     this.#isRunning = true
     try {
-      const startMs = monotonicMs()
+      const startMs = this.clock.monotonicMs()
       this.#runRound()
-      if (this.#deferred.length > 0 && monotonicMs() - startMs < longRoundMs) this.#runRound()
+      if (this.#deferred.length > 0 && this.clock.monotonicMs() - startMs < longRoundMs) this.#runRound()
     } finally {
       this.#isRunning = false
       if (this.#deferred.length > 0) setImmediate(this.#runDeferred)

@@ -3,6 +3,7 @@ import type { Env } from '../common/env.js'
 import { regionId } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
 import type { StoreApi } from '../store/api.js'
+import { socketLibraryStatus } from '../transport/ws-network-library.js'
 import type { PeerInfo } from '../wire/messages.js'
 import type { StoreSettings } from './config/store-schema.js'
 import { storeHtml } from './store-html.js'
@@ -50,7 +51,7 @@ function storeStatus(face: StoreFace): Record<string, unknown> {
     role: 'store', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, storeId: face.storeId,
     clusterId: face.clusterId, address: face.address, pd: settings.pdAddresses, labels: settings.labels,
     startedAt: new Date(face.startedAtWallMs).toISOString(), uptimeSeconds: Math.round((env.clock.monotonicMs() - face.startedAtMs) / 1000),
-    stats: store?.stats() ?? null,
+    sockets: socketLibraryStatus(settings.connections.sockets), stats: store?.stats() ?? null,
   }
 }
 

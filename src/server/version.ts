@@ -1,9 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { manifest } from '#package'
 
-let known: string | undefined
-
-/** Of package.json. From dist/src/server/. */
-export function karstVersion(): string {
-  known ??= (JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string }).version
-  return known
-}
+/** The release number. package.json is its only source. */
+export const karstVersion = (): string => manifest.version

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { packageRoot } from '#package'
 import type { Command } from 'commander'
 import { InvalidArgumentError } from 'commander'
 import { addCases } from './cases/command.js'
@@ -130,7 +130,7 @@ function logMode(text: string): 'full' {
 
 /** Of the checkout this runs from; reports name it. */
 function commitId(): string {
-  const git = fileURLToPath(new URL('../../../.git', import.meta.url))
+  const git = join(packageRoot, '.git')
   const head = join(git, 'HEAD')
   if (!existsSync(head)) return 'unknown'
   const text = readFileSync(head, 'utf8').trim()

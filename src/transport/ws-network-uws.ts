@@ -1,6 +1,4 @@
-import { createRequire } from 'node:module'
 import type { Connection, ConnectionHandler, Env, Listener } from '../common/env.js'
-import type * as uwebsockets from 'uWebSockets.js'
 import type { TemplatedApp, WebSocket, us_listen_socket } from 'uWebSockets.js'
 import { AcceptedSocket } from './accepted-socket.js'
 import type { LowerSocket } from './accepted-socket.js'
@@ -12,8 +10,8 @@ import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
 import { openFiles } from './ws-network-files.js'
+import type { Uws } from './ws-network-library.js'
 
-type Uws = typeof uwebsockets
 /** What the package's types leave out. */
 type App = TemplatedApp & {
   listen(host: string, port: number, done: (socket: us_listen_socket | false) => void): App
@@ -35,20 +33,6 @@ interface UserData {
 
 /** Closed with answers unread: a close frame would only queue behind them. */
 const politeCloseBytesMax = 1 << 20
-
-/**
- * The compiled part itself: the package's own entry would go on with a slow stand-in that cannot do what is needed here.
- * @returns why it cannot be had, if so
- */
-export function loadUws(): Uws | string {
-  const file = `uws_${process.platform}_${process.arch}_${process.versions.modules}.node`
-  try {
-    return createRequire(import.meta.url)(`uWebSockets.js/binaries/${file}`) as Uws
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    return code === 'MODULE_NOT_FOUND' ? `it has no ${file}` : message
-  }
-}
 
 /** One uWebSockets App per address. */
 export class UwsListener implements Listener {

@@ -3,9 +3,10 @@ import { formatAddress, parseAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { defaultDoorLimits } from './admission.js'
 import type { DoorLimits } from './admission.js'
-import { UwsListener, loadUws } from './ws-network-uws.js'
+import { UwsListener } from './ws-network-uws.js'
 import { WsListener } from './ws-network-node.js'
-import { DialledSocket } from './ws-network-dialled.js'
+import { DialNetwork } from './ws-network-dial.js'
+import { fallbackAdvice, socketLibrary } from './ws-network-library.js'
 import { probe } from './ws-network-probe.js'
 
 const listenAttemptsMax = 5
@@ -27,13 +28,14 @@ class WsNetwork implements WsNetworkHandle {
   readonly #env: Env
   readonly #limits: DoorLimits
   readonly #listeners = new Set<UwsListener | WsListener>()
-  readonly #dialled = new Set<DialledSocket>()
+  readonly #outgoing: DialNetwork
   #isClosed = false
 
   /** The Env may still be under construction: it is only kept here. */
   constructor(env: Env, limits: DoorLimits) {
     this.#env = env
     this.#limits = limits
+    this.#outgoing = new DialNetwork(env)
   }
 
   async listen(address: string, accept: (connection: Connection) => ConnectionHandler): Promise<Listener> {
@@ -54,15 +56,15 @@ class WsNetwork implements WsNetworkHandle {
 
   #listenerAt(place: HostAndPort, accept: (connection: Connection) => ConnectionHandler): UwsListener | WsListener {
     const { sockets } = this.#limits
-    const uws = sockets === 'ws' ? 'it was chosen' : loadUws()
-    if (typeof uws === 'string' && sockets === 'uwebsockets') {
-      throw new Error(`cannot listen on ${formatAddress(place)}: uWebSockets.js cannot be loaded (${uws}); sockets = "ws" does without`)
+    const { library, reason, uws } = socketLibrary(sockets)
+    if (uws === undefined && sockets === 'uwebsockets') {
+      throw new Error(`cannot listen on ${formatAddress(place)}: ${reason}; sockets = "ws" does without`)
     }
-    const why = sockets !== 'auto' ? 'chosen' : typeof uws === 'string' ? `uWebSockets.js cannot be loaded: ${uws}` : 'it can be loaded'
-    const spoken = typeof uws === 'string' ? 'ws' : 'uWebSockets.js'
-    this.#env.log('info', 'transport.sockets', { address: formatAddress(place), sockets: spoken, why })
+    const fields = { address: formatAddress(place), sockets: library, why: reason }
+    if (uws === undefined && sockets === 'auto') this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice })
+    else this.#env.log('info', 'transport.sockets', fields)
     const onGone = (): void => { this.#listeners.delete(listener) }
-    const listener = typeof uws === 'string' ? new WsListener(this.#env, this.#limits, place, accept, onGone)
+    const listener = uws === undefined ? new WsListener(this.#env, this.#limits, place, accept, onGone)
       : new UwsListener(this.#env, uws, this.#limits, place, accept, onGone)
     return listener
   }
@@ -75,20 +77,11 @@ class WsNetwork implements WsNetworkHandle {
     return sum
   }
 
-  dial(address: string, handler: ConnectionHandler): Connection {
-    const place = this.#isClosed ? undefined : parseAddress(address)
-    const socket = new DialledSocket(this.#env, address, handler, () => { this.#dialled.delete(socket) })
-    if (place === undefined) socket.refuse(this.#isClosed ? 'the network is closed' : `not an address: ${address}`)
-    else {
-      this.#dialled.add(socket)
-      socket.dial(place)
-    }
-    return socket
-  }
+  dial(address: string, handler: ConnectionHandler): Connection { return this.#outgoing.dial(address, handler) }
 
   close(): void {
     this.#isClosed = true
     for (const listener of this.#listeners) listener.close()
-    for (const socket of this.#dialled) socket.terminate()
+    this.#outgoing.close()
   }
 }

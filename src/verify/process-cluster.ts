@@ -1,13 +1,13 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { addonPath } from '#first-use'
+import { programPath } from '#package'
 import { hostOf } from '../server/advertise.js'
 import { freePorts } from './free-ports.js'
 import type { Hosts } from './hosts.js'
 import { Relays } from './relays.js'
 
-const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 
 export interface NodeProcess {
   readonly kind: 'pd' | 'store'
@@ -108,7 +108,10 @@ export class ProcessCluster {
       return node('store', index, at, [...door, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),
         ...(options.flags ?? [])])
     }))
-    return new ProcessCluster(options.folder, members, stores, options.environment ?? {}, options.program ?? program, relays, options.hosts)
+    // Compiled here if need be, where the progress is visible and no start-up deadline is running.
+    addonPath()
+    const program = options.program ?? programPath
+    return new ProcessCluster(options.folder, members, stores, options.environment ?? {}, program, relays, options.hosts)
   }
 
   /** The first member of PD. */

@@ -1,4 +1,5 @@
 import type { Env, LogFields, LogLevel } from '../../src/common/env.js'
+import { bootClock } from '../../src/server/boot-clock.js'
 import { RealEnv } from '../../src/server/real-env.js'
 import { defaultDoorLimits } from '../../src/transport/admission.js'
 import type { DoorLimits } from '../../src/transport/admission.js'
@@ -27,6 +28,7 @@ export function realNode(name: string, limits: DoorLimits = { ...defaultDoorLimi
   const log: LogLine[] = []
   let network: WsNetworkHandle | undefined
   const env = new RealEnv({
+    clock: bootClock(),
     name, log: (node, level, event, fields) => { log.push({ level, event, fields }) },
     network: of => network = createWsNetwork(of, limits),
   })

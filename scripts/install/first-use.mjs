@@ -1,0 +1,83 @@
+// @ts-check
+// Finds the addon and the transpiled code, and builds whichever npm left unbuilt. Everything here is synchronous, because it runs while
+// modules load and `require('karst')` rules out top-level await. TypeScript code imports it as `#first-use`.
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { findCached } from './cache.mjs'
+import { addonSources, filesBelow, hashOf } from './files.mjs'
+import { entryPoints, isCheckout, manifest, packageRoot } from './package-root.mjs'
+import { SetupError } from './setup-error.mjs'
+import { rocksdbLibraries } from './system-packages.mjs'
+
+export { SetupError }
+
+const require = createRequire(import.meta.url)
+
+/** The addon uses only Node-API, so one build serves every Node version. Another RocksDB version needs its own. */
+const addonName = () =>
+  `karst-${manifest.version}-${hashOf(addonSources(), process.platform, process.arch, ...rocksdbLibraries()).substring(0, 16)}.node`
+
+/** The transpiled copy links to this installation's dependencies, so the installation's path is part of its name. */
+const copyName = () =>
+  `karst-${manifest.version}-${hashOf(['package.json', ...['src', 'bench', 'native', 'scripts'].flatMap(filesBelow)], packageRoot).substring(0, 16)}`
+
+/**
+ * Runs a script in a child process that reports progress on standard error and its failure on standard output.
+ * @param {string} script  relative to this file
+ * @param {...string} args
+ */
+function runBuilder(script, ...args) {
+  const { status, signal, error, stdout } = spawnSync(process.execPath, [fileURLToPath(new URL(script, import.meta.url)), ...args],
+    { stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8', maxBuffer: 64 << 20, env: { ...process.env, NODE_OPTIONS: '' } })
+  if (status !== 0) throw new SetupError(stdout?.trim() || `the set-up did not finish (${error?.message ?? signal ?? `exit ${status}`})`)
+  return stdout.trim()
+}
+
+/** The path of karst.node, compiled now if there is none. KARST_ADDON names another build. @throws SetupError */
+export function addonPath() {
+  const checkoutBuild = join(packageRoot, 'build/Release/karst.node')
+  const given = process.env['KARST_ADDON'] || (existsSync(checkoutBuild) && checkoutBuild)
+  if (given) return given
+  const name = addonName()
+  return findCached(name) ?? runBuilder('build-cached.mjs', 'addon', name)
+}
+
+/** @returns {unknown} the addon's exports @throws SetupError */
+export function loadAddon() {
+  const path = addonPath()
+  try {
+    return require(path)
+  } catch (error) {
+    const reason = /** @type {Error} */ (error).message.split('\n')[0]
+    const advice = process.env['KARST_ADDON'] ? 'Correct or unset KARST_ADDON' : 'Remove the file and run `karst setup`'
+    throw new SetupError(`the storage addon ${path} cannot be loaded: ${reason}. ${advice}`, { cause: error })
+  }
+}
+
+/**
+ * The path of an entry module. Only a bare clone, or a git URL installed with `--ignore-scripts`, has to be transpiled first.
+ * @param {keyof typeof entryPoints} entry
+ * @throws SetupError
+ */
+export function entryPath(entry) {
+  const path = `dist/${entryPoints[entry]}.js`
+  if (existsSync(join(packageRoot, path))) return join(packageRoot, path)
+  if (isCheckout()) {
+    runBuilder('../bootstrap.mjs', '--first-use')
+    return join(packageRoot, path)
+  }
+  const name = copyName()
+  return join(findCached(name) ?? runBuilder('build-cached.mjs', 'typescript', name), path)
+}
+
+/** @param {keyof typeof entryPoints} entry @throws SetupError */
+export function requireEntry(entry) {
+  if (!process.features.require_module) {
+    throw new SetupError(`karst was installed without its build step, which Node ${process.versions.node} cannot make up for. `
+      + 'Use Node 20.19, 22.12 or newer, or install a tarball made by `npm pack`')
+  }
+  return require(entryPath(entry))
+}

@@ -1,0 +1,39 @@
+// @ts-check
+// Finding the system packages that the addon is compiled with.
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { join } from 'node:path'
+
+/** @param {string} variable */
+const foldersIn = variable => (process.env[variable] ?? '').split(':').filter(folder => folder !== '')
+
+/** @param {string} name */
+export const hasCommand = name => foldersIn('PATH').some(folder => existsSync(join(folder, name)))
+
+/** The path of RocksDB's version.h, if the headers are installed. */
+export const rocksdbHeader = () => [...foldersIn('CPATH'), ...foldersIn('CPLUS_INCLUDE_PATH'), '/usr/local/include', '/usr/include']
+  .map(folder => join(folder, 'rocksdb/version.h')).find(existsSync)
+
+/** Real paths of the installed RocksDB shared libraries. They stay the same when only the development package is removed. */
+export function rocksdbLibraries() {
+  const folders = ['/usr/local/lib', '/usr/lib', `/usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`, '/usr/lib64']
+  const paths = folders.filter(existsSync)
+    .flatMap(folder => readdirSync(folder).filter(name => name.startsWith('librocksdb.so')).map(name => join(folder, name)))
+  return [...new Set(paths.filter(existsSync).map(path => realpathSync(path)))].sort()
+}
+
+/** Debian names of the packages that are required and not installed. */
+export function missingBuildPackages() {
+  const isPresent = {
+    'librocksdb-dev': rocksdbHeader() !== undefined, 'g++': Boolean(process.env['CXX']) || hasCommand('g++'),
+    make: hasCommand('make'), python3: hasCommand('python3'),
+  }
+  return Object.entries(isPresent).filter(([, present]) => !present).map(([name]) => name)
+}
+
+/** @param {readonly string[]} missing  Debian names */
+export function installCommand(missing) {
+  /** @type {Record<string, string>} */
+  const fedoraNames = { 'librocksdb-dev': 'rocksdb-devel', 'g++': 'gcc-c++' }
+  return !hasCommand('apt-get') && hasCommand('dnf') ? `dnf install -y ${missing.map(name => fedoraNames[name] ?? name).join(' ')}`
+    : `apt-get update && apt-get install -y ${missing.join(' ')}`
+}

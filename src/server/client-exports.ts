@@ -1,0 +1,31 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+/** The public client API: part of `karst`, and all of `karst-client`. Nothing reachable from here may load the server or the addon. */
+export { clientMetrics, connect } from './connection.js'
+export type { ConnectOptions } from './connection.js'
+export type { KarstClient } from '../client/client.js'
+export type { CasOptions, PutOptions, PutPair, RawClient, ReadOptions, ScanOptions, Swap, WriteOptions } from '../client/raw-client.js'
+export type { Bytes, KeyRangeInput, Priority, RawKey, RawKeyInput, ReadFrom, TxnKey, TxnKeyInput } from '../client/arguments.js'
+export type { Explained, ExplainOption } from '../client/explain.js'
+export type { Waterfall } from '../common/request-trace.js'
+export { rawKeys, txnKeys } from '../client/typed-keys.js'
+export type { TypedKeys } from '../client/typed-keys.js'
+export { bigInteger, boolean, bytes, double, integer, text } from '../client/key-elements.js'
+export type { KeyElement } from '../client/key-elements.js'
+export {
+  AbortedError, ClosedError, ClusterMismatchError, InvalidArgumentError, KarstError, LimitExceededError, PartialWriteError,
+  PdUnreachableError, PermissionDeniedError, RefusedError, TimeoutError, TooOldError, UndeterminedError, UnsupportedError,
+} from '../client/errors.js'
+export type { KarstErrorCode } from '../client/errors.js'
+export {
+  CommitUndeterminedError, DeadlockError, KeyExistsError, LockTimeoutError, RetryableTxnError, TxnEndedError, TxnLostError,
+  WriteConflictError,
+} from '../client/txn/errors.js'
+export type { DeadlockEdge, TxnTicket } from '../client/txn/errors.js'
+export type { LargeTransaction, LargeTxnOptions } from '../client/txn/large-transaction.js'
+export type { TxnScan, TxnScanOptions } from '../client/txn/scan.js'
+export type { Snapshot, SnapshotOptions } from '../client/txn/snapshot.js'
+export type { LockOptions, Transaction, TxnOptions } from '../client/txn/transaction.js'
+export type { Watch, WatchOptions } from '../client/txn/watch.js'
+export type { Change } from '../client/txn/watch-feed.js'
+export type { TransactOptions, TxnFate } from '../client/txn/txn-client.js'
+export { limits } from '../common/limits.js'
