@@ -13,6 +13,8 @@ import type { ClusterSecret } from '../transport/handshake.js'
 import { whoAnswers } from '../transport/knock.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import type { RpcServer } from '../transport/rpc-server.js'
+import { socketLibraryStatus } from '../transport/ws-network-library.js'
+import type { SocketLibraryStatus } from '../transport/ws-network-library.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { hostOf, portOf } from './advertise.js'
@@ -100,6 +102,7 @@ export class PdProcess implements PdFace {
 
   get memberId(): number { return this.#assembly.memberId }
   get name(): string { return this.#options.settings.name }
+  get sockets(): SocketLibraryStatus { return socketLibraryStatus(this.#options.settings.connections.sockets) }
   get state(): NodeState { return this.#state }
   /** Latencies by kind of request, `Tso` among them. */
   get timings(): PdAssembly['timings'] { return this.#assembly.timings }
