@@ -10,6 +10,7 @@ import type { PdClient } from '../pd/api.js'
 import { rawExpiring } from '../rawkv/codec.js'
 import { rawEvaluator } from '../rawkv/evaluator.js'
 import type { StoreApi, StoreConfig, StoreDependencies } from '../store/api.js'
+import { flushFirstRegion } from '../store/recovery.js'
 import { createStore } from '../store/store.js'
 import type { RaftLinks, RpcHandlers } from '../transport/api.js'
 import { Bearers } from '../transport/bearers.js'
@@ -133,7 +134,10 @@ export class StoreAssembly {
     this.#closers.add(() => { directory.close() })
     const store = this.#create(identity.storeId, incarnation, pd, directory)
     if (firstRegion !== undefined) {
-      if (!isWritten(raftLog, firstRegion.regionId)) store.bootstrapRegion(firstRegion)
+      if (!isWritten(raftLog, firstRegion.regionId)) {
+        await new Promise<void>(resolve => { flushFirstRegion(this.#place.engine, firstRegion, resolve) })
+        store.bootstrapRegion(firstRegion)
+      }
       env.failpoint('join.after-first-region')
     }
     store.start()

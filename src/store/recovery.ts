@@ -6,7 +6,7 @@ import type { LogIndex, PeerId, RegionId } from '../common/ids.js'
 import { peerOnStore } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import { Cf, LogStateKind } from '../engine/api.js'
-import type { LogBatch, RaftLog } from '../engine/api.js'
+import type { Engine, LogBatch, RaftLog } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
 import type { Entry, HardState } from '../raft/types.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from './applier.js'
@@ -55,6 +55,21 @@ export function birthHardState(log: RaftLog, batch: LogBatch, region: Region, se
   return hardState
 }
 
+/**
+ * Makes the state of a cluster's first region durable in the engine; call it before `writeFirstRegion`. The log describes that region
+ * only until a tombstone or a snapshot replaces its record, and recovery needs the description to replay the region's splits.
+ */
+export function flushFirstRegion(engine: Engine, region: Region, done: () => void): void {
+  writeInitialState(engine, region)
+  engine.flush(done)
+}
+
+function writeInitialState(engine: Engine, region: Region): void {
+  const writer = new BatchWriter()
+  writeNewRegion(writer, region)
+  engine.write(writer.finish())
+}
+
 /** The first region of a cluster. @throws Error when it has no peer here */
 export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Region): void {
   const self = peerOnStore(region, deps.storeId)
@@ -63,9 +78,7 @@ export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Reg
   birthHardState(log, batch, region, self.peerId)
   batch.state(region.regionId, LogStateKind.Region, encodeLogRecord({ state: 'initial', peerId: self.peerId, region }))
   log.append(batch, true, () => {})
-  const writer = new BatchWriter()
-  writeNewRegion(writer, region)
-  engine.write(writer.finish())
+  writeInitialState(engine, region)
 }
 
 /**
@@ -218,9 +231,7 @@ export class Recovery {
 
   /** The first region of the cluster, which the engine had not flushed yet. */
   #refound(id: RegionId, region: Region): void {
-    const writer = new BatchWriter()
-    writeNewRegion(writer, region)
-    this.#shared.engine.write(writer.finish())
+    writeInitialState(this.#shared.engine, region)
     this.#states.set(id, visibleState(region, initialApplied.index, initialApplied.term))
   }
 
