@@ -76,7 +76,8 @@ export class Greetings {
       // It is there, and starts or is of an older version.
       if (!answer.result.ok) return
       const { memberId, members, isRemoved } = answer.result.value
-      if (memberId !== id) return directory.failed(id, url)
+      // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
+      if (memberId !== id) directory.failed(id, url)
       if (members.some(member => member.isLeader)) directory.listed(members)
       if (isRemoved) this.removedAtMs ??= this.#nowMs
     })

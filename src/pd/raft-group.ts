@@ -373,6 +373,8 @@ export class RaftGroup {
   }
 
   #send(message: Message): void {
+    // A proposal is forwarded once. A second hop would carry another member's id, and the receiver would close the link over it.
+    if (message.from !== this.#node.id) return
     if (message.type === MessageType.Snapshot) this.#snapshotTicks.set(message.to, snapshotTicksMax)
     this.#deps.links.send(storeId(message.to), {
       regionId: pdRegionId, epoch: noEpoch, from: memberRef(this.#deps.memberId), to: memberRef(message.to), message,

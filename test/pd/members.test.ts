@@ -71,6 +71,30 @@ t.test('a member that is removed before raft has reached it ends, also when the 
   t.equal(c.ended.splice(0).filter(text => text.includes('was removed from PD')).length, 2)
 }))
 
+t.test('a member that is removed while it is down exits, also when only a new member listens at the addresses that it knows', t =>
+  play(t, { members: 1, stores: 0 }, async c => {
+    const join = async (name: string): Promise<void> => {
+      await c.startMember(name)
+      await votes(c, name)
+    }
+    await join('pd-2')
+    await join('pd-3')
+    const removed = c.memberId('pd-3')
+    c.kill('pd-3')
+    await c.pd.removeMember(removed)
+    await join('pd-4')
+    for (const name of ['pd-1', 'pd-2']) {
+      await c.pd.removeMember(c.memberId(name))
+      await c.until(`${name} exits`, () => !c.members.has(name))
+    }
+    c.ended.splice(0)
+    c.machine('pd-2').disk.wipe()
+    await join('pd-2')
+    await c.startMember('pd-3')
+    await c.sleep(30_000)
+    t.match(c.ended.splice(0), [/was removed from PD/])
+  }))
+
 t.test('a member that never starts is listed as such and does not count', t => play(t, { members: 3, stores: 0 }, async c => {
   const ghost = await c.pd.addMember('ghost')
   t.equal(await c.pd.addMember('ghost'), ghost)
