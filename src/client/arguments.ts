@@ -2,6 +2,7 @@ import type { ByteSlab } from '../common/byte-slab.js'
 import { copyBytes, equalBytes, prefixEnd, utf8 } from '../common/bytes.js'
 import type { Labels } from '../common/labels.js'
 import { limits } from '../common/limits.js'
+import { encodedLength } from '../common/memcomparable.js'
 import { PackedKeys, keyHeaderBytes, writeKeyLength } from '../common/packed-keys.js'
 import { keyspaceBounds, wireKey, wireKeyOfText, wirePrefixBytes, writeWirePrefix } from '../rawkv/codec.js'
 import { boundBytesMax, ttlSecondsMax } from '../rawkv/limits.js'
@@ -159,6 +160,8 @@ function prefixEndOf(start: Uint8Array, wholeEnd: Uint8Array): Uint8Array {
 /** A list, and really one: a text has a length and parts too. */
 export function checkList(list: readonly unknown[], what: string): void {
   if (!Array.isArray(list)) throw new InvalidArgumentError(`${what} are an array, not ${told(list)}`)
+  // `map` would skip the holes of a sparse array.
+  if (list.includes(undefined)) throw new InvalidArgumentError(`${what} contain undefined or a hole: remove it`)
 }
 
 export function checkTtl(ttlSeconds: number): void {
@@ -216,9 +219,12 @@ export function checkOptions(options: object | undefined): void {
   throw new InvalidArgumentError(`options are an object, not ${told(options)}`)
 }
 
-/** What certainly does not fit: a wire key and its value. The server counts a few more bytes a record; it has the last word. */
-export function checkEntry(key: Uint8Array, valueBytes: number): void {
-  const bytes = key.length + valueBytes
+/** What a raw write's record holds besides its key and values (rawkv/records.ts). test/client/limits.test.ts compares it with a store. */
+const rawRecordBytes = { put: 13, putWithTtl: 16, compareAndSwap: 21 } as const
+
+/** Applies the store's limit on a raft entry to one raw write, so that a batch fails before any of it is sent. */
+export function checkEntry(key: Uint8Array, valueBytes: number, kind: keyof typeof rawRecordBytes): void {
+  const bytes = rawRecordBytes[kind] + encodedLength(key.length) + valueBytes
   if (bytes <= limits.entryBytesMax) return
   throw new LimitExceededError('entryBytesMax', bytes, limits.entryBytesMax, key.subarray(wirePrefixBytes))
 }

@@ -1,5 +1,6 @@
 import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/bytes.js'
+import type { LimitName } from '../common/limits.js'
 import { regionContains } from '../common/region.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import type { RequestContext, RpcName, Requests, Responses } from '../wire/messages.js'
@@ -153,8 +154,9 @@ export class Batch<N extends RpcName> {
     }
     if (isTooLarge(outcome.error) && part.length > 1) {
       const middle = part.length >>> 1
-      await Promise.all([part.slice(0, middle), part.slice(middle)].map(half => this.#send({ part: half, first, last })))
-      return
+      // One half after the other: each response may be as large as a frame.
+      await this.#send({ part: part.slice(0, middle), first, last })
+      return this.#send({ part: part.slice(middle), first, last })
     }
     this.#fail(part, outcome.error)
   }
@@ -174,6 +176,6 @@ export class Batch<N extends RpcName> {
   }
 }
 
-/** Values too large to come back together come back apart. */
-const isTooLarge = (error: KarstError): boolean =>
-  error instanceof LimitExceededError && error.limit === 'responseBytesMax'
+/** The size of a response, or of the locks that a request writes, is not known in advance. Fewer keys make either smaller. */
+const sizeLimits: ReadonlySet<string> = new Set<LimitName>(['responseBytesMax', 'frameBytesMax', 'entryBytesMax'])
+const isTooLarge = (error: KarstError): boolean => error instanceof LimitExceededError && sizeLimits.has(error.limit)

@@ -83,9 +83,9 @@ export class KarstClient {
   beginLarge(options?: LargeTxnOptions): LargeTransaction { return this.#txn.beginLarge(options) }
 
   /**
-   * Runs `body` in a transaction and commits it. When that is refused, but may succeed on a new snapshot, `body` runs again from its
-   * beginning: it should do nothing that must not happen twice. Whatever it throws rolls back. An open outcome
-   * (CommitUndeterminedError) is never run again.
+   * Runs `body` in a transaction and commits it. After a retryable error `body` runs again from the start, so it must be safe to
+   * repeat. An exception from `body` rolls back. A commit with an unknown outcome (CommitUndeterminedError) is never retried.
+   * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself.
    */
   transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T> {
     return this.#txn.transact(body, options)
@@ -119,8 +119,8 @@ export class KarstClient {
   warmUp(): Promise<void> { return this.#pool.refresh() }
 
   /**
-   * Requests under way end in ClosedError, or UndeterminedError for writes that were sent. Where transactions have locks, these are
-   * given back first, which takes a second at most. Idempotent.
+   * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
+   * with ClosedError, or UndeterminedError for writes that were sent. Idempotent.
    */
   close(): void {
     if (this.#isClosed) return

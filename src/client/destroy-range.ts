@@ -1,28 +1,60 @@
 import { ignore } from '../common/assert.js'
 import { compareBytes } from '../common/bytes.js'
+import { limits } from '../common/limits.js'
 import type { PdClient } from '../pd/api.js'
-import { TimeoutError } from './errors.js'
+import { wirePrefixBytes } from '../rawkv/codec.js'
+import { checkOptions, toBytes } from './arguments.js'
+import { LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
+import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './router.js'
 
 /** Engine keys, as region boundaries are; an empty end is none. */
 export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
 
+interface Progress {
+  readonly timeoutMs: number
+  readonly deadlineMs: number
+  /** Regions emptied so far. */
+  regions: number
+}
+
 /** Requests under way. Each is a write that costs its store little: those of one turn share a sync. */
 const regionsAtOnceMax = 32
 
-/** What is gone stays gone when a region fails. @param timeoutMs  of all together. Rejects with KarstError. */
-export async function destroyRange(router: Router, pd: PdClient, range: EngineRange, timeoutMs: number): Promise<void> {
-  const deadlineMs = router.nowMs + timeoutMs
-  const cuts = await boundariesIn(pd, range).catch((error: unknown) => {
-    ignore(error, 'then one region is asked after the other')
-    return []
-  })
+/** The longest engine key that a store accepts as a bound. */
+const boundBytesMax = Math.ceil((limits.keyBytesMax + wirePrefixBytes) / 8 + 1) * 9
+
+function toBound(bound: Uint8Array, what: string): Uint8Array {
+  const bytes = toBytes(bound, what)
+  if (bytes.length > boundBytesMax) throw new LimitExceededError('keyBytesMax', bytes.length, boundBytesMax, bytes)
+  return bytes
+}
+
+/**
+ * Rejects with PartialWriteError if only some regions were emptied. Nothing is sent after it has rejected.
+ * @param timeoutMs  for the whole call
+ */
+export async function destroyRange(router: Router, pd: PdClient, given: EngineRange, timeoutMs: number): Promise<void> {
+  checkOptions(given)
+  const range = { start: toBound(given.start, 'a start'), end: toBound(given.end, 'an end') }
+  const progress: Progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 }
+  const cuts = await router.orTimeout(boundariesIn(pd, range), timeoutMs / 2).catch((error: unknown) => {
+    ignore(error, 'without boundaries the regions are emptied one after the other')
+  }) ?? []
   const parts = [range.start, ...cuts].map((start, at) => ({ start, end: cuts[at] ?? range.end })).values()
+  const failures: KarstError[] = []
   const next = async (): Promise<void> => {
-    for (const part of parts) await destroyPart(router, part, { timeoutMs, deadlineMs })
+    for (const part of parts) {
+      const failure = await destroyPart(router, part, progress)
+      if (failure !== undefined) failures.push(failure)
+    }
   }
   await Promise.all(Array.from({ length: Math.min(regionsAtOnceMax, cuts.length + 1) }, next))
+  const failure = failures.find(error => error.isUndetermined) ?? failures[0]
+  if (failure === undefined) return
+  if (failure.isUndetermined || progress.regions === 0) throw failure
+  throw new PartialWriteError(progress.regions, failures.length, 'regions', { cause: failure })
 }
 
 /** Where regions begin inside of it, as PD knows them. */
@@ -37,18 +69,18 @@ async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<
   }
 }
 
-/** Mostly one region; it may have been cut since. */
-async function destroyPart(
-  router: Router, { start, end }: EngineRange, { timeoutMs, deadlineMs }: { readonly timeoutMs: number; readonly deadlineMs: number },
-): Promise<void> {
+/** A part is one region, unless that was split meanwhile. @returns the failure, if any */
+async function destroyPart(router: Router, { start, end }: EngineRange, progress: Progress): Promise<KarstError | undefined> {
   for (let from = start; end.length === 0 || compareBytes(from, end) < 0;) {
-    const leftMs = Math.ceil(deadlineMs - router.nowMs)
-    if (leftMs <= 0) throw new TimeoutError(timeoutMs, 'more regions to go')
+    const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)
+    if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'more regions to go')
     const at = from
     const outcome = await router.call('KvDeleteRange', { key: at, isBefore: false }, context => ({ context, start: at, end }),
       { kind: 'idempotentWrite', timeoutMs: leftMs, signal: undefined })
-    if (outcome.kind !== 'done') throw outcomeError(outcome)
+    if (outcome.kind !== 'done') return outcomeError(outcome)
+    progress.regions++
     from = outcome.route.region.endKey
-    if (from.length === 0) return
+    if (from.length === 0) break
   }
+  return undefined
 }

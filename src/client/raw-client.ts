@@ -223,7 +223,7 @@ export class RawClient {
       const before = expected === undefined ? undefined : toBytes(expected, 'an expected value')
       const after = value === undefined ? undefined : toBytes(value, 'a value')
       const bytes = (before?.length ?? 0) + (after?.length ?? 0)
-      checkEntry(wire, bytes)
+      checkEntry(wire, bytes, 'compareAndSwap')
       checkOptions(options)
       const ttlSeconds = options?.ttlSeconds ?? 0
       checkTtl(ttlSeconds)
@@ -263,7 +263,7 @@ export class RawClient {
   }
 
   #checked(key: Uint8Array, value: Uint8Array, ttlSeconds = 0): number {
-    checkEntry(key, value.length)
+    checkEntry(key, value.length, ttlSeconds === 0 ? 'put' : 'putWithTtl')
     checkTtl(ttlSeconds)
     return ttlSeconds
   }

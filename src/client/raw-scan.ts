@@ -101,9 +101,11 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
   async #down(): Promise<Row[]> {
     for (;;) {
       const key = this.#behind
+      const deadlineMs = this.#router.nowMs + this.#settings.timeoutMs
       const { region } = await this.#router.locate({ key, isBefore: true }, this.#settings)
       if (compareBytes(engineKeyOf(lower(this.#start, this.#end, region.startKey)), key) < 0) {
-        return await this.#page({ key, isBefore: true }, route => lower(this.#start, this.#end, route.region.startKey))
+        const settings = { ...this.#settings, timeoutMs: Math.max(1, Math.ceil(deadlineMs - this.#router.nowMs)) }
+        return await this.#page({ key, isBefore: true }, route => lower(this.#start, this.#end, route.region.startKey), settings)
       }
       if (compareBytes(region.startKey, engineKeyOf(this.#start)) <= 0) {
         this.#end = this.#start
@@ -113,11 +115,11 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
     }
   }
 
-  async #page(place: Place, startIn: (route: Route) => Uint8Array): Promise<Row[]> {
+  async #page(place: Place, startIn: (route: Route) => Uint8Array, settings = this.#settings): Promise<Row[]> {
     const { keysOnly, isReverse, pageRows } = this.#shape
     const rowsMax = Math.min(this.#left, pageRows)
     const outcome = await this.#router.call('RawScan', place, (context, route) =>
-      ({ context, start: startIn(route), end: this.#end, rowsMax, keysOnly, reverse: isReverse }), this.#settings)
+      ({ context, start: startIn(route), end: this.#end, rowsMax, keysOnly, reverse: isReverse }), settings)
     if (outcome.kind === 'done') return this.#take(outcome.value, outcome.route)
     throw outcomeError(outcome)
   }
@@ -155,11 +157,15 @@ export async function allRows(pages: AsyncIterable<Row[]>): Promise<Row[]> {
 /** One promise a row, where an async generator would make several. */
 export class RowIterator implements AsyncIterableIterator<Row> {
   readonly #pages: AsyncGenerator<Row[], void, undefined>
+  readonly #onRow: (() => void) | undefined
   #rows: readonly Row[] = []
   #at = 0
   #turning: Promise<boolean> | undefined
 
-  constructor(pages: AsyncGenerator<Row[], void, undefined>) { this.#pages = pages }
+  constructor(pages: AsyncGenerator<Row[], void, undefined>, onRow?: () => void) {
+    this.#pages = pages
+    this.#onRow = onRow
+  }
 
   [Symbol.asyncIterator](): this { return this }
 
@@ -167,6 +173,7 @@ export class RowIterator implements AsyncIterableIterator<Row> {
     const row = this.#rows[this.#at]
     if (row === undefined) return this.#nextPage()
     this.#at++
+    this.#onRow?.()
     return Promise.resolve({ done: false, value: row })
   }
 

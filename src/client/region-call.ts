@@ -100,6 +100,7 @@ export class RegionCall<N extends RpcName> {
   #timer: Timer | undefined
   #pause: Timer | undefined
   #onAbort: (() => void) | undefined
+  #onClose: (() => void) | undefined
 
   constructor(
     parts: CallParts, name: N, place: Place, build: Build<N>, settings: CallSettings,
@@ -260,6 +261,7 @@ export class RegionCall<N extends RpcName> {
   }
 
   #wait(kind: BackoffKind, reason: string, leastMs = 0): void {
+    if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
     this.#obstacle = reason
     this.#backoff ??= new Backoff(this.#parts.env.random, this.#parts.retries)
     const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()
@@ -280,6 +282,8 @@ export class RegionCall<N extends RpcName> {
     this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
       if (!this.#isSent && !this.#isFinished) this.#expire()
     })
+    this.#onClose = () => { if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError()) }
+    this.#parts.pool.onClose.add(this.#onClose)
     const { signal } = this.#settings
     if (signal === undefined) return
     this.#onAbort = () => { if (!this.#isSent && !this.#isFinished) this.#abort() }
@@ -304,6 +308,7 @@ export class RegionCall<N extends RpcName> {
     this.#isFinished = true
     this.#timer?.cancel()
     this.#pause?.cancel()
+    if (this.#onClose) this.#parts.pool.onClose.delete(this.#onClose)
     if (this.#onAbort) this.#parts.aborts.remove(this.#settings.signal!, this.#onAbort)
     this.#done(outcome)
   }

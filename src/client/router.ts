@@ -1,4 +1,4 @@
-import type { Env } from '../common/env.js'
+import type { Env, Timer } from '../common/env.js'
 import type { Labels } from '../common/labels.js'
 import type { PdClient } from '../pd/api.js'
 import type { AbortWatch } from '../transport/abort-watch.js'
@@ -93,16 +93,27 @@ export class Router {
     })
   }
 
-  /** Ends with the signal, too; the next look-up says so. */
+  /** Ends early when the signal aborts or the client is closed. The caller's next step reports that. */
   sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    const { env, aborts, pool } = this.#parts
+    if (pool.isClosed) return Promise.reject(new ClosedError())
     return new Promise(resolve => {
       const end = (): void => {
         timer.cancel()
-        if (signal !== undefined) this.#parts.aborts.remove(signal, end)
+        pool.onClose.delete(end)
+        if (signal !== undefined) aborts.remove(signal, end)
         resolve()
       }
-      const timer = this.#parts.env.setTimer(ms, end)
-      if (signal !== undefined) this.#parts.aborts.add(signal, end)
+      const timer = env.setTimer(signal?.aborted === true ? 0 : ms, end)
+      pool.onClose.add(end)
+      if (signal !== undefined) aborts.add(signal, end)
     })
+  }
+
+  /** @returns undefined if `work` has not resolved within `timeoutMs` */
+  async orTimeout<T>(work: Promise<T>, timeoutMs: number): Promise<T | undefined> {
+    let timer: Timer | undefined
+    const expired = new Promise<undefined>(resolve => { timer = this.#parts.env.setTimer(timeoutMs, () => { resolve(undefined) }) })
+    return await Promise.race([work, expired]).finally(() => { timer?.cancel() })
   }
 }

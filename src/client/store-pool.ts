@@ -49,6 +49,8 @@ export class StorePool {
   #refresh: Promise<void> | undefined
   #refreshedAtMs = -Infinity
   #isClosed = false
+  /** Callbacks of whatever waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
+  readonly onClose = new Set<() => void>()
 
   constructor(options: StorePoolOptions) { this.#options = options }
 
@@ -145,6 +147,7 @@ export class StorePool {
     this.#isClosed = true
     for (const link of this.#links.values()) link.channel.close()
     this.#links.clear()
+    for (const wake of [...this.onClose]) wake()
   }
 
   #open({ storeId, address }: StoreMeta): RpcChannel {

@@ -1,26 +1,60 @@
 import { ignore } from '../../common/assert.js'
 
+interface Hold { readonly onClose: (() => void) | undefined }
+
 /**
- * Work that nobody waits for: commits of secondary keys, locks of the dead. What fails is done by whoever meets the lock next.
+ * The work that `client.close()` waits for: background tasks (commits of secondary keys, lock resolution, rollbacks) and operations
+ * that are taking locks. If a task fails, the next client that meets the lock resolves it.
  */
 export class Background {
   readonly #tasksMax: number
-  readonly #running = new Set<Promise<void>>()
+  readonly #holds = new Set<Hold>()
+  #tasks = 0
+  #onIdle: (() => void)[] = []
 
   constructor(tasksMax = 1_024) { this.#tasksMax = tasksMax }
 
-  get isIdle(): boolean { return this.#running.size === 0 }
-  /** Whoever brings more waits for it. */
-  get isFull(): boolean { return this.#running.size > this.#tasksMax }
+  get isIdle(): boolean { return this.#tasks === 0 && this.#holds.size === 0 }
+  /** A caller that adds a task now should wait for it. */
+  get isFull(): boolean { return this.#tasks > this.#tasksMax }
 
-  /** @returns when it is over; never rejects */
+  /** @returns when the task has ended; never rejects */
   run(task: () => Promise<unknown>): Promise<void> {
-    const running = task().then(() => undefined, (error: unknown) => { ignore(error, 'whoever meets the lock next resolves it') })
-      .then(() => { this.#running.delete(running) })
-    this.#running.add(running)
-    return running
+    const end = (): void => {
+      this.#tasks--
+      this.#notify()
+    }
+    const running = task()
+    this.#tasks++
+    return running.then(end, (error: unknown) => {
+      ignore(error, 'the next client that meets the lock resolves it')
+      end()
+    })
   }
 
-  /** All that is under way now is over. */
-  async drained(): Promise<void> { await Promise.all(this.#running) }
+  /**
+   * Runs a foreground operation that may leave locks. It must start its own cleanup before it settles.
+   * @param onClose  interrupts the operation when the client is closed
+   */
+  async hold<T>(operation: () => Promise<T>, onClose?: () => void): Promise<T> {
+    const hold = { onClose }
+    this.#holds.add(hold)
+    try {
+      return await operation()
+    } finally {
+      this.#holds.delete(hold)
+      this.#notify()
+    }
+  }
+
+  interrupt(): void { for (const { onClose } of [...this.#holds]) onClose?.() }
+
+  /** Resolves when nothing is running, including tasks that other tasks have started meanwhile. */
+  drained(): Promise<void> {
+    return this.isIdle ? Promise.resolve() : new Promise(resolve => { this.#onIdle.push(resolve) })
+  }
+
+  #notify(): void {
+    if (this.#onIdle.length > 0 && this.isIdle) for (const resolve of this.#onIdle.splice(0)) resolve()
+  }
 }

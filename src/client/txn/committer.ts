@@ -5,9 +5,10 @@ import { regionContains } from '../../common/region.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
-import { KarstError, TimeoutError } from '../errors.js'
+import { ClosedError, KarstError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
+import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, lockOf, txnErrorOf, userKey } from './errors.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
@@ -32,6 +33,7 @@ export interface CommitParts {
   readonly calls: TxnCalls
   readonly resolver: LockResolver
   readonly background: Background
+  readonly isClosed: () => boolean
 }
 
 /** With async commit the primary's lock lists all other keys: as many as are worth it, as in TiKV's clients. */
@@ -39,6 +41,8 @@ const asyncKeysMax = 256
 const asyncKeyBytesMax = 4_096
 /** Keys that are committed together with the primary, when they are in its region. */
 const togetherMax = 256
+/** Next to a larger value, the list of secondaries might not fit into the raft entry. */
+const asyncValueBytesMax = 4 << 20
 const afterwardsMsMin = 10_000
 
 /**
@@ -76,13 +80,22 @@ export class Committer {
     this.#locking = plan.mutations.filter(({ op }) => op !== 'CheckNotExists').map(({ key }) => key)
     this.#prewritten = this.#locking
     const isSmall = this.#locking.length <= asyncKeysMax && this.#locking.reduce((sum, key) => sum + key.length, 0) <= asyncKeyBytesMax
-    this.#isAsync = plan.asyncCommit && isSmall && this.#locking.length > 0
-    this.#tryOnePc = plan.onePc && isSmall
+    // CheckNotExists leaves no lock or record. A resolver would commit an async commit whose check failed, and a repeated one-phase
+    // prewrite could fail the check after its first copy has committed.
+    const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length
+    this.#isAsync = plan.asyncCommit && mayDecideEarly && plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)
+    this.#tryOnePc = plan.onePc && mayDecideEarly
     this.#secondaries = this.#isAsync ? this.#locking.filter(key => !equalBytes(key, plan.primary)) : undefined
   }
 
   /** @returns the commit timestamp */
   async run(deadline: Deadline): Promise<Ts> {
+    const { mutations, primary, forUpdateTs } = this.#plan
+    // A single one-phase write needs no lock, and `put` has checked its size.
+    if (mutations.length > 1 || !this.#tryOnePc) {
+      const kind = forUpdateTs === tsZero ? 'optimistic' : 'pessimistic'
+      for (const { key, value } of mutations) checkLockedPut(key, value.length, primary, kind)
+    }
     try {
       return await this.#run(deadline)
     } catch (error) {
@@ -125,6 +138,7 @@ export class Committer {
     const backoff = this.#calls.backoff()
     const granted: Uint8Array[] = []
     for (let wanted: readonly Mutation[] = mutations; wanted.length > 0;) {
+      if (this.#parts.isClosed()) throw new ClosedError()
       const round = wanted
       const left: Mutation[] = []
       const locks: LockInfo[] = []
@@ -217,7 +231,10 @@ export class Committer {
       const commitTs = await this.#parts.resolver.end(startTs, primary, deadline).catch((error: unknown) => {
         throw error instanceof KarstError ? this.#undetermined(error) : error
       })
-      if (commitTs !== tsZero) return commitTs
+      if (commitTs !== tsZero) {
+        await this.#commitLater(this.#locking, commitTs)
+        return commitTs
+      }
     }
     throw txnErrorOf(refusal, startTs)
   }

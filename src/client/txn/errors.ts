@@ -1,10 +1,11 @@
+import { copyBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import { InvalidArgumentError, KarstError, keyText, UndeterminedError } from '../errors.js'
 
-/** Wire key in, the user's key out. */
-export const userKey = (key: Uint8Array): Uint8Array => key.subarray(wirePrefixBytes)
+/** A copy of a wire key without its prefix, which the caller may keep and change. */
+export const userKey = (key: Uint8Array): Uint8Array => copyBytes(key.subarray(wirePrefixBytes))
 
 /**
  * Nothing of the transaction was or will be written, and the same on a new snapshot may succeed: run all of it again, what it reads
@@ -64,15 +65,17 @@ export class KeyExistsError extends KarstError {
   constructor(readonly key: Uint8Array) { super('KeyExists', `${keyText(key)} exists`) }
 }
 
-export type TxnEnd = 'committed' | 'rolled back' | 'forgotten' | 'being committed'
+export type TxnEnd = 'committed' | 'rolled back' | 'forgotten' | 'being committed' | 'undetermined'
 
-/** A transaction that is over takes nothing more. */
+const endTexts: Partial<Record<TxnEnd, string>> = {
+  forgotten: 'the transaction was rolled back because nobody used it for longer than its idleMs',
+  undetermined: 'the outcome of the transaction\'s commit is unknown: pass its CommitUndeterminedError to fateOf',
+}
+
+/** An operation on a transaction that has ended. */
 export class TxnEndedError extends KarstError {
   override readonly name = 'TxnEndedError'
-  constructor(readonly end: TxnEnd) {
-    super('TxnEnded', end === 'forgotten' ? 'the transaction was rolled back because nobody used it for longer than its idleMs' :
-      `the transaction is ${end}: begin another`)
-  }
+  constructor(readonly end: TxnEnd) { super('TxnEnded', endTexts[end] ?? `the transaction is ${end}: begin another`) }
 }
 
 /** Enough to ask for a transaction's fate, also from another process: `client.fateOf(…)`. */

@@ -34,7 +34,7 @@ const lookMs = 500
 const beatMsMax = 5_000
 
 /** Locks live for `ttl` from the start timestamp: one that is taken later needs as much more. */
-export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint => BigInt(Math.ceil(nowMs - startedAtMs) + ttlMs)
+export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint => BigInt(Math.ceil(nowMs - startedAtMs + ttlMs))
 
 /** Keeps the locks of living transactions alive, and ends those that nobody uses any more. One timer for all of them. */
 export class Keeper {
@@ -42,12 +42,14 @@ export class Keeper {
   /** And when its lock was last made to live longer. */
   readonly #kept = new Map<Kept, number>()
   #timer: Timer | undefined
+  #isClosed = false
 
   constructor(calls: TxnCalls) { this.#calls = calls }
 
   get size(): number { return this.#kept.size }
 
   keep(txn: Kept): void {
+    if (this.#isClosed) return txn.user.onClosed()
     this.#kept.set(txn, this.#calls.nowMs)
     this.#timer ??= this.#calls.env.setTimer(lookMs, this.#look)
   }
@@ -80,6 +82,7 @@ export class Keeper {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#timer?.cancel()
     const left = [...this.#kept.keys()]
     this.#kept.clear()

@@ -5,23 +5,27 @@ import type { Row } from '../../common/rows.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Responses } from '../../wire/messages.js'
-import { checkEntry, checkList, toBytes } from '../arguments.js'
+import { checkList, toBytes } from '../arguments.js'
 import type { Bytes, KeyRangeInput, TxnKeyInput } from '../arguments.js'
-import { KarstError } from '../errors.js'
+import { ClosedError, KarstError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { outcomeError } from '../raw-scan.js'
+import { Activity } from './activity.js'
 import type { Deadline } from './calls.js'
+import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, lockOf, TxnEndedError, TxnLostError, txnErrorOf, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { ttlFrom } from './keeper.js'
 import type { Kept, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
-import { checkScan, pageRowsDefault, TxnScan } from './scan.js'
+import { overlaid, pageRowsOf } from './own-writes.js'
+import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
-import { deadlineOf } from './snapshot.js'
+import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
-import { overlaid, WriteBuffer } from './write-buffer.js'
+import { within } from './within.js'
+import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
 export interface LargeTxnOptions extends ReadOptions {
@@ -53,7 +57,8 @@ export class LargeTransaction {
   readonly #startedAtMs: number
   readonly #ttlMs: number
   readonly #flushBytes: number
-  #startTs: Promise<Ts> | undefined
+  readonly #activity: Activity
+  #startTs: Ts | undefined
   #reads: SnapshotReads | undefined
   #buffer = new WriteBuffer()
   #sending: WriteBuffer | undefined
@@ -61,31 +66,32 @@ export class LargeTransaction {
   /** Of flushes: what a later one says holds. */
   #generation = 0n
   #kept: Kept | undefined
+  /** The first key that was written. */
   #primary: Uint8Array | undefined
   /** Wire keys, of all that was sent. */
   #first: Uint8Array = emptyBytes
   #last: Uint8Array = emptyBytes
   #failure: Error | undefined
   #end: TxnEnd | undefined
-  #isLeft = false
-  #busy = 0
-  #usedAtMs: number
 
   constructor(services: TxnServices, options: LargeTxnOptions) {
     this.#services = services
     this.#options = options
-    this.#startedAtMs = this.#usedAtMs = services.calls.nowMs
+    this.#activity = new Activity(services.calls)
+    this.#startedAtMs = services.calls.nowMs
     this.#ttlMs = options.lockTtlMs ?? ttlMsDefault
     this.#flushBytes = options.flushBytes ?? flushBytesDefault
   }
 
   get isOpen(): boolean { return this.#end === undefined }
+  /** Its end, once it takes no more locks. */
+  get #left(): TxnEnd | undefined { return this.#end === 'being committed' ? undefined : this.#end }
 
   // ---- writes ----
 
   /** @throws what ended the transaction, which may be an earlier write */
-  put(key: TxnKeyInput, value: Bytes): Promise<void> {
-    return this.#write(key, toBytes(value, 'a value'), (wire, bytes) => { this.#buffer.put(wire, bytes) })
+  async put(key: TxnKeyInput, value: Bytes): Promise<void> {
+    await this.#write(key, toBytes(value, 'a value'), (wire, bytes) => { this.#buffer.put(wire, bytes) })
   }
 
   delete(key: TxnKeyInput): Promise<void> { return this.#write(key, emptyBytes, wire => { this.#buffer.delete(wire) }) }
@@ -93,14 +99,15 @@ export class LargeTransaction {
   async #write(key: TxnKeyInput, value: Uint8Array, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
     this.#check()
     const wire = toTxnKey(this.#services.keyspace, key)
-    checkEntry(wire, value.length)
+    checkLockedPut(wire, value.length, this.#primary ?? wire, 'flushed')
     write(wire, value)
-    this.#usedAtMs = this.#services.calls.nowMs
+    this.#primary ??= wire
+    this.#activity.touch()
     while (this.#buffer.bytes >= this.#flushBytes && this.#end === undefined) {
       if (this.#flight === undefined) this.#flush()
       else await this.#flight
     }
-    if (this.#failure !== undefined) throw this.#failure
+    if (this.#left !== undefined && this.#left !== 'committed') this.#check()
   }
 
   // ---- reads: the snapshot of its beginning, with its own writes on top ----
@@ -110,7 +117,7 @@ export class LargeTransaction {
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
       const deadline = this.#deadline(options)
-      return (own ?? await (await this.#at(deadline)).get(wire, deadline)).value
+      return own === undefined ? (await (await this.#at(deadline)).get(wire, deadline)).value : valueOf(own)
     })
   }
 
@@ -123,7 +130,7 @@ export class LargeTransaction {
       const deadline = this.#deadline(options)
       const values = await (await this.#at(deadline)).batchGet(wire.filter((_, at) => own[at] === undefined), deadline)
       let next = 0
-      return own.map(entry => entry === undefined ? values[next++] : entry.value)
+      return own.map(entry => entry === undefined ? values[next++] : valueOf(entry))
     })
   }
 
@@ -133,17 +140,20 @@ export class LargeTransaction {
   reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    checkScan(options)
-    const { limit = Infinity, keysOnly = false, pageRows = pageRowsDefault } = options
-    const bounds = toTxnRange(this.#services.keyspace, range)
-    const open = async (): Promise<AsyncGenerator<Row[], void, undefined>> => {
-      await this.#flight
-      const known = this.#buffer.known(bounds.start, bounds.end, isReverse)
-      const asked = pageRange(bounds, isReverse, keysOnly, Math.min(limit + known.length, pageRows))
-      const pages = await this.#use(async () => (await this.#at(this.#deadline(options))).pages(asked, () => this.#deadline(options)))
-      return overlaid(pages, known, { isReverse, keysOnly })
+    const settings = toScanSettings(options)
+    const scan = { ...settings, ...toTxnRange(this.#services.keyspace, range), isReverse }
+    // Flushed writes are read through their locks, so no page can be read after the transaction has ended.
+    const deadline = (): Deadline => {
+      this.#check()
+      return this.#deadline(settings)
     }
-    return new TxnScan(async function* rows() { yield* await open() }, limit)
+    const open = (): Promise<AsyncIterable<Row[]>> => this.#use(async () => {
+      const runs = [...this.#buffer.runs(), ...this.#sending?.runs() ?? []]
+      const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+      const first = deadline()
+      return this.#activity.pages(overlaid((await this.#at(first)).pages(asked, pageDeadlines(first, deadline)), runs, scan))
+    })
+    return new TxnScan(async function* rows() { yield* await open() }, scan.limit, this.#activity.touch)
   }
 
   #own(key: Uint8Array): Entry | undefined { return this.#buffer.get(key) ?? this.#sending?.get(key) }
@@ -158,15 +168,17 @@ export class LargeTransaction {
   #flush(): void {
     const sending = this.#sending = this.#buffer
     this.#buffer = new WriteBuffer()
-    this.#flight = this.#send(sending.all()).catch((error: unknown) => {
-      this.#failure ??= error as Error
-      void this.#leave('rolled back')
-    }).then(() => { this.#sending = this.#flight = undefined })
+    const send = (): Promise<void> => this.#send(sending.all())
+      .catch((error: unknown) => { this.#interrupt('rolled back', error as Error) })
+    this.#flight = this.#activity.during(() => this.#services.background.hold(send))
+      .then(() => { this.#sending = this.#flight = undefined })
   }
 
   async #send(entries: readonly Entry[]): Promise<void> {
     const deadline = this.#services.calls.deadline(this.#options.timeoutMs ?? flushMs, this.#options.signal)
+    this.#checkFlushing()
     const startTs = await this.#start(deadline)
+    this.#checkFlushing()
     for (const { key } of entries) {
       if (this.#first.length === 0 || compareBytes(key, this.#first) < 0) this.#first = key
       if (compareBytes(key, this.#last) > 0) this.#last = key
@@ -176,10 +188,11 @@ export class LargeTransaction {
       key, op: value === undefined ? 'Del' : 'Put', value: value ?? emptyBytes, assertion: 'None', expectedForUpdateTs: undefined,
       pessimisticAction: 'SkipPessimisticCheck',
     }))
-    const primary = this.#primary ??= mutations[0]!.key
+    const primary = this.#primary!
     if (this.#kept === undefined) {
       // The primary's lock says whether the others live: it is there first.
       await this.#lock(mutations.splice(0, 1), primary, startTs, deadline)
+      this.#checkFlushing()
       this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.#ttlMs, user: this.#user(startTs) }
       this.#services.keeper.keep(this.#kept)
     }
@@ -190,6 +203,7 @@ export class LargeTransaction {
     const { calls, resolver } = this.#services
     const backoff = calls.backoff()
     for (let wanted = mutations; wanted.length > 0;) {
+      this.#checkFlushing()
       const round = wanted
       const left: Mutation[] = []
       const locks: LockInfo[] = []
@@ -216,49 +230,70 @@ export class LargeTransaction {
     }
   }
 
+  #checkFlushing(): void {
+    if (this.#left !== undefined) throw new TxnEndedError(this.#left)
+    if (this.#services.isClosed()) throw new ClosedError()
+  }
+
   #user(startTs: Ts): LockUser {
     const idleMsMax = this.#options.idleMs ?? idleMsDefault
-    const leave = (end: TxnEnd): void => { if (this.#end === undefined) void this.#leave(end) }
     return {
-      idleMsMax, idleSinceMs: () => this.#busy > 0 || this.#flight !== undefined ? undefined : this.#usedAtMs,
-      onClosed: () => { leave('rolled back') },
-      onLost: () => { this.#failure ??= new TxnLostError(startTs, 'its locks had expired') },
+      idleMsMax, idleSinceMs: () => this.#activity.idleSinceMs,
+      // A commit in progress finds out from the stores, or from its next flush.
+      onClosed: () => { if (this.isOpen) this.#interrupt('rolled back') },
+      onLost: () => { if (this.isOpen) this.#interrupt('rolled back', new TxnLostError(startTs, 'its locks had expired')) },
       onForgotten: () => {
         this.#services.calls.env.log('warn', 'txn.forgotten', { startTs, idleMs: idleMsMax })
-        leave('forgotten')
+        this.#interrupt('forgotten')
       },
     }
+  }
+
+  /** @param failure  what later operations throw instead of TxnEndedError */
+  #interrupt(end: TxnEnd, failure?: Error): void {
+    if (this.#left !== undefined) return
+    this.#failure = failure
+    void this.#leave(end)
   }
 
   // ---- the end ----
 
   /**
    * Makes all writes visible at once, or none. CommitUndeterminedError: nobody knows, `fateOf` tells; any other error: nothing was written.
+   * `timeoutMs` and `signal` cover the last flushes too. By default each flush has 60 s.
    * @returns the commit timestamp; 0 if nothing was written
    */
   async commit(options?: ReadOptions): Promise<bigint> {
+    if (this.#services.isClosed() && this.isOpen) this.#interrupt('rolled back', new ClosedError())
     this.#check()
+    const deadline = this.#deadline(options)
+    const isBounded = (options?.timeoutMs ?? this.#options.timeoutMs) !== undefined
     this.#end = 'being committed'
-    while (this.#failure === undefined && (this.#flight !== undefined || !this.#buffer.isEmpty)) {
-      if (this.#flight === undefined) this.#flush()
-      await this.#flight
-    }
-    const kept = this.#kept
-    if (this.#failure !== undefined) {
-      void this.#leave('rolled back')
-      throw this.#failure
-    }
-    if (kept === undefined) {
-      this.#end = 'committed'
-      return tsZero
-    }
+    return await this.#activity.during(() => this.#services.background.hold(() => this.#commit(deadline, isBounded)))
+  }
+
+  async #commit(deadline: Deadline, isBounded: boolean): Promise<Ts> {
+    const { calls, background, resolver } = this.#services
     try {
-      const commitTs = await this.#commitPrimary(kept, this.#deadline(options))
+      while (this.#left === undefined && (this.#flight !== undefined || !this.#buffer.isEmpty)) {
+        if (this.#flight === undefined) this.#flush()
+        await within(calls, this.#flight!, isBounded ? deadline : { ...deadline, atMs: Infinity }, 'writes are still being flushed')
+      }
+      if (this.#left !== undefined) this.#check()
+      const last = isBounded ? deadline : calls.deadline(deadline.timeoutMs, deadline.signal)
+      const commitTs = this.#kept === undefined ? tsZero : await this.#commitPrimary(this.#kept, last)
       void this.#leave('committed', commitTs)
       return commitTs
     } catch (error) {
-      if (error instanceof CommitUndeterminedError) this.#services.keeper.leave(kept)
-      else void this.#leave('rolled back')
+      if (error instanceof CommitUndeterminedError) {
+        const kept = this.#kept!
+        this.#end = 'undetermined'
+        this.#services.keeper.leave(kept)
+        // Settle the outcome now, so that other transactions need not wait for the locks to expire.
+        void background.run(async () => {
+          await this.#resolve(kept.startTs, await resolver.end(kept.startTs, kept.primary, calls.deadline(flushMs)))
+        })
+      } else this.#interrupt('rolled back')
       throw error
     }
   }
@@ -279,26 +314,30 @@ export class LargeTransaction {
     }
   }
 
-  /** Nothing of it will be seen. Idempotent, and never rejects: what cannot be said now, time says. */
+  /** Discards the writes and releases the locks. Idempotent, and never rejects: a lock that cannot be released expires. */
   async rollback(): Promise<void> {
-    if (this.#end === undefined) await this.#leave('rolled back')
+    if (this.#end !== undefined) return
+    const released = this.#leave('rolled back')
+    const { calls, isClosed } = this.#services
+    const { timeoutMs } = this.#options
+    await (timeoutMs === undefined || isClosed() ? released : within(calls, released, calls.deadline(timeoutMs), '').catch(() => undefined))
   }
 
-  /** The primary says what became of it; the others hear it region by region, or from whoever meets them first. */
+  /** Records the outcome at the primary key, then resolves the other locks region by region. */
   async #leave(end: TxnEnd, commitTs = tsZero): Promise<void> {
     this.#end = end
     this.#buffer = new WriteBuffer()
     const { calls, background, keeper } = this.#services
     if (this.#kept !== undefined) keeper.leave(this.#kept)
-    const primary = this.#primary
-    if (primary === undefined || this.#isLeft) return
-    this.#isLeft = true
-    const startTs = await this.#startTs!
+    if (this.#generation === 0n) return
+    const [startTs, primary] = [this.#startTs!, this.#primary!]
     await background.run(async () => {
       if (commitTs === tsZero) {
         const toRollback = (context: RequestContext, keys: readonly Uint8Array[]) => ({ context, startTs, keys })
         await calls.each('KvBatchRollback', [primary], toRollback, calls.deadline(flushMs))
       }
+      // A flush in progress could write locks into a region that was already resolved.
+      await this.#flight
       await this.#resolve(startTs, commitTs)
     })
   }
@@ -320,29 +359,20 @@ export class LargeTransaction {
 
   /** @throws what has ended it */
   #check(): void {
-    if (this.#failure !== undefined) {
-      if (this.#end === undefined) void this.#leave('rolled back')
-      throw this.#failure
-    }
-    if (this.#end !== undefined) throw new TxnEndedError(this.#end)
+    if (this.#end !== undefined) throw this.#failure ?? new TxnEndedError(this.#end)
   }
 
-  async #use<T>(run: () => Promise<T>): Promise<T> {
-    this.#check()
-    this.#busy++
-    try {
-      return await run()
-    } finally {
-      this.#busy--
-      this.#usedAtMs = this.#services.calls.nowMs
-    }
-  }
-
-  /** Asked for once, whoever needs it first; who fails leaves it to the next. */
-  #start(deadline: Deadline): Promise<Ts> {
-    return this.#startTs ??= this.#services.calls.timestamp(deadline).catch((error: unknown) => {
-      this.#startTs = undefined
-      throw error
+  #use<T>(run: () => Promise<T>): Promise<T> {
+    return this.#activity.during(() => {
+      this.#check()
+      return run()
     })
+  }
+
+  /** Concurrent callers each request a timestamp within their own deadline. The first to arrive is kept. */
+  async #start(deadline: Deadline): Promise<Ts> {
+    if (this.#startTs !== undefined) return this.#startTs
+    const ts = await this.#services.calls.timestamp(deadline)
+    return this.#startTs ??= ts
   }
 }

@@ -3,22 +3,18 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
 import { laterTs, tsMax, tsZero } from '../../common/ts-codec.js'
 import type { Requests, Responses } from '../../wire/messages.js'
-import { TimeoutError } from '../errors.js'
+import { keyText, TimeoutError } from '../errors.js'
+import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
-import { lockOf, LockTimeoutError, TxnEndedError, txnErrorOf, userKey } from './errors.js'
+import { lockOf, LockTimeoutError, TxnEndedError, txnErrorOf, TxnLostError, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
+import type { TakenLock } from './write-buffer.js'
 
 export interface LockWish {
   readonly key: Uint8Array
   readonly shouldNotExist: boolean
-}
-
-export interface TakenLock {
-  readonly key: Uint8Array
-  readonly value: Uint8Array | undefined
-  readonly forUpdateTs: Ts
 }
 
 export interface LockWait {
@@ -27,6 +23,8 @@ export interface LockWait {
   readonly deadline: Deadline
   /** What is locked may not have changed since; undefined: the latest is what is wanted. */
   readonly unchangedSince?: Ts | undefined
+  /** Fetch the values with the locks. */
+  readonly withValues: boolean
 }
 
 export interface LockOwner {
@@ -35,7 +33,11 @@ export interface LockOwner {
   readonly ttlMs: number
   /** Set: it takes no locks any more, and those that are on their way go back. */
   readonly end: () => TxnEnd | undefined
+  /** Throws if the transaction cannot hold these locks and their values. */
+  readonly checkRoom: (locks: readonly TakenLock[]) => void
 }
+
+interface LockParts { readonly calls: TxnCalls; readonly resolver: LockResolver; readonly background: Background }
 
 /** Who is in the way now. */
 interface Met { living: LockInfo | undefined }
@@ -52,16 +54,20 @@ const conflictsMax = 2
 /** The store waits so long in one request; then we look whether the holder lives. First a short one, as it may be long dead. */
 const firstWaitMs = 200
 const sliceMs = 1_000
+/** Requests in flight when keys are locked one by one. */
+const requestsAtOnceMax = 256
 
 /** Takes pessimistic locks for one transaction. */
 export class PessimisticLocks {
   readonly #calls: TxnCalls
   readonly #resolver: LockResolver
+  readonly #background: Background
   readonly #owner: LockOwner
   /** When locks were given back last. What is locked later stays, also if a copy of that request comes late. */
   #givenBackAt: Promise<Ts> | undefined
 
-  constructor(calls: TxnCalls, resolver: LockResolver, owner: LockOwner) {
+  constructor({ calls, resolver, background }: LockParts, owner: LockOwner) {
+    this.#background = background
     this.#calls = calls
     this.#resolver = resolver
     this.#owner = owner
@@ -77,12 +83,38 @@ export class PessimisticLocks {
     const met: Met = { living: undefined }
     try {
       await this.#rounds(wishes, primary, wait, taken, met)
+      this.#owner.checkRoom(taken)
       return taken
     } catch (error) {
-      // Also those whose answer was lost.
-      this.#giveBackNow(wishes.map(wish => wish.key), this.#owner.ttlMs).catch((again: unknown) => { ignore(again, 'they expire') })
+      // This includes the locks whose response was lost.
+      void this.#background.run(() => this.#giveBackNow(wishes.map(wish => wish.key), this.#owner.ttlMs))
       if (!(error instanceof TimeoutError) || met.living === undefined) throw error
       throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, wait.deadline.timeoutMs)
+    }
+  }
+
+  /**
+   * Checks that these locks have protected their keys until now. A lock that was only in a leader's memory is lost with that leader;
+   * it is taken again if no other transaction has locked or changed the key since. A prewrite makes the same check.
+   *
+   * @throws TxnLostError
+   */
+  async confirm(held: readonly Pick<TakenLock, 'key' | 'forUpdateTs'>[], primary: Uint8Array, deadline: Deadline): Promise<void> {
+    const byTs = new Map<Ts, LockWish[]>()
+    for (const { key, forUpdateTs } of held) {
+      if (!byTs.has(forUpdateTs)) byTs.set(forUpdateTs, [])
+      byTs.get(forUpdateTs)!.push({ key, shouldNotExist: false })
+    }
+    const groups = [...byTs]
+    for (let at = 0; at < groups.length; at += requestsAtOnceMax) {
+      await allEnded(groups.slice(at, at + requestsAtOnceMax).map(async ([forUpdateTs, wishes]) => {
+        const how = { deadline, waitMs: 0, forUpdateTs, unchangedSince: forUpdateTs, withValues: false }
+        const { errors: [error] } = await this.#ask(wishes, primary, how, [])
+        if (error === undefined) return
+        const key = error.kind === 'WriteConflict' ? error.key : lockOf(error)?.key
+        if (key === undefined) throw txnErrorOf(error, this.#owner.startTs)
+        throw new TxnLostError(this.#owner.startTs, `the lock on ${keyText(userKey(key))} was lost`)
+      }))
     }
   }
 
@@ -97,7 +129,7 @@ export class PessimisticLocks {
       // One key alone is locked as it is, however new, and its value told: that needs no new timestamp.
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
-      const how = { deadline: wait.deadline, unchangedSince: wait.unchangedSince, waitMs, forUpdateTs }
+      const how = { ...wait, waitMs, forUpdateTs }
       const round = await (conflicts < conflictsMax ? this.#ask(wanted, primary, how, taken) : this.#askEach(wanted, primary, how, taken))
       const locks: LockInfo[] = []
       for (const error of round.errors) {
@@ -131,8 +163,13 @@ export class PessimisticLocks {
   }
 
   async #askEach(wishes: readonly LockWish[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
-    const rounds = await Promise.all(wishes.map(wish => this.#ask([wish], primary, how, taken)))
-    return { errors: rounds.flatMap(round => round.errors), left: rounds.flatMap(round => round.left) }
+    for (let at = 0; at < wishes.length;) {
+      this.#checkEnd()
+      const rounds = await allEnded(wishes.slice(at, at += requestsAtOnceMax).map(wish => this.#ask([wish], primary, how, taken)))
+      const errors = rounds.flatMap(round => round.errors)
+      if (errors.length > 0) return { errors, left: rounds.flatMap(round => round.left).concat(wishes.slice(at)) }
+    }
+    return { errors: [], left: [] }
   }
 
   async #ask(wishes: readonly LockWish[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
@@ -143,13 +180,15 @@ export class PessimisticLocks {
       if (answer.errors.length > 0) left.push(...part)
       else part.forEach(({ key }, at) => {
         const { value, exists, lockedWithConflictTs } = answer.locked[at]!
-        taken.push({ key, value: exists ? value : undefined, forUpdateTs: laterTs(how.forUpdateTs, lockedWithConflictTs) })
+        const forUpdateTs = laterTs(how.forUpdateTs, lockedWithConflictTs)
+        taken.push({ key, forUpdateTs, existed: exists, isKnown: how.withValues, value: exists && how.withValues ? value : undefined })
       })
     }
     const request = (part: readonly LockWish[]): Omit<Requests['KvPessimisticLock'], 'context'> => ({
       keys: part, primary, startTs: this.#owner.startTs, forUpdateTs: how.forUpdateTs, waitMs: how.waitMs, minCommitTs: tsZero,
-      lockTtl: ttlFrom(this.#owner.startedAtMs, this.#calls.nowMs, this.#owner.ttlMs), checkExistence: false, lockOnlyIfExists: false,
-      returnValues: how.unchangedSince === undefined, allowLockWithConflict: part.length === 1 && how.unchangedSince === undefined,
+      lockTtl: ttlFrom(this.#owner.startedAtMs, this.#calls.nowMs, this.#owner.ttlMs), lockOnlyIfExists: false,
+      returnValues: how.withValues, checkExistence: !how.withValues && how.unchangedSince === undefined,
+      allowLockWithConflict: part.length === 1 && how.unchangedSince === undefined,
     })
     const [only] = wishes
     if (wishes.length === 1) {
@@ -179,4 +218,10 @@ export class PessimisticLocks {
     return this.#calls.each('KvPessimisticRollback', keys, (context, part) => ({ context, startTs, forUpdateTs: until, keys: part }),
       this.#calls.deadline(timeoutMs))
   }
+}
+
+/** Like Promise.all, but it waits for every request: one that is still running could take a lock after the rollback. */
+async function allEnded<T>(requests: readonly Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(requests)
+  return await Promise.all(requests)
 }

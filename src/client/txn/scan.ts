@@ -1,5 +1,6 @@
 import { limits } from '../../common/limits.js'
 import type { Row } from '../../common/rows.js'
+import { checkOptions } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import { allRows, RowIterator } from '../raw-scan.js'
 
@@ -16,21 +17,30 @@ export interface TxnScanOptions {
   readonly signal?: AbortSignal
 }
 
-export function checkScan({ limit, pageRows }: TxnScanOptions): void {
-  if (pageRows !== undefined && (!Number.isInteger(pageRows) || pageRows < 1 || pageRows > limits.scanRowsMax)) {
+export type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>
+
+/** A validated copy with defaults: a scan reads its options long after the call. */
+export function toScanSettings(options: TxnScanOptions): ScanSettings {
+  checkOptions(options)
+  const { limit = Infinity, keysOnly = false, pageRows = pageRowsDefault } = options
+  if (!Number.isInteger(pageRows) || pageRows < 1 || pageRows > limits.scanRowsMax) {
     throw new InvalidArgumentError(`pageRows is a whole number from 1 to ${limits.scanRowsMax}`)
   }
-  if (limit !== undefined && limit !== Infinity && (!Number.isInteger(limit) || limit < 0)) {
+  if (limit !== Infinity && (!Number.isInteger(limit) || limit < 0)) {
     throw new InvalidArgumentError('limit is a whole number of rows')
   }
+  return { ...options, limit, keysOnly, pageRows }
 }
 
 /** Rows of one snapshot, in the order of keys or against it; one page in memory. It may be left at any row, and begun again. */
 export class TxnScan implements AsyncIterable<Row> {
   readonly #open: () => AsyncGenerator<Row[], void, undefined>
   readonly #limit: number
+  readonly #onRow: (() => void) | undefined
 
-  constructor(open: () => AsyncGenerator<Row[], void, undefined>, limit = Infinity) {
+  /** @param onRow  called for each row that an iterator returns */
+  constructor(open: () => AsyncGenerator<Row[], void, undefined>, limit = Infinity, onRow?: () => void) {
+    this.#onRow = onRow
     this.#open = open
     this.#limit = limit
   }
@@ -38,7 +48,7 @@ export class TxnScan implements AsyncIterable<Row> {
   /** All rows at once; give a limit unless the range is known to be small. */
   toArray(): Promise<Row[]> { return allRows(this.pages()) }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<Row> { return new RowIterator(this.pages()) }
+  [Symbol.asyncIterator](): AsyncIterableIterator<Row> { return new RowIterator(this.pages(), this.#onRow) }
 
   /** Rows as they come from the servers; no page is empty. */
   async* pages(): AsyncGenerator<Row[], void, undefined> {

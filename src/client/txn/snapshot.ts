@@ -1,15 +1,17 @@
 import { tsLogicalBits, ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { Labels } from '../../common/labels.js'
+import type { Row } from '../../common/rows.js'
 import { checkList, checkOptions, checkSignal, toTimeoutMs } from '../arguments.js'
 import type { KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
+import { ClosedError } from '../errors.js'
 import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import type { LockResolver } from './lock-resolver.js'
-import { checkScan, pageRowsDefault, TxnScan } from './scan.js'
+import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { SnapshotSource } from './snapshot-reads.js'
@@ -23,6 +25,8 @@ export interface TxnContext {
   readonly readFrom?: ReadFrom | undefined
   /** Where the client stands. */
   readonly labels: Labels
+  /** `client.close()` was called. Cleanup may still be running, but no new operation starts. */
+  readonly isClosed: () => boolean
 }
 
 export interface SnapshotOptions {
@@ -32,15 +36,29 @@ export interface SnapshotOptions {
   readonly agoMs?: number
 }
 
-/** @param own  of the transaction: what an operation does not say itself */
+/**
+ * The deadline of an operation that starts now.
+ * @param own  the transaction's options: its timeout is the default, and its signal applies in addition to the operation's
+ * @throws InvalidArgumentError, ClosedError
+ */
 export function deadlineOf(
-  { calls, timeoutMs }: TxnContext, options: ReadOptions | undefined, own: ReadOptions & { readonly priority?: Priority } = {},
+  { calls, timeoutMs, isClosed }: TxnContext, options: ReadOptions | undefined, own: ReadOptions & { readonly priority?: Priority } = {},
   latestMs = Infinity,
 ): Deadline {
   checkOptions(options)
   checkSignal(options?.signal)
-  const signal = options?.signal ?? own.signal
+  if (isClosed()) throw new ClosedError()
+  const signal = eitherSignal(options?.signal, own.signal)
   return calls.deadline(toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs), signal, latestMs, own.priority)
+}
+
+const eitherSignal = (one: AbortSignal | undefined, other: AbortSignal | undefined): AbortSignal | undefined =>
+  one === undefined || other === undefined || one === other ? one ?? other : AbortSignal.any([one, other])
+
+/** The deadline for each page of a scan. The first page shares `first` with the work that preceded it. */
+export function pageDeadlines(first: Deadline, next: () => Deadline): () => Deadline {
+  let pages = 0
+  return () => pages++ === 0 ? first : next()
 }
 
 /**
@@ -90,12 +108,13 @@ export class Snapshot {
   reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    checkScan(options)
-    const { limit = Infinity, keysOnly = false, pageRows = pageRowsDefault } = options
+    const settings = toScanSettings(options)
+    const { limit, keysOnly, pageRows } = settings
     const asked = pageRange(toTxnRange(this.#context.keyspace, range), isReverse, keysOnly, Math.min(limit, pageRows))
-    const deadline = (): Deadline => deadlineOf(this.#context, options)
-    const at = (): Promise<SnapshotReads> => this.#at(deadline())
-    return new TxnScan(async function* pages() { yield* (await at()).pages(asked, deadline) }, limit)
+    const deadline = (): Deadline => deadlineOf(this.#context, settings)
+    const open = async (first: Deadline): Promise<AsyncIterable<Row[]>> =>
+      (await this.#at(first)).pages(asked, pageDeadlines(first, deadline))
+    return new TxnScan(async function* pages() { yield* await open(deadline()) }, limit)
   }
 
   /** Who comes first decides; others may ask meanwhile, and one's time-out is not another's. */

@@ -1,73 +1,54 @@
 import type { ByteSlab } from '../../common/byte-slab.js'
-import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
+import { emptyBytes, textKey } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/rows.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
-import { checkEntry, checkList, timeoutMsMax, toBytes, toTimeoutMs } from '../arguments.js'
-import type { Bytes, KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
+import { checkList, checkOptions, timeoutMsMax, toBytes, toTimeoutMs } from '../arguments.js'
+import type { Bytes, KeyRangeInput, TxnKeyInput } from '../arguments.js'
+import { ClosedError } from '../errors.js'
+import type { KarstError } from '../errors.js'
 import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
+import { Activity } from './activity.js'
 import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
 import { Committer } from './committer.js'
-import { DeadlockError, TxnEndedError, TxnLostError, WriteConflictError } from './errors.js'
+import { checkPut } from './entry-size.js'
+import { CommitUndeterminedError, DeadlockError, KeyExistsError, TxnEndedError, TxnLostError, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { committing } from './keeper.js'
 import type { Keeper, Kept, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
+import { overlaid, pageRowsOf } from './own-writes.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
-import type { LockWait, TakenLock } from './pessimistic-locks.js'
-import { checkScan, pageRowsDefault, TxnScan } from './scan.js'
+import type { LockWait } from './pessimistic-locks.js'
+import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
-import { deadlineOf } from './snapshot.js'
+import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import { overlaid, WriteBuffer } from './write-buffer.js'
-import type { Entry, Mutation } from './write-buffer.js'
+import type { LockOptions, TxnOptions } from './txn-options.js'
+import { within } from './within.js'
+import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
+import type { Entry, TakenLock } from './write-buffer.js'
 
-export interface TxnOptions {
-  /** Locks are taken when they are asked for, and others wait. Default false: who changed what this one has read is found out at commit. */
-  readonly pessimistic?: boolean
-  /** `snapshot`, the default: all reads are of one moment. `committed`: each read is of its own. */
-  readonly isolation?: 'snapshot' | 'committed'
-  /** Who answers plain reads; what they see is the same. Default: as the client has it. */
-  readonly readFrom?: ReadFrom
-  /** Commit a round trip earlier where the stores allow it. Default true. */
-  readonly asyncCommit?: boolean
-  /** Commit in one step what lies in one region. Default true. */
-  readonly onePc?: boolean
-  /** Others may see it in another order than unrelated transactions that ended before; saves a round trip. Default false. */
-  readonly causal?: boolean
-  /** Default `normal`. What follows the decision of a commit is always that: others wait for it. */
-  readonly priority?: Priority
-  /** Of every operation that brings no time-out of its own. */
-  readonly timeoutMs?: number
-  /** For everything from `begin` to the end of `commit`. Default: no bound. */
-  readonly withinMs?: number
-  /** Ends whatever is under way; the transaction itself is ended by `rollback`. */
-  readonly signal?: AbortSignal
-  /** How long its locks outlive this process, should it die. Default 20 s; 3 s for those of an optimistic commit. At least 1 s. */
-  readonly lockTtlMs?: number
-  /** With locks and unused for so long it is taken for forgotten, rolled back and named in a warning. Default 60 s. */
-  readonly idleMs?: number
-}
+export type { LockOptions, TxnOptions } from './txn-options.js'
 
-export interface LockOptions extends ReadOptions {
-  /** How long to wait for locks of others; 0: not at all. It adds to a default time-out. Default: as long as the operation may take. */
-  readonly waitMs?: number
-}
-
-/** What one attempt of `transact` leaves to the next. */
-export interface Attempts {
-  count: number
-  /** Monotonic: the end of all of them. */
+/** What `transact` and the transaction of one attempt tell each other. The transaction sets the mutable fields. */
+export interface Attempt {
+  readonly count: number
+  /** The monotonic deadline of all attempts. */
   readonly untilMs?: number
-  /**
-   * Wire keys, in order, that the last one wanted to write when somebody was faster. The next one locks them before it reads, so that it
-   * has its turn and is not overtaken for ever.
-   */
-  contended: readonly Uint8Array[]
+  /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
+  readonly contended: readonly Uint8Array[]
+  /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
+  interruption?: KarstError | undefined
+  pendingCommit?: Promise<unknown> | undefined
+  /** `commit` was called and has not definitely failed. */
+  mayBeCommitted?: boolean
+  /** The wire keys of a commit that failed. */
+  written?: readonly Uint8Array[]
 }
 
 export interface TxnServices extends TxnContext {
@@ -82,6 +63,8 @@ const commitTtlMs = 3_000
 const idleMsDefault = 60_000
 /** The first values of a transaction share memory with those of others; a large one would pin too much of it. */
 const slabBytesMax = 8 << 10
+/** Up to this many contended keys are locked with their values, which saves reads while the locks are held. */
+const contendedValuesMax = 16
 
 /**
  * A transaction: what it reads is a snapshot with its own writes on top, and its writes come all together or not at all. Its snapshot
@@ -96,7 +79,8 @@ export class Transaction {
   readonly #latestMs: number
   readonly #buffer = new WriteBuffer()
   readonly #isPessimistic: boolean
-  readonly #attempts: Attempts
+  readonly #activity: Activity
+  readonly #attempt: Attempt
   readonly attempt: number
   #startTs: Ts | undefined
   /** Nothing above it is read: the start timestamp, unless contended keys were locked first. */
@@ -109,20 +93,23 @@ export class Transaction {
   #choosing: Promise<void> | undefined
   /** Asked for, and not got: not yet, or in vain, when a late copy of the request may still lock them. */
   readonly #asked = new Set<readonly Uint8Array[]>()
-  /** When all calls to lock are over that have begun. Never rejects. */
-  #locking: Promise<void> | undefined
-  #lost: TxnLostError | DeadlockError | undefined
-  #busy = 0
-  #usedAtMs: number
+  /** The calls to `lock` that are running. These promises never reject. */
+  readonly #locking = new Set<Promise<void>>()
+  /** A loss that a heartbeat found. The next operation reports it. */
+  #unreported: TxnLostError | undefined
+  /** The Committer has taken over: only the stores can end the transaction now. */
+  #isPrewriting = false
 
-  constructor(services: TxnServices, options: TxnOptions, attempts: Attempts = { count: 1, contended: [] }) {
-    this.#attempts = attempts
-    this.attempt = attempts.count
+  /** @param options  validated, and not shared with the caller */
+  constructor(services: TxnServices, options: TxnOptions, attempt: Attempt = { count: 1, contended: [] }) {
+    this.#attempt = attempt
+    this.attempt = attempt.count
     this.#services = services
     this.#options = options
     this.#isPessimistic = options.pessimistic ?? false
-    this.#startedAtMs = this.#usedAtMs = services.calls.nowMs
-    this.#latestMs = attempts.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
+    this.#activity = new Activity(services.calls)
+    this.#startedAtMs = services.calls.nowMs
+    this.#latestMs = attempt.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
   }
 
   /** undefined before the first read, lock or commit. */
@@ -138,13 +125,15 @@ export class Transaction {
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     return this.#use(options, async deadline => {
-      const wire = this.#key(key)
-      const own = this.#buffer.get(wire)
       const isExplained = wantsExplanation(options)
-      const found = own?.isKnown ? { value: own.value, waterfall: undefined }
-        : await (await this.#at(deadline)).get(wire, deadline, isExplained)
+      const found = await this.#get(this.#key(key), deadline, isExplained)
       return isExplained ? found : found.value
     })
+  }
+
+  async #get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
+    const own = this.#buffer.get(key)
+    return own?.isKnown ? { value: valueOf(own), waterfall: undefined } : await (await this.#at(deadline)).get(key, deadline, isExplained)
   }
 
   /** @returns values in the order of keys */
@@ -156,7 +145,7 @@ export class Transaction {
       const asked = wire.filter((_, at) => !own[at]?.isKnown)
       const values = asked.length === 0 ? [] : await (await this.#at(deadline)).batchGet(asked, deadline)
       let next = 0
-      return own.map(entry => entry?.isKnown ? entry.value : values[next++])
+      return own.map(entry => entry?.isKnown ? valueOf(entry) : values[next++])
     })
   }
 
@@ -166,18 +155,15 @@ export class Transaction {
   reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    checkScan(options)
-    const { limit = Infinity, keysOnly = false, pageRows = pageRowsDefault } = options
-    const bounds = toTxnRange(this.#services.keyspace, range)
-    const deadline = (): Deadline => this.#deadline(options)
-    const open = async (): Promise<AsyncGenerator<Row[], void, undefined>> => {
-      const known = this.#buffer.known(bounds.start, bounds.end, isReverse)
-      // Own deletes may eat as many rows as there are.
-      const asked = pageRange(bounds, isReverse, keysOnly, Math.min(limit + known.length, pageRows))
-      const pages = await this.#use(options, async until => (await this.#at(until)).pages(asked, deadline))
-      return known.length === 0 ? pages : overlaid(pages, known, { isReverse, keysOnly })
-    }
-    return new TxnScan(async function* rows() { yield* await open() }, limit)
+    const settings = toScanSettings(options)
+    const scan = { ...settings, ...toTxnRange(this.#services.keyspace, range), isReverse }
+    const open = (): Promise<AsyncIterable<Row[]>> => this.#use(settings, async first => {
+      const runs = this.#buffer.runs()
+      const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+      const pages = (await this.#at(first)).pages(asked, pageDeadlines(first, () => this.#deadline(settings)))
+      return this.#activity.pages(runs.length === 0 ? pages : overlaid(pages, runs, scan))
+    })
+    return new TxnScan(async function* rows() { yield* await open() }, scan.limit, this.#activity.touch)
   }
 
   // ---- writes: in memory until commit ----
@@ -192,9 +178,9 @@ export class Transaction {
     this.#check()
     const wire = this.#key(key)
     const bytes = toBytes(value, 'a value', this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined)
-    checkEntry(wire, bytes.length)
+    checkPut(wire, bytes.length)
     write(wire, bytes)
-    this.#usedAtMs = this.#services.calls.nowMs
+    this.#activity.touch()
   }
 
   // ---- locks ----
@@ -204,50 +190,52 @@ export class Transaction {
    * snapshot's, and the commit fails if it has changed.
    */
   async getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
-    await this.lock([key], options)
-    const own = this.#buffer.get(this.#key(key))
-    return own?.isKnown ? own.value : await this.get(key, options)
+    return await this.#use(this.#withTimeToWait(options), async deadline => {
+      const wire = this.#key(key)
+      await this.#lock([wire], deadline, options?.waitMs)
+      return (await this.#get(wire, deadline)).value
+    })
   }
 
   /** As getForUpdate, for many keys. A call that fails has locked none of them, but for the very first key of a transaction. */
   async lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void> {
-    const before = this.#locking
-    const locking = this.#lock(keys, options)
-    this.#locking = locking.then(() => before, () => before)
-    await locking
-  }
-
-  #withTimeToWait(options: LockOptions | undefined): LockOptions | undefined {
-    const waitMs = options?.waitMs
-    if (waitMs === undefined || waitMs === 0) return options
-    const timeoutMs = Math.min(timeoutMsMax, toTimeoutMs(waitMs, 'waitMs') + (this.#options.timeoutMs ?? this.#services.timeoutMs))
-    return { timeoutMs, ...options }
-  }
-
-  #lock(keys: readonly TxnKeyInput[], options: LockOptions | undefined): Promise<void> {
-    return this.#use(this.#withTimeToWait(options), async deadline => {
+    await this.#use(this.#withTimeToWait(options), deadline => {
       checkList(keys, 'keys')
-      const wire = keys.map(key => this.#key(key))
-      if (!this.#isPessimistic) {
-        await this.#at(deadline)
-        for (const key of wire) this.#buffer.guard(key)
-        return
-      }
-      const wanted = new Map(wire.map(key => [textKey(key), key]))
-      const isNew = (key: Uint8Array): boolean => this.#buffer.get(key)?.forUpdateTs === undefined
-      await this.#take([...wanted.values()].filter(isNew), { deadline, waitMs: options?.waitMs ?? deadline.timeoutMs })
+      return this.#lock(keys.map(key => this.#key(key)), deadline, options?.waitMs)
     })
   }
 
-  /** The first lock is the primary's, and taken alone: until it stands the transaction has none, and a failure leaves it so. */
-  async #take(keys: readonly Uint8Array[], wait: LockWait): Promise<void> {
-    while (this.#choosing !== undefined) await this.#choosing
+  #withTimeToWait(options: LockOptions | undefined): LockOptions | undefined {
+    checkOptions(options)
+    const waitMs = options?.waitMs
+    if (waitMs === undefined || waitMs === 0) return options
+    const timeoutMs = Math.min(timeoutMsMax, toTimeoutMs(waitMs, 'waitMs') + (this.#options.timeoutMs ?? this.#services.timeoutMs))
+    return { ...options, timeoutMs: options?.timeoutMs ?? timeoutMs }
+  }
+
+  #lock(keys: readonly Uint8Array[], deadline: Deadline, waitMs = deadline.timeoutMs): Promise<void> {
+    const distinct = [...new Map(keys.map(key => [textKey(key), key])).values()]
+    const locking = this.#isPessimistic ? this.#take(distinct, { deadline, waitMs, withValues: true })
+      : this.#at(deadline).then(() => { for (const key of distinct) this.#buffer.guard(key) })
+    const ended = locking.catch(() => undefined).then(() => { this.#locking.delete(ended) })
+    this.#locking.add(ended)
+    return locking
+  }
+
+  #take(keys: readonly Uint8Array[], wait: LockWait): Promise<void> {
+    return this.#services.background.hold(() => this.#takeNew(keys, wait), this.#onClosed)
+  }
+
+  /** The first lock is the primary, and is taken alone: if that fails, the transaction still has no locks. */
+  async #takeNew(wanted: readonly Uint8Array[], wait: LockWait): Promise<void> {
+    const startTs = wanted.length === 0 ? tsZero : await this.#start(wait.deadline)
+    while (this.#choosing !== undefined) await this.#within(this.#choosing, wait.deadline)
+    const keys = wanted.filter(key => this.#buffer.get(key)?.forUpdateTs === undefined)
     if (keys.length === 0) return
-    const startTs = await this.#start(wait.deadline)
-    const [ttlMs, startedAtMs] = [this.#ttlMs(pessimisticTtlMs), this.#startedAtMs]
-    const owner = { startTs, startedAtMs, ttlMs, end: () => this.#left }
-    this.#locks ??= new PessimisticLocks(this.#services.calls, this.#services.resolver, owner)
-    const locks = this.#locks
+    const ttlMs = this.#ttlMs(pessimisticTtlMs)
+    const locks = this.#locks ??= new PessimisticLocks(this.#services, {
+      startTs, startedAtMs: this.#startedAtMs, ttlMs, end: () => this.#left, checkRoom: taken => { this.#buffer.checkRoom(taken) },
+    })
     if (this.#kept !== undefined) return this.#takeAll(locks, keys, this.#kept.primary, wait)
     const [primary, ...others] = keys as [Uint8Array]
     const first = this.#takeAll(locks, [primary], primary, wait).then(() => {
@@ -255,29 +243,20 @@ export class Transaction {
     })
     this.#choosing = first.catch(() => undefined).then(() => { this.#choosing = undefined })
     await first
-    if (others.length === 0) return
-    await this.#takeAll(locks, others, primary, wait)
+    if (others.length > 0) await this.#takeAll(locks, others, primary, wait)
   }
 
   async #takeAll(locks: PessimisticLocks, keys: readonly Uint8Array[], primary: Uint8Array, wait: LockWait): Promise<void> {
     this.#asked.add(keys)
     let taken: TakenLock[]
     try {
-      taken = await locks.take(keys.map(key => ({ key, shouldNotExist: this.#requiresAbsence(key) })), primary, wait)
+      taken = await locks.take(keys.map(key => ({ key, shouldNotExist: requiresAbsence(this.#buffer.get(key)) })), primary, wait)
     } catch (error) {
-      if (error instanceof DeadlockError || error instanceof TxnLostError) {
-        this.#lost = error
-        void this.#leave('rolled back')
-      }
-      throw error
+      if (error instanceof DeadlockError || error instanceof TxnLostError) this.#interrupt('rolled back', error)
+      throw error instanceof TxnEndedError ? this.#attempt.interruption ?? error : error
     }
+    for (const lock of taken) this.#buffer.locked(lock)
     this.#asked.delete(keys)
-    for (const { key, value, forUpdateTs } of taken) this.#buffer.locked(key, value, forUpdateTs)
-  }
-
-  #requiresAbsence(key: Uint8Array): boolean {
-    const op = this.#buffer.get(key)?.op
-    return op === 'Insert' || op === 'CheckNotExists'
   }
 
   #keep(startTs: Ts, primary: Uint8Array, ttlMs: number, user: LockUser): void {
@@ -288,61 +267,105 @@ export class Transaction {
   #user(startTs: Ts): LockUser {
     const idleMsMax = this.#options.idleMs ?? idleMsDefault
     return {
-      idleMsMax, idleSinceMs: () => this.#busy > 0 ? undefined : this.#usedAtMs,
-      onClosed: () => { if (this.#end === undefined) void this.#leave('rolled back') },
-      onLost: () => { this.#lost = new TxnLostError(startTs, 'its locks had expired') },
+      idleMsMax, idleSinceMs: () => this.#activity.idleSinceMs, onClosed: this.#onClosed,
+      onLost: () => {
+        const error = new TxnLostError(startTs, 'its locks had expired')
+        if (this.isOpen) this.#unreported = error
+        this.#interrupt('rolled back', error)
+      },
       onForgotten: () => {
         this.#services.calls.env.log('warn', 'txn.forgotten', { startTs, idleMs: idleMsMax })
-        void this.#leave('forgotten')
+        this.#interrupt('forgotten', new TxnEndedError('forgotten'))
       },
     }
+  }
+
+  readonly #onClosed = (): void => { this.#interrupt('rolled back', new ClosedError()) }
+
+  /** Ends the transaction for a reason other than `commit` or `rollback`, and releases its locks. */
+  #interrupt(end: TxnEnd, cause: KarstError): void {
+    if (this.#left !== undefined || this.#isPrewriting) return
+    this.#attempt.interruption = cause
+    void this.#leave(end)
   }
 
   // ---- the end ----
 
   /**
    * Makes all writes visible at once, or none. Rejects with a RetryableTxnError when it should be run again, CommitUndeterminedError
-   * when nobody knows; any other error: certainly nothing was written. The transaction is over in any case.
+   * when nobody knows; any other error: certainly nothing was written.
+   * The transaction ends in any case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
    *
    * @returns the commit timestamp; of a transaction that wrote nothing that of its snapshot, 0 if it has read nothing either
    */
   async commit(options?: ReadOptions): Promise<bigint> {
     this.#check()
+    if (this.#services.isClosed()) return this.#commitAfterClose()
     const deadline = this.#deadline(options)
     this.#end = 'being committed'
-    this.#busy++
-    let written: Entry[] = []
+    this.#attempt.mayBeCommitted = true
     try {
-      // Somebody did not wait for a lock: it counts all the same.
-      if (this.#locking !== undefined) await this.#locking
-      if (this.#lost !== undefined) throw this.#lost
-      written = this.#buffer.all().filter(entry => entry.op !== undefined)
-      if (!written.some(({ op }) => op !== 'Lock')) {
+      const commit = (): Promise<Ts> => this.#services.background.hold(() => this.#commitAndLeave(deadline), this.#onClosed)
+      return await (this.#attempt.pendingCommit = this.#activity.during(commit))
+    } finally {
+      this.#attempt.pendingCommit = undefined
+    }
+  }
+
+  #commitAfterClose(): Ts {
+    this.#end = this.#buffer.isEmpty ? 'committed' : 'rolled back'
+    if (this.#end === 'rolled back') throw new ClosedError()
+    return this.#startTs ?? tsZero
+  }
+
+  async #commitAndLeave(deadline: Deadline): Promise<Ts> {
+    try {
+      // A lock that the caller did not await still counts.
+      if (this.#locking.size > 0) await this.#within(Promise.all(this.#locking), deadline)
+      this.#checkInterrupted()
+      const written = this.#buffer.all().filter(entry => entry.op !== undefined)
+      if (written.every(({ op }) => op === 'Lock')) {
+        await this.#confirmLocks(written, deadline)
         void this.#leave('committed')
         return this.#startTs ?? tsZero
       }
       const isFresh = this.#startTs === undefined
       const startTs = await this.#start(deadline)
-      if (this.#attempts.contended.length > 0) await this.#moment(deadline)
+      if (this.#attempt.contended.length > 0) await this.#moment(deadline)
       if (this.#kept !== undefined) await this.#lockWritten(written, deadline)
+      this.#checkInterrupted()
       const commitTs = await this.#commit(startTs, isFresh, deadline)
       void this.#leave('committed', [])
       return commitTs
     } catch (error) {
-      if (error instanceof WriteConflictError) this.#attempts.contended = contendedOf(written)
-      void this.#leave('rolled back')
+      const isUndetermined = this.#attempt.mayBeCommitted = error instanceof CommitUndeterminedError
+      this.#attempt.written = this.#buffer.all().filter(entry => entry.op !== undefined).map(({ key }) => key)
+      void this.#leave(isUndetermined ? 'undetermined' : 'rolled back')
       throw error
     }
   }
 
-  /** What was written without a lock may not have changed since the snapshot, if there is one: so no update is lost to a plain read. */
+  #checkInterrupted(): void { if (this.#attempt.interruption !== undefined) throw this.#attempt.interruption }
+
+  /** The commit of a transaction without writes. No prewrite checks its locks, so they are checked here. */
+  async #confirmLocks(guarded: readonly Entry[], deadline: Deadline): Promise<void> {
+    const held = (this.#isPessimistic ? this.#buffer.all() : guarded)
+      .flatMap(({ key, forUpdateTs }) => forUpdateTs === undefined ? [] : [{ key, forUpdateTs }])
+    await this.#lockWritten(guarded, deadline)
+    if (held.length > 0) await this.#locks!.confirm(held, this.#kept!.primary, deadline)
+  }
+
+  /** A key that was written without a lock must be unchanged since the snapshot, if there is one, so that no update is lost. */
   async #lockWritten(written: readonly Entry[], deadline: Deadline): Promise<void> {
     const keys = written.filter(entry => entry.forUpdateTs === undefined).map(({ key }) => key)
-    if (keys.length > 0) await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, unchangedSince: this.#readTs })
+    if (keys.length > 0) await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, unchangedSince: this.#readTs, withValues: false })
   }
 
   async #commit(startTs: Ts, isFresh: boolean, deadline: Deadline): Promise<Ts> {
     const entries = this.#buffer.all()
+    const duplicate = entries.find(entry => entry.existed && requiresAbsence(entry))
+    if (duplicate !== undefined) throw new KeyExistsError(userKey(duplicate.key))
+    this.#isPrewriting = true
     const mutations = entries.map(mutationOf)
     const primary = this.#kept?.primary ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
     const { asyncCommit = true, onePc = true, causal = false } = this.#options
@@ -357,10 +380,14 @@ export class Transaction {
     }).run(deadline)
   }
 
-  /** Gives its locks back; nothing of it was or will be written. Idempotent, and never rejects: what cannot be said now, time says. */
+  /** Releases the locks and discards the writes. Idempotent, and never rejects: a lock that cannot be released expires. */
   async rollback(): Promise<void> {
+    if (this.#left !== undefined) this.#attempt.interruption = this.#unreported = undefined
     if (this.#end !== undefined) return
-    await this.#leave('rolled back')
+    const released = this.#leave('rolled back')
+    const { calls, isClosed } = this.#services
+    const { timeoutMs } = this.#options
+    await (timeoutMs === undefined || isClosed() ? released : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
   }
 
   /** @param held  locks that nobody else ends. @returns when they are given back */
@@ -382,22 +409,22 @@ export class Transaction {
 
   #deadline(options: ReadOptions | undefined): Deadline { return deadlineOf(this.#services, options, this.#options, this.#latestMs) }
 
-  #check(): void {
-    if (this.#end !== undefined) throw new TxnEndedError(this.#end)
-    if (this.#lost === undefined) return
-    void this.#leave('rolled back')
-    throw this.#lost
+  #within<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
+    return within(this.#services.calls, work, deadline, 'another call of this transaction is still waiting for a lock')
   }
 
-  async #use<T>(options: ReadOptions | undefined, run: (deadline: Deadline) => Promise<T>): Promise<T> {
-    this.#check()
-    this.#busy++
-    try {
-      return await run(this.#deadline(options))
-    } finally {
-      this.#busy--
-      this.#usedAtMs = this.#services.calls.nowMs
-    }
+  #check(): void {
+    if (this.#end === undefined) return
+    const error = this.#unreported ?? new TxnEndedError(this.#end)
+    this.#unreported = undefined
+    throw error
+  }
+
+  #use<T>(options: ReadOptions | undefined, run: (deadline: Deadline) => Promise<T>): Promise<T> {
+    return this.#activity.during(() => {
+      this.#check()
+      return run(this.#deadline(options))
+    })
   }
 
   async #start(deadline: Deadline): Promise<Ts> {
@@ -409,16 +436,17 @@ export class Transaction {
   /** Where the snapshot is. */
   async #moment(deadline: Deadline): Promise<Ts> {
     const startTs = await this.#start(deadline)
-    if (this.#attempts.contended.length === 0) return this.#readTs ??= startTs
+    if (this.#attempt.contended.length === 0) return this.#readTs ??= startTs
     while (this.#readTs === undefined) {
-      this.#starting ??= this.#lockContended(this.#attempts.contended, deadline).finally(() => { this.#starting = undefined })
-      await this.#starting
+      // A concurrent read waits within its own deadline, and takes over if the first one fails.
+      if (this.#starting !== undefined) await this.#within(this.#starting.catch(() => undefined), deadline)
+      else await (this.#starting = this.#lockContended(this.#attempt.contended, deadline).finally(() => { this.#starting = undefined }))
     }
     return this.#readTs
   }
 
   async #lockContended(keys: readonly Uint8Array[], deadline: Deadline): Promise<void> {
-    await this.#take(keys, { deadline, waitMs: deadline.timeoutMs })
+    await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, withValues: keys.length <= contendedValuesMax })
     this.#readTs = await this.#services.calls.timestamp(deadline)
   }
 
@@ -428,23 +456,5 @@ export class Transaction {
     const readTs = await this.#moment(deadline)
     if (this.#options.isolation === 'committed') return new SnapshotReads(calls, resolver, await calls.timestamp(deadline), source)
     return this.#reads ??= new SnapshotReads(calls, resolver, readTs, source)
-  }
-}
-
-const contendedMax = 16
-
-/** A large transaction would lock half the world for one hot key. */
-function contendedOf(written: readonly Entry[]): readonly Uint8Array[] {
-  return written.length > contendedMax ? [] : written.map(({ key }) => key).sort(compareBytes)
-}
-
-/** That a key is absent was found out when it was locked. */
-const lockedOps = { Put: 'Put', Insert: 'Put', Del: 'Del', Lock: 'Lock', CheckNotExists: 'Lock' } as const
-
-function mutationOf({ key, op = 'Lock', value, forUpdateTs }: Entry): Mutation {
-  const isWritten = value !== undefined && (op === 'Put' || op === 'Insert')
-  return {
-    key, op: forUpdateTs === undefined ? op : lockedOps[op], value: isWritten ? value : emptyBytes, assertion: 'None',
-    expectedForUpdateTs: forUpdateTs, pessimisticAction: forUpdateTs === undefined ? 'SkipPessimisticCheck' : 'DoPessimisticCheck',
   }
 }

@@ -2,13 +2,12 @@ import { ByteSlab } from '../../common/byte-slab.js'
 import type { Env } from '../../common/env.js'
 import { ts as toTs } from '../../common/ids.js'
 import { tsMax } from '../../common/ts-codec.js'
-import { checkOptions, checkPriority, toReadFrom, toTimeoutMs } from '../arguments.js'
+import { checkOptions, toReadFrom } from '../arguments.js'
 import { InvalidArgumentError, TooOldError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { Background } from './background.js'
 import { TxnCalls } from './calls.js'
 import type { TxnParts } from './calls.js'
-import { RetryableTxnError } from './errors.js'
 import type { TxnTicket } from './errors.js'
 import { Keeper } from './keeper.js'
 import { toTxnKey } from './keys.js'
@@ -17,92 +16,51 @@ import type { LargeTxnOptions } from './large-transaction.js'
 import { LockResolver } from './lock-resolver.js'
 import { deadlineOf, Snapshot } from './snapshot.js'
 import type { SnapshotOptions, TxnContext } from './snapshot.js'
+import { transact } from './transact.js'
 import { Transaction } from './transaction.js'
-import type { Attempts, TxnOptions, TxnServices } from './transaction.js'
+import type { TxnServices } from './transaction.js'
+import { checkLifetime, toTxnOptions } from './txn-options.js'
+import type { TransactOptions, TxnOptions } from './txn-options.js'
 import { WatchBarrier } from './watch-barrier.js'
 import { Watch, WatchFeeds } from './watch.js'
 import type { WatchOptions } from './watch.js'
 
-export interface TransactOptions extends TxnOptions {
-  /** For all attempts together. Default 30 s. */
-  readonly withinMs?: number
-  /** Before each repeat: why, and how often it was tried. */
-  readonly onRetry?: (error: RetryableTxnError, attempts: number) => void
-}
+export type { TransactOptions } from './txn-options.js'
 
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
 
-const lockTtlMsMin = 1_000
-const transactMsDefault = 30_000
 /** What open transactions may still do when the client is closed. */
 const farewellMs = 1_000
-
-function checkLife(options: Pick<TxnOptions, 'idleMs' | 'lockTtlMs'>): void {
-  checkOptions(options)
-  const { idleMs, lockTtlMs } = options
-  if (idleMs !== undefined) toTimeoutMs(idleMs, 'idleMs')
-  if (lockTtlMs !== undefined && toTimeoutMs(lockTtlMs, 'lockTtlMs') < lockTtlMsMin) {
-    throw new InvalidArgumentError(`lockTtlMs is at least ${lockTtlMsMin}: locks are looked after twice a second`)
-  }
-}
 
 /** Transactions of one client. */
 export class TxnClient {
   readonly #services: TxnServices
   readonly #env: Env
   readonly #feeds: WatchFeeds
+  #isClosed = false
 
   constructor(parts: TxnParts, defaults: Pick<TxnContext, 'keyspace' | 'timeoutMs' | 'readFrom' | 'labels'>) {
     const calls = new TxnCalls(parts)
     const background = new Background()
     this.#env = parts.env
     const [resolver, keeper] = [new LockResolver(calls, background), new Keeper(calls)]
-    this.#services = { ...defaults, calls, background, resolver, keeper, slab: new ByteSlab() }
+    this.#services = { ...defaults, calls, background, resolver, keeper, slab: new ByteSlab(), isClosed: () => this.#isClosed }
     this.#feeds = new WatchFeeds(this.#services, new WatchBarrier(parts.env, parts.pd))
   }
 
-  begin(options: TxnOptions = {}, attempts?: Attempts): Transaction {
-    checkLife(options)
-    checkPriority(options.priority)
-    const { withinMs, isolation, readFrom } = options
-    toReadFrom(readFrom, this.#services.labels)
-    if (withinMs !== undefined) toTimeoutMs(withinMs, 'withinMs')
-    if (isolation !== undefined && isolation !== 'snapshot' && (isolation as string) !== 'committed') {
-      throw new InvalidArgumentError('isolation is snapshot or committed')
-    }
-    return new Transaction(this.#services, options, attempts)
-  }
+  begin(options: TxnOptions = {}): Transaction { return new Transaction(this.#services, toTxnOptions(options, this.#services.labels)) }
 
   beginLarge(options: LargeTxnOptions = {}): LargeTransaction {
-    checkLife(options)
+    checkLifetime(options)
     const { flushBytes } = options
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
       throw new InvalidArgumentError(`flushBytes is a whole number from 1 to ${flushBytesMax}`)
     }
-    return new LargeTransaction(this.#services, options)
+    return new LargeTransaction(this.#services, { ...options })
   }
 
   async transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions = {}): Promise<T> {
-    const { calls } = this.#services
-    const { withinMs = transactMsDefault, onRetry } = options
-    const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
-    const backoff = calls.backoff()
-    for (const attempts: Attempts = { count: 1, untilMs: whole.atMs, contended: [] }; ; attempts.count++) {
-      const txn = this.begin(options, attempts)
-      try {
-        const value = await body(txn)
-        if (txn.isOpen) await txn.commit()
-        return value
-      } catch (error) {
-        void txn.rollback()
-        if (!(error instanceof RetryableTxnError)) throw error
-        error.attempts = attempts.count
-        const pauseMs = attempts.contended.length > 0 ? backoff.atOnce('conflict') : backoff.nextMs('conflict')
-        if (calls.nowMs + pauseMs >= whole.atMs) throw error
-        onRetry?.(error, attempts.count)
-        await calls.pause(pauseMs, whole, error.message)
-      }
-    }
+    return await transact(this.#services, body, toTxnOptions(options, this.#services.labels))
   }
 
   snapshot(ts?: bigint, options: SnapshotOptions = {}): Snapshot {
@@ -131,11 +89,13 @@ export class TxnClient {
     return { isCommitted: false }
   }
 
-  /** Gives the locks of open transactions back, and lets what is decided be finished. @returns undefined: there is nothing to wait for */
+  /** Rolls back open transactions and lets running commits finish. @returns undefined if there is nothing to wait for */
   close(): Promise<void> | undefined {
     const { background, keeper } = this.#services
+    this.#isClosed = true
     this.#feeds.closeAll()
     keeper.close()
+    background.interrupt()
     if (background.isIdle) return undefined
     return new Promise(resolve => {
       const timer = this.#env.setTimer(farewellMs, resolve)

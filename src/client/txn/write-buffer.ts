@@ -1,9 +1,10 @@
-import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
+import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { Row } from '../../common/rows.js'
 import type { Requests } from '../../wire/messages.js'
 import { LimitExceededError } from '../errors.js'
 import { KeyExistsError, userKey } from './errors.js'
+import { withRun } from './own-writes.js'
+import type { Run } from './own-writes.js'
 
 export type Mutation = Requests['KvPrewrite']['mutations'][number]
 
@@ -17,6 +18,18 @@ export interface Entry {
   readonly value: Uint8Array | undefined
   /** Of its pessimistic lock. */
   readonly forUpdateTs: Ts | undefined
+  /** The key had a committed value when the pessimistic lock was taken. */
+  readonly existed: boolean
+}
+
+/** A pessimistic lock that a store has granted. */
+export interface TakenLock {
+  readonly key: Uint8Array
+  readonly forUpdateTs: Ts
+  readonly existed: boolean
+  /** The value was requested with the lock. */
+  readonly isKnown: boolean
+  readonly value: Uint8Array | undefined
 }
 
 /** Of one transaction, in this process and on the wire. */
@@ -27,7 +40,10 @@ const entryOverheadBytes = 64
 /** The transaction's own writes, over which the snapshot is read. */
 export class WriteBuffer {
   readonly #entries = new Map<string, Entry>()
-  #sorted: readonly Entry[] | undefined
+  /** The sorted index for scans. The first scan builds it. */
+  #runs: readonly Run[] | undefined
+  /** Entries that were set since the index was last updated. */
+  readonly #unindexed = new Map<string, Entry>()
   #bytes = 0
 
   get(key: Uint8Array): Entry | undefined { return this.isEmpty ? undefined : this.#entries.get(textKey(key)) }
@@ -38,8 +54,7 @@ export class WriteBuffer {
 
   put(key: Uint8Array, value: Uint8Array): void {
     const before = this.get(key)
-    const isInsert = before?.op === 'Insert' || before?.op === 'CheckNotExists'
-    this.#write(key, isInsert ? 'Insert' : 'Put', value, before)
+    this.#write(key, requiresAbsence(before) ? 'Insert' : 'Put', value, before)
   }
 
   /** @throws KeyExistsError when that is known already; else the commit says so */
@@ -52,67 +67,66 @@ export class WriteBuffer {
 
   delete(key: Uint8Array): void {
     const before = this.get(key)
-    const isInsert = before?.op === 'Insert' || before?.op === 'CheckNotExists'
-    this.#write(key, isInsert ? 'CheckNotExists' : 'Del', undefined, before)
+    this.#write(key, requiresAbsence(before) ? 'CheckNotExists' : 'Del', undefined, before)
   }
 
-  /** An optimistic lock: the commit fails if the key has changed. */
+  /** An optimistic lock: the commit fails if the key has changed. A pessimistic lock on the key stays. */
   guard(key: Uint8Array): void {
     const before = this.get(key)
-    if (before?.op === undefined) this.#set({ key, op: 'Lock', isKnown: false, value: undefined, forUpdateTs: undefined }, before)
+    if (before?.op !== undefined) return
+    this.#set({ key, isKnown: false, value: undefined, forUpdateTs: undefined, existed: false, ...before, op: 'Lock' }, before)
   }
 
-  /** A pessimistic lock, and what is under it. Own writes stay above. */
-  locked(key: Uint8Array, value: Uint8Array | undefined, forUpdateTs: Ts): void {
+  /** Records a pessimistic lock and the value under it. An own write of the key takes precedence over that value. */
+  locked({ key, forUpdateTs, existed, isKnown, value }: TakenLock): void {
     const before = this.get(key)
-    if (before?.op === undefined) this.#set({ key, op: undefined, isKnown: true, value, forUpdateTs }, before)
-    else this.#set({ ...before, forUpdateTs }, before)
+    if (before?.op === undefined) this.#set({ key, op: undefined, isKnown, value, forUpdateTs, existed }, before)
+    else this.#set({ ...before, forUpdateTs, existed }, before)
+  }
+
+  /** @throws LimitExceededError if recording these locks would exceed txnBytesMax */
+  checkRoom(locks: readonly TakenLock[]): void {
+    const bytes = locks.reduce((sum, lock) => this.get(lock.key) === undefined ? sum + bytesOf(lock) : sum, this.#bytes)
+    if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
   }
 
   #write(key: Uint8Array, op: Mutation['op'], value: Uint8Array | undefined, before: Entry | undefined): void {
-    this.#set({ key, op, isKnown: true, value, forUpdateTs: before?.forUpdateTs }, before)
+    this.#set({ key, op, isKnown: true, value, forUpdateTs: before?.forUpdateTs, existed: before?.existed ?? false }, before)
   }
 
   #set(entry: Entry, before: Entry | undefined): void {
-    const bytesOf = ({ key, value }: Entry): number => key.length + (value?.length ?? 0) + entryOverheadBytes
     const bytes = this.#bytes + bytesOf(entry) - (before === undefined ? 0 : bytesOf(before))
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax, userKey(entry.key))
     this.#bytes = bytes
-    this.#entries.set(textKey(entry.key), entry)
-    this.#sorted = undefined
+    const name = textKey(entry.key)
+    this.#entries.set(name, entry)
+    if (this.#runs !== undefined) this.#unindexed.set(name, entry)
   }
 
-  /** Of [start, end), wire keys: what a scan has to show instead of the snapshot, in its order. */
-  known(start: Uint8Array, end: Uint8Array, isReverse: boolean): Entry[] {
-    this.#sorted ??= [...this.#entries].sort(([left], [right]) => left < right ? -1 : 1).map(([, entry]) => entry)
-    const found = this.#sorted.filter(({ key, isKnown }) => isKnown && compareBytes(key, start) >= 0 && compareBytes(key, end) < 0)
-    return isReverse ? found.reverse() : found
+  /** What a scan shows instead of the snapshot, as of now. */
+  runs(): readonly Run[] {
+    const added = [...(this.#runs === undefined ? this.#entries : this.#unindexed).values()].filter(({ isKnown }) => isKnown)
+    this.#unindexed.clear()
+    this.#runs ??= []
+    if (added.length > 0) this.#runs = withRun(this.#runs, added.sort((left, right) => compareBytes(left.key, right.key)))
+    return this.#runs
   }
 }
 
-/** Pages of a snapshot with what the transaction knows laid over them. `known` is in the order of the scan. */
-export async function* overlaid(
-  pages: AsyncIterable<Row[]>, known: readonly Entry[],
-  { isReverse, keysOnly }: { readonly isReverse: boolean; readonly keysOnly: boolean },
-): AsyncGenerator<Row[], void, undefined> {
-  const own = known.map(({ key, value }) => ({ key: userKey(key), value: keysOnly && value !== undefined ? emptyBytes : value }))
-  let next = 0
-  const isBefore = (left: Uint8Array, right: Uint8Array): boolean => (isReverse ? compareBytes(right, left) : compareBytes(left, right)) < 0
-  for await (const rows of pages) {
-    const merged: Row[] = []
-    for (const row of rows) {
-      while (next < own.length && isBefore(own[next]!.key, row.key)) show(own[next++]!, merged)
-      if (next < own.length && compareBytes(own[next]!.key, row.key) === 0) show(own[next++]!, merged)
-      else merged.push(row)
-    }
-    if (merged.length > 0) yield merged
+const bytesOf = ({ key, value }: Pick<Entry, 'key' | 'value'>): number => key.length + (value?.length ?? 0) + entryOverheadBytes
+
+export const requiresAbsence = (entry: Entry | undefined): boolean => entry?.op === 'Insert' || entry?.op === 'CheckNotExists'
+
+/** A copy for the caller: changing it must not change what is committed. */
+export const valueOf = ({ value }: Entry): Uint8Array | undefined => value && copyBytes(value)
+
+/** Absence was checked when the key was locked. */
+const lockedOps = { Put: 'Put', Insert: 'Put', Del: 'Del', Lock: 'Lock', CheckNotExists: 'Lock' } as const
+
+export function mutationOf({ key, op = 'Lock', value, forUpdateTs }: Entry): Mutation {
+  const isWritten = value !== undefined && (op === 'Put' || op === 'Insert')
+  return {
+    key, op: forUpdateTs === undefined ? op : lockedOps[op], value: isWritten ? value : emptyBytes, assertion: 'None',
+    expectedForUpdateTs: forUpdateTs, pessimisticAction: forUpdateTs === undefined ? 'SkipPessimisticCheck' : 'DoPessimisticCheck',
   }
-  const rest: Row[] = []
-  for (; next < own.length; next++) show(own[next]!, rest)
-  if (rest.length > 0) yield rest
 }
-
-function show({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array | undefined }, rows: Row[]): void {
-  if (value !== undefined) rows.push({ key, value })
-}
-

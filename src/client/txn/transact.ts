@@ -1,0 +1,79 @@
+import { compareBytes } from '../../common/bytes.js'
+import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
+import { ClosedError } from '../errors.js'
+import type { KarstError } from '../errors.js'
+import type { Deadline } from './calls.js'
+import { RetryableTxnError, TxnEndedError, WriteConflictError } from './errors.js'
+import { toTxnKey } from './keys.js'
+import { Transaction } from './transaction.js'
+import type { Attempt, TxnServices } from './transaction.js'
+import type { TransactOptions } from './txn-options.js'
+import { within } from './within.js'
+
+type Body<T> = (txn: Transaction) => Promise<T> | T
+
+const transactMsDefault = 30_000
+/** An operation that runs into the deadline gets this long to report its own, more specific error. */
+const graceMs = 25
+/** After its first conflict, a transaction with more keys than this locks only the key that conflicted. */
+const contendedMax = 16
+
+/** The retry loop of `client.transact`. It resolves only if the transaction committed or the body ended it itself. */
+export async function transact<T>(services: TxnServices, body: Body<T>, options: TransactOptions): Promise<T> {
+  const { calls } = services
+  const { withinMs = transactMsDefault, onRetry } = options
+  const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
+  const backoff = calls.backoff()
+  let contended: readonly Uint8Array[] = []
+  for (let count = 1; ; count++) {
+    if (services.isClosed()) throw new ClosedError()
+    const attempt: Attempt = { count, untilMs: whole.atMs, contended }
+    const txn = new Transaction(services, options, attempt)
+    try {
+      const value = await runBody(services, async () => await body(txn), attempt, bodyDeadline(whole, options))
+      if (txn.isOpen) await txn.commit()
+      else if (attempt.interruption !== undefined) throw attempt.interruption
+      // The body called commit() without awaiting it.
+      else await attempt.pendingCommit
+      return value
+    } catch (thrown) {
+      const error = causeOf(thrown, attempt.interruption)
+      void txn.rollback()
+      await attempt.pendingCommit?.catch(() => undefined)
+      if (!(error instanceof RetryableTxnError) || attempt.mayBeCommitted === true) throw error
+      error.attempts = count
+      if (error instanceof WriteConflictError && attempt.written !== undefined) {
+        contended = contendedKeys(attempt.written, toTxnKey(services.keyspace, error.key), contended.length === 0)
+      }
+      const pauseMs = contended.length > 0 ? backoff.atOnce('conflict') : backoff.nextMs('conflict')
+      if (calls.nowMs + pauseMs >= whole.atMs) throw error
+      onRetry?.(error, count)
+      await calls.pause(pauseMs, whole, error.message)
+    }
+  }
+}
+
+/** The default time limit applies to requests only. A limit or signal that the caller passed also ends a body that waits elsewhere. */
+function bodyDeadline(whole: Deadline, { withinMs, signal }: TransactOptions): Deadline | undefined {
+  if (withinMs === undefined && signal === undefined) return undefined
+  return { ...whole, atMs: withinMs === undefined ? Infinity : whole.atMs + Math.min(graceMs, timeoutMsMax - whole.timeoutMs) }
+}
+
+function runBody<T>({ calls }: TxnServices, run: () => Promise<T>, attempt: Attempt, deadline: Deadline | undefined): Promise<T> {
+  const running = run()
+  if (deadline === undefined) return running
+  return within(calls, running, deadline, 'the body of transact() has not returned').catch((error: unknown) => {
+    // TimeoutError and AbortedError promise that nothing was written.
+    if (attempt.mayBeCommitted === true) return running
+    throw error
+  })
+}
+
+/** A body that goes on after its transaction was interrupted only gets TxnEndedError. The interruption decides about a retry. */
+const causeOf = (error: unknown, interruption: KarstError | undefined): unknown =>
+  error instanceof TxnEndedError && interruption !== undefined ? interruption : error
+
+/** The keys that the next attempt locks before it reads, so that faster transactions cannot starve it. */
+function contendedKeys(written: readonly Uint8Array[], conflict: Uint8Array, isFirstConflict: boolean): readonly Uint8Array[] {
+  return isFirstConflict && written.length > contendedMax ? [conflict] : [...written].sort(compareBytes)
+}
