@@ -72,6 +72,14 @@ export class StorageError extends Error {
   }
 }
 
+/**
+ * The disk returned what was written, but the record is invalid or refers to a row that is missing. Other replicas probably have the
+ * same record, so this is no evidence that this replica is damaged.
+ */
+export class BadRecordError extends StorageError {
+  constructor(message: string, options?: ErrorOptions) { super('corruption', message, options) }
+}
+
 /** A call to the disk does not return, and so neither does the thread that made it. */
 export class HungDiskError extends StorageError {}
 

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/byte-slab.js'
-import { StorageError } from '../common/errors.js'
+import { BadRecordError, StorageError } from '../common/errors.js'
 import { PackedKeys } from '../common/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { Cf, wholeValue } from './api.js'
@@ -101,7 +101,7 @@ export class RocksReads {
       readLater: (request, done) => {
         arenaFor(request.length).set(request)
         return this.#later(snapshot, Cf.Write, [readRecords, request.length, 0, 0, 0, 1, 0, 0, 1],
-          (answer, error, blocks) => { done(error === undefined ? ok(answer!) : err(error), blocks) })
+          (answer, error, blocks) => { done(error === undefined ? ok(answer!) : err(recordsError(error)), blocks) })
       },
     }
   }
@@ -114,7 +114,7 @@ export class RocksReads {
     try {
       length = addon.recordsRead(this.#handle, snapshot, request.length, tier)
     } catch (error) {
-      throw storageError(error)
+      throw recordsError(storageError(error))
     }
     if (length === cold) return 'cold'
     return length === spilled ? addon.takeSpill() : this.#slab.copy(arena.subarray(request.length, request.length + length))
@@ -202,6 +202,14 @@ export class RocksReads {
     this.#pending.clear()
     for (const settle of settles) settle(undefined, new StorageError('closed', 'engine is closed'))
   }
+}
+
+/** The messages with which native/mvcc_*.cc reject a record. RocksDB reports damaged blocks under the same code. */
+const badRecord = /^Corruption: ((?:not a (?:lock record|write record|key of records)|no value in CF default).*)/
+
+function recordsError<Thrown>(error: Thrown): Thrown | BadRecordError {
+  const reason = error instanceof StorageError ? badRecord.exec(error.message)?.[1] : undefined
+  return reason === undefined ? error : new BadRecordError(reason, { cause: error })
 }
 
 const nativeTail = (tailBytes: number | undefined): number =>

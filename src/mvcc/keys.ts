@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import { toHex } from '../common/bytes.js'
-import { StorageError } from '../common/errors.js'
+import { BadRecordError } from '../common/errors.js'
 import { decodeBytes } from '../common/memcomparable.js'
 import { tsBytes, writeTs } from '../common/ts-codec.js'
 import type { Ts } from '../common/ids.js'
@@ -41,9 +41,9 @@ export function engineKeyOfVersion(key: Uint8Array): Uint8Array {
   return key.subarray(0, key.length - tsBytes)
 }
 
-/** The inverse of encodeBytes. @throws StorageError corruption */
+/** The inverse of encodeBytes. @throws BadRecordError */
 export function userKey(engineKey: Uint8Array): Uint8Array {
   const decoded = decodeBytes(engineKey)
-  if (decoded?.taken !== engineKey.length) throw new StorageError('corruption', `not an engine key: ${toHex(engineKey)}`)
+  if (decoded?.taken !== engineKey.length) throw new BadRecordError(`not an engine key: ${toHex(engineKey)}`)
   return decoded.plain
 }

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import { toHex } from '../common/bytes.js'
-import { StorageError } from '../common/errors.js'
+import { BadRecordError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/key-error.js'
 import { readTs, readU64, tsBytes, tsZero, writeTs, writeU64 } from '../common/ts-codec.js'
@@ -147,13 +147,13 @@ class LockReader {
   end(): void { if (this.#at !== this.record.length) throw notALock(this.record) }
 }
 
-const notALock = (record: Uint8Array): StorageError =>
-  new StorageError('corruption', `not a lock record: ${toHex(record.subarray(0, 32))}`)
+const notALock = (record: Uint8Array): BadRecordError =>
+  new BadRecordError(`not a lock record: ${toHex(record.subarray(0, 32))}`)
 
 const noKeys: readonly Uint8Array[] = []
 const noTs: readonly Ts[] = []
 
-/** Keys and value are views. @throws StorageError corruption */
+/** Keys and value are views. @throws BadRecordError */
 export function decodeLock(record: Uint8Array): Lock {
   const type = typeOf(record)
   const flags = record[1] ?? 0

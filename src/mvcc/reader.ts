@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import { emptyBytes, toHex } from '../common/bytes.js'
-import { StorageError } from '../common/errors.js'
+import { BadRecordError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import type { KeyError } from '../common/key-error.js'
 import { encodeBytes } from '../common/memcomparable.js'
@@ -186,5 +186,5 @@ class KeyReader {
 const failed = (key: Uint8Array, error: KeyError, errorBytes: number): ReadRow =>
   ({ key, value: emptyBytes, commitTs: undefined, error, bytes: key.length + errorBytes })
 
-export const missingValue = (engineKey: Uint8Array, startTs: Ts): StorageError =>
-  new StorageError('corruption', `no value in CF default for ${toHex(engineKey)} at ${startTs}`)
+export const missingValue = (engineKey: Uint8Array, startTs: Ts): BadRecordError =>
+  new BadRecordError(`no value in CF default for ${toHex(engineKey)} at ${startTs}`)

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import { toHex } from '../common/bytes.js'
-import { StorageError } from '../common/errors.js'
+import { BadRecordError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { readTs, readU64, tsBytes, tsZero, writeTs, writeU64 } from '../common/ts-codec.js'
 import { readBigU32, writeBigU32 } from '../common/u32.js'
@@ -96,7 +96,7 @@ export const readLastChange = (record: Uint8Array, at: number): LastChange => ({
   ts: readTs(record, at), versions: readBigU32(record, at + tsBytes),
 })
 
-/** The short value is a view. @throws StorageError corruption */
+/** The short value is a view. @throws BadRecordError */
 export function decodeWrite(record: Uint8Array): Write {
   checkWrite(record)
   const flags = record[1]!
@@ -120,13 +120,13 @@ export function decodeWrite(record: Uint8Array): Write {
   }
 }
 
-/** @throws StorageError corruption */
+/** @throws BadRecordError */
 export function checkWrite(record: Uint8Array): void {
   const type = typeOf(record)
   const flags = record[1] ?? 0
   const isSane = record.length >= writeValueAt && type >= WriteType.Put && type <= WriteType.Rollback && flags <= flagsMax &&
     record.length === writeValueAt + shortValueBytesOf(record) + tailBytes(flags)
-  if (!isSane) throw new StorageError('corruption', `not a write record: ${toHex(record.subarray(0, 32))}`)
+  if (!isSane) throw new BadRecordError(`not a write record: ${toHex(record.subarray(0, 32))}`)
 }
 
 /**

@@ -1,8 +1,9 @@
 import { assert } from '../common/assert.js'
-import { emptyBytes, equalBytes, toHex } from '../common/bytes.js'
-import { StorageError } from '../common/errors.js'
+import { emptyBytes, toHex } from '../common/bytes.js'
+import { BadRecordError } from '../common/errors.js'
 import { encodedLength } from '../common/memcomparable.js'
 import { PackedKeys, keyHeaderBytes, keyLengthAt, writeKeyLength } from '../common/packed-keys.js'
+import { isInSharedSpace, isTxnValueKey, sharedSpace } from '../common/row-kinds.js'
 import type { ExpiringRows } from '../store/api.js'
 
 /**
@@ -69,18 +70,13 @@ export function keyspaceEnd(keyspace: number): Uint8Array {
   return wireKey(keyspace + 1, emptyBytes)
 }
 
-/**
- * Raw keys and those of transactions are one space for clients of API version 1, so it is neither's: it lies in the last but one keyspace
- * of transactions (gateway/bare-keys.ts).
- */
-export const sharedSpace = Uint8Array.of(0x78, 0xff, 0xff, 0xfe)
+export { sharedSpace }
 const sharedSpaceEnd = Uint8Array.of(0x78, 0xff, 0xff, 0xff)
-const isShared = (key: Uint8Array): boolean => key.length >= wirePrefixBytes && equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
 
 /** The first wire key behind the keyspace of a raw key; undefined: it is none. */
 export function spaceEnd(key: Uint8Array): Uint8Array | undefined {
   const keyspace = keyspaceOf(key)
-  return keyspace !== undefined ? keyspaceEnd(keyspace) : isShared(key) ? sharedSpaceEnd : undefined
+  return keyspace !== undefined ? keyspaceEnd(keyspace) : isInSharedSpace(key) ? sharedSpaceEnd : undefined
 }
 
 /** All keys of the keyspace: [start, end), wire keys. */
@@ -133,7 +129,7 @@ export function wireKeyLength(bytes: Uint8Array, from = 0, end = bytes.length): 
   const groups = (end - from) / (groupBytes + 1)
   const pad = groupMarker - (bytes[end - 1] ?? 0)
   if (!Number.isInteger(groups) || groups === 0 || pad < 1 || pad > groupBytes) {
-    throw new StorageError('corruption', `not an engine key: ${toHex(bytes.subarray(from, end))}`)
+    throw new BadRecordError(`not an engine key: ${toHex(bytes.subarray(from, end))}`)
   }
   return groups * groupBytes - pad
 }
@@ -148,7 +144,7 @@ export function writeWireKey(target: Uint8Array, at: number, engineKey: Uint8Arr
   return at
 }
 
-/** The inverse of engineKeyOf. @returns owned bytes @throws StorageError corruption */
+/** The inverse of engineKeyOf. @returns owned bytes @throws BadRecordError */
 export function wireKeyOf(engineKey: Uint8Array): Uint8Array {
   if (engineKey.length === 0) return emptyBytes
   const key = new Uint8Array(wireKeyLength(engineKey))
@@ -208,12 +204,12 @@ export function storedValue(value: Uint8Array, expirySeconds: number): Uint8Arra
   return stored
 }
 
-/** @returns seconds since 1970, 0 = no expiry @throws StorageError corruption */
+/** @returns seconds since 1970, 0 = no expiry @throws BadRecordError */
 export function expiryOf(stored: Uint8Array): number {
   const flags = stored.length === 0 ? -1 : stored[stored.length - 1]!
   if (flags === 0) return 0
   const at = stored.length - 1 - expiryBytes
-  if (flags !== flagExpiry || at < 0) throw new StorageError('corruption', `stored raw value with flags ${flags}`)
+  if (flags !== flagExpiry || at < 0) throw new BadRecordError(`stored raw value with flags ${flags}`)
   const view = new DataView(stored.buffer, stored.byteOffset + at, expiryBytes)
   return view.getUint32(0) * 2 ** 32 + view.getUint32(4)
 }
@@ -231,10 +227,18 @@ export function liveLength(bytes: Uint8Array, from: number, end: number, nowMs: 
   return end - 1 - expiryBytes - from
 }
 
-/** What a store has to know to take expired rows away. */
+/** Whether a stored value, or its tail, ends in valid flags. */
+export const isWellFormed = (stored: Uint8Array): boolean =>
+  stored.at(-1) === 0 || (stored.at(-1) === flagExpiry && stored.length >= storedTailBytes)
+
+/** Never throws: a malformed value has not expired. */
+export const isExpired = (stored: Uint8Array, nowMs: number): boolean =>
+  isWellFormed(stored) && liveLength(stored, 0, stored.length, nowMs) < 0
+
+/** What a store needs to know to delete expired rows. */
 export const rawExpiring: ExpiringRows = {
   start: Uint8Array.of(rawMode), end: Uint8Array.of(rawMode + 1), tailBytes: storedTailBytes,
-  isExpired: (tail, nowMs) => liveValue(tail, nowMs) === undefined,
+  isExpired: ({ key, value }, nowMs) => key[0] === rawMode && !isTxnValueKey(key.length) && isExpired(value, nowMs),
 }
 
 /** When a value written at `nowMs` expires: never earlier than `ttlSeconds` from now, less than a second later. */

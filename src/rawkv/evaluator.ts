@@ -3,7 +3,7 @@ import { emptyBytes, equalBytes } from '../common/bytes.js'
 import { StorageError } from '../common/errors.js'
 import { ApplyOp } from '../store/api.js'
 import type { ApplyEvaluator } from '../store/api.js'
-import { expiryAt, liveValue, storedValue } from './codec.js'
+import { expiryAt, isWellFormed, liveValue, storedValue } from './codec.js'
 
 /**
  * Operands (little-endian) and results of the conditional operations, as they stand in raft entries:
@@ -11,7 +11,7 @@ import { expiryAt, liveValue, storedValue } from './codec.js'
  *   CompareAndSwap   u8 flags (1: expected is present, 2: value is present), u32 ttlSeconds, u32 expectedBytes,
  *                    expected, value (the rest)
  *                    absent expected = must not exist; absent value = delete
- *       result       u8 flags (1: swapped, 2: previous is present), previous user value
+ *       result       u8 flags (1: swapped, 2: previous is present, 4: the stored value is malformed), previous user value
  *   PutTtl           u32 ttlSeconds, value (the rest)
  *       result       empty
  *
@@ -21,6 +21,7 @@ const expectedPresent = 1
 const valuePresent = 2
 const swappedFlag = 1
 const previousPresent = 2
+const malformedFlag = 4
 const casHeaderBytes = 9
 const putTtlHeaderBytes = 4
 
@@ -56,6 +57,9 @@ export interface CasResult {
   readonly swapped: boolean
   readonly previous: Uint8Array | undefined
 }
+
+/** The swap found a malformed value and changed nothing. */
+export const foundMalformed = (result: Uint8Array): boolean => result[0] === malformedFlag
 
 /** @returns `previous` is a view into `result` */
 export function decodeCasResult(result: Uint8Array): CasResult {
@@ -98,6 +102,8 @@ function decodeCasOperand(operand: Uint8Array): CasOperand {
 type Evaluation = ReturnType<ApplyEvaluator['evaluate']>
 
 function compareAndSwap(operand: CasOperand, stored: Uint8Array | undefined, nowMs: number): Evaluation {
+  // Every replica has the same value. If this threw, all of them would stop applying the region's log.
+  if (stored !== undefined && !isWellFormed(stored)) return { effect: 'keep', bytes: emptyBytes, result: Uint8Array.of(malformedFlag) }
   const previous = stored && liveValue(stored, nowMs)
   const matches = operand.expected === undefined
     ? previous === undefined

@@ -1,14 +1,16 @@
+import { toHex } from '../common/bytes.js'
+import { BadRecordError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { Cf, wholeValue } from '../engine/api.js'
-import type { Hot, PendingRead, ReadDone, ValuesPage } from '../engine/api.js'
-import { readFailure } from '../store/api.js'
+import type { Hot, ValuesPage } from '../engine/api.js'
+import { readFailure, readLater } from '../store/api.js'
 import type { RegionView } from '../store/api.js'
 import type { RpcResult } from '../wire/messages.js'
-import { liveValue, storedTailBytes, ttlLeft } from './codec.js'
+import { isWellFormed, liveValue, storedTailBytes, ttlLeft, wireKeyOf } from './codec.js'
 import { answerTooLarge, turnKeysMax } from './limits.js'
 
 /*
@@ -20,20 +22,20 @@ import { answerTooLarge, turnKeysMax } from './limits.js'
 type Stored = Uint8Array | undefined
 type Respond<T> = (result: Result<T, ServerError>) => void
 
-const crowded: Result<never, ServerError> =
-  err({ kind: 'ServerIsBusy', reason: 'too many reads wait for the disk', backoffMs: 20 })
-
 // hot path: bench raw-service
 export function readValue(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGet'>) => void): void {
   const stored = tryStored(view, key, wholeValue, respond)
   if (stored === 'failed') return
-  if (stored !== 'cold') return respond(valueAnswer(view, stored))
+  if (stored !== 'cold') return respond(valueAnswer(view, key, stored))
   readLater<Stored>(view, done => view.reader.getLater(Cf.Default, key, wholeValue, done), found => {
-    respond(valueAnswer(view, found))
+    respond(valueAnswer(view, key, found))
   }, respond)
 }
 
-function valueAnswer(view: RegionView, stored: Stored): RpcResult<'RawGet'> {
+const isMalformed = (stored: Stored): boolean => stored !== undefined && !isWellFormed(stored)
+
+function valueAnswer(view: RegionView, key: Uint8Array, stored: Stored): RpcResult<'RawGet'> {
+  if (isMalformed(stored)) return err(malformedValue(view, key))
   const value = stored && liveValue(stored, view.nowMs)
   view.countRead(value?.length ?? 0)
   return ok({ value })
@@ -42,6 +44,7 @@ function valueAnswer(view: RegionView, stored: Stored): RpcResult<'RawGet'> {
 /** A value of several MiB is not copied to learn when it expires. */
 export function readTtl(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGetTtl'>) => void): void {
   const take = (stored: Stored): void => {
+    if (isMalformed(stored)) return respond(err(malformedValue(view, key)))
     const isLive = stored !== undefined && liveValue(stored, view.nowMs) !== undefined
     view.countRead(0)
     respond(ok({ ttlSeconds: isLive ? ttlLeft(stored, view.nowMs) : undefined }))
@@ -59,6 +62,8 @@ export function readBatch(view: RegionView, keys: PackedKeys, isPrefixWelcome: b
   const bytesMax = limits.responseBytesMax + keys.length
   const take = ({ values, more }: ValuesPage): void => {
     if (more && !isPrefixWelcome) return respond(err(answerTooLarge(limits.responseBytesMax + 1)))
+    const malformed = values.findIndex(isMalformed)
+    if (malformed >= 0) return respond(err(malformedValue(view, keys.unpack()[malformed]!)))
     const live = values.map(stored => stored && liveValue(stored, view.nowMs))
     view.countRead(live.reduce((sum, value) => sum + (value?.length ?? 0), 0))
     respond(ok({ values: live, more }))
@@ -73,17 +78,9 @@ export function readBatch(view: RegionView, keys: PackedKeys, isPrefixWelcome: b
   readLater<ValuesPage>(view, done => view.reader.multiGetLater(Cf.Default, keys, bytesMax, done), take, respond)
 }
 
-/** On another thread. @param start  undefined: too many wait there already */
-export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => PendingRead | undefined,
-  take: (value: T) => void, respond: Respond<never>): void {
-  const pending = start((result, blocks) => {
-    view.trace?.addBlocks(blocks)
-    const ended = view.ended()
-    if (ended !== undefined) respond(err(ended))
-    else if (result.ok) take(result.value)
-    else respond(err(readFailure(view, result.error)))
-  })
-  if (pending === undefined) respond(crowded)
+/** @returns the error for the client, after reporting the value to the store */
+export function malformedValue(view: RegionView, engineKey: Uint8Array): ServerError {
+  return readFailure(view, new BadRecordError(`the raw value of key ${toHex(wireKeyOf(engineKey))} is malformed`))
 }
 
 function tryStored(view: RegionView, key: Uint8Array, tailBytes: number, respond: Respond<never>): Hot<Stored> | 'failed' {

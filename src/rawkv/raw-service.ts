@@ -1,22 +1,20 @@
 import { ByteSlab, slabPieceBytesMax } from '../common/byte-slab.js'
-import { compareBytes, emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { rangeOfKeys, rangeOfPackedKeys, singleKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { allocateRecords } from '../store/api.js'
-import type { KeyRange, RegionStore } from '../store/api.js'
+import type { RegionStore } from '../store/api.js'
 import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
 import type { RawPair, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import { engineKeyOf, engineKeysOf } from './codec.js'
-import { decodeCasResult } from './evaluator.js'
+import { decodeCasResult, foundMalformed } from './evaluator.js'
 import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl } from './limits.js'
-import { readBatch, readTtl, readValue } from './raw-reads.js'
-import {
-  casBytes, deleteBytes, deleteRangeRecord, putBytes, recordKey, writeCas, writeDelete, writePut,
-} from './records.js'
-import { clipEnd, rangeEnd } from './ranges.js'
+import { deleteRawRange } from './range-delete.js'
+import { malformedValue, readBatch, readTtl, readValue } from './raw-reads.js'
+import { casBytes, deleteBytes, putBytes, recordKey, writeCas, writeDelete, writePut } from './records.js'
 import { RawScanJob } from './scan-job.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
@@ -98,8 +96,13 @@ class RawService {
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
     const records = new Uint8Array(bytes)
     writeCas(records, 0, request.key, request)
-    this.#store.write(request.context, singleKey(recordKey(records, 0, request.key)), records, result =>
-      respond(result.ok ? ok(decodeCasResult(result.value[0] ?? emptyBytes)) : result))
+    const key = recordKey(records, 0, request.key)
+    this.#store.write(request.context, singleKey(key), records, result => {
+      if (!result.ok) return respond(result)
+      const [outcome = emptyBytes] = result.value
+      if (!foundMalformed(outcome)) return respond(ok(decodeCasResult(outcome)))
+      this.#store.read(request.context, singleKey(key), viewed => { respond(viewed.ok ? err(malformedValue(viewed.value, key)) : viewed) })
+    })
   }
 
   getTtl(request: Requests['RawGetTtl'], respond: Respond<'RawGetTtl'>, rpc: RpcHandlerContext): void {
@@ -162,20 +165,10 @@ class RawService {
     new RawScanJob(this.#store, this.#env, request, respond, caller).run()
   }
 
-  /** The region is read first, for its end; the write then holds only if the epoch has not moved. */
   deleteRange(request: Requests['RawDeleteRange'], respond: Respond<'RawDeleteRange'>, rpc: RpcHandlerContext): void {
     const refusal = checkRange(request.start, request.end)
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
-    const start = engineKeyOf(request.start)
-    const end = rangeEnd(request.start, request.end)
-    this.#store.read(request.context, singleKey(start), result => {
-      if (!result.ok) return respond(result)
-      const clipped = clipEnd(end, result.value.region)
-      if (compareBytes(start, clipped) >= 0) return respond(done)
-      const range: KeyRange = { start, end: clipped, single: false }
-      this.#store.write(request.context, range, deleteRangeRecord(start, clipped), written =>
-        respond(written.ok ? done : written))
-    })
+    deleteRawRange(this.#store, request, () => this.#isLate(request.context, rpc), result => { respond(result.ok ? done : result) })
   }
 
   /** Answers what keeps a write from starting. @returns false when it has answered */

@@ -3,26 +3,29 @@ import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import { afterKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
+import { isTxnValueKey } from '../common/row-kinds.js'
 import { PackedRows, rowHeaderBytes } from '../common/rows.js'
 import { Cf } from '../engine/api.js'
 import type { Hot, ScanOptions, ScanPage } from '../engine/api.js'
-import { readFailure } from '../store/api.js'
+import { readFailure, readLater } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RawScanRequest, RpcResult } from '../wire/messages.js'
-import { engineKeyOf, liveLength, storedTailBytes, wireKeyLength, writeWireKey } from './codec.js'
+import { engineKeyOf, isExpired, liveLength, storedTailBytes, wireKeyLength, writeWireKey } from './codec.js'
 import { turnBytesMax, turnRowsMax } from './limits.js'
 import { clipEnd, rangeEnd } from './ranges.js'
-import { readLater } from './raw-reads.js'
 
 const noRows = new PackedRows(emptyBytes, 0)
+/** Pages that skip rows grow from `min` rows by `factor` up to `max`, so the cost follows the number of rows skipped. */
+const skipRows = { min: 4, factor: 4, max: 8_192 } as const
 
 interface ScanCaller { readonly isLate: () => boolean; readonly isWrittenAtOnce: boolean }
 
 /**
- * One scan of one region, in either direction. An answer holds at least one row unless the range is exhausted,
- * because the client resumes behind the last row it got. It ends with a turn's worth of rows and says `more`. Where a
- * whole page has expired or was deleted, the job goes on behind it in a later turn, with a fresh view and while its
- * deadline lasts, so that a field of dead rows never stalls the loop.
+ * One scan of one region, in either direction. A response holds at least one row unless the range is exhausted, because the client
+ * resumes after the last row that it received.
+ *
+ * When a page holds only deleted, expired or transactional rows, the job skips ahead to the next live row. It reads one page of keys
+ * and expiry times per event-loop iteration, whatever the request's limit, until the deadline.
  */
 export class RawScanJob {
   readonly #store: RegionStore
@@ -35,6 +38,8 @@ export class RawScanJob {
   #end: Uint8Array
   /** Where the region is checked: stays put while `#start` moves on. */
   readonly #anchor: Uint8Array
+  /** The size of the next page while the job skips rows; 0 while it reads rows for the response. */
+  #skipping = 0
 
   constructor(
     store: RegionStore, env: Env, request: RawScanRequest,
@@ -63,14 +68,15 @@ export class RawScanJob {
     const { rowsMax, reverse, keysOnly } = this.#request
     const end = clipEnd(this.#end, view.region)
     if (compareBytes(this.#start, end) >= 0) return this.#respond(ok({ rows: noRows, more: false }))
+    const isSkipping = this.#skipping > 0
     const options: ScanOptions = {
-      cf: Cf.Default, start: this.#start, end, rowsMax: Math.min(rowsMax, turnRowsMax), bytesMax: turnBytesMax, reverse,
-      isBorrowed: this.#caller.isWrittenAtOnce,
-      ...(keysOnly && { valueTailBytes: storedTailBytes }),
+      cf: Cf.Default, start: this.#start, end, rowsMax: isSkipping ? this.#skipping : Math.min(rowsMax, turnRowsMax),
+      bytesMax: turnBytesMax, reverse, isBorrowed: this.#caller.isWrittenAtOnce,
+      ...((keysOnly || isSkipping) && { valueTailBytes: storedTailBytes }),
     }
-    let page: Hot<ScanPage>
+    let page: Hot<ScanPage> = 'cold'
     try {
-      page = view.reader.tryScan(options)
+      if (options.rowsMax <= turnRowsMax) page = view.reader.tryScan(options)
     } catch (error) {
       return this.#respond(err(readFailure(view, error)))
     }
@@ -79,20 +85,43 @@ export class RawScanJob {
   }
 
   #take(page: ScanPage, view: RegionView): void {
-    const { reverse, keysOnly } = this.#request
-    const rows = liveRows(page.packed, view.nowMs, keysOnly)
+    if (this.#skipping > 0) return this.#skip(page, view)
+    let rows: PackedRows
+    try {
+      rows = liveRows(page.packed, view.nowMs, this.#request.keysOnly)
+    } catch (error) {
+      return this.#respond(err(readFailure(view, error)))
+    }
     view.countRead(rows.bytes.length)
-    if (rows.length > 0 || !page.more) return this.#respond(ok({ rows, more: page.more }))
-    // Nothing was alive, so nothing was written over.
+    if (rows.length > 0) return this.#respond(ok({ rows, more: page.more }))
+    // liveRows has overwritten nothing, so the page's keys are still valid.
+    this.#skipPage(page)
+  }
+
+  #skip(page: ScanPage, view: RegionView): void {
+    const live = page.rows.find(({ key, value }) => !isTxnValueKey(key.length) && !isExpired(value, view.nowMs))
+    if (live === undefined) return this.#skipPage(page)
+    if (this.#request.reverse) this.#end = afterKey(live.key)
+    else this.#start = copyBytes(live.key)
+    this.#continue(0)
+  }
+
+  #skipPage(page: ScanPage): void {
+    if (!page.more) return this.#respond(ok({ rows: noRows, more: false }))
     const key = page.resume ?? page.rows.at(-1)?.key
-    assert(key !== undefined, 'a page with more behind it says where')
-    if (reverse) this.#end = copyBytes(key)
+    assert(key !== undefined, 'an unfinished page says where to resume')
+    if (this.#request.reverse) this.#end = copyBytes(key)
     else this.#start = page.resume === undefined ? afterKey(key) : copyBytes(key)
+    this.#continue(Math.min(Math.max(this.#skipping * skipRows.factor, skipRows.min), skipRows.max))
+  }
+
+  #continue(skipping: number): void {
+    this.#skipping = skipping
     this.#env.defer(() => { this.run() })
   }
 }
 
-/** Drops the expired and decodes the rest, in place: nothing gets longer by it. */
+/** Drops expired and transactional rows and decodes the rest in place: no row gets longer. @throws BadRecordError */
 // hot path: bench raw-service
 function liveRows({ bytes, length }: PackedRows, nowMs: number, keysOnly: boolean): PackedRows {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -104,6 +133,7 @@ function liveRows({ bytes, length }: PackedRows, nowMs: number, keysOnly: boolea
     const valueAt = keyAt + view.getUint32(from, true)
     const end = valueAt + view.getUint32(from + 4, true)
     from = end
+    if (isTxnValueKey(valueAt - keyAt)) continue
     const valueBytes = liveLength(bytes, valueAt, end, nowMs)
     if (valueBytes < 0) continue
     const keyBytes = wireKeyLength(bytes, keyAt, valueAt)

@@ -1,3 +1,4 @@
+import { reportException } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import { isUnreadable, StorageError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'
@@ -76,7 +77,7 @@ export class RegionChecks {
     keep(without('running'))
     this.#reading.add(pin)
     void digestOf(this.#place.env, pin, point).then(parts => ({ state: 'done', reason: '', parts }), (error: unknown) => {
-      if (!(error instanceof StorageError)) throw error
+      if (!(error instanceof StorageError)) return without('skipped', reportException(this.#place.env, error))
       const { message } = error
       return without(isUnreadable(error) ? 'unreadable' : 'skipped', message)
     }).then(digest => {

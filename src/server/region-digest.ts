@@ -2,13 +2,13 @@ import { createHash } from 'node:crypto'
 import { concatBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import { PackedKeys } from '../common/packed-keys.js'
-import { tsBytes } from '../common/ts-codec.js'
+import { isTxnValueKey } from '../common/row-kinds.js'
 import { Cf } from '../engine/api.js'
 import type { PendingRead, ReadDone, Row, ScanPage, ValuesPage } from '../engine/api.js'
 import { GcRule, longValueKey } from '../mvcc/gc.js'
 import { versionKey } from '../mvcc/keys.js'
 import { decodeLock, LockType } from '../mvcc/lock.js'
-import { rawExpiring, rawMode } from '../rawkv/codec.js'
+import { rawExpiring } from '../rawkv/codec.js'
 import type { CheckPoint, Pin } from '../store/api.js'
 
 export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as const
@@ -16,8 +16,6 @@ export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as c
 /** Read on another thread, and hashed in one turn of the loop. */
 const page = { rowsMax: 512, bytesMax: 256 << 10 } as const
 const crowdedPauseMs = 20
-/** Engine keys come in groups of nine bytes; a long value has a timestamp behind its key. */
-const isLongValue = (key: Uint8Array): boolean => key.length % 9 === tsBytes
 
 class Part {
   readonly #hash = createHash('sha256')
@@ -41,7 +39,7 @@ export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoi
   const [raw, locks, versions, values] = [new Part(), new Part(), new Part(), new Part()]
   const reader = new PinReader(env, pin)
   for await (const rows of reader.pages(Cf.Default)) {
-    for (const row of rows) if (!isLongValue(row.key) && !(row.key[0] === rawMode && rawExpiring.isExpired(row.value, wallMs))) raw.add(row)
+    for (const row of rows) if (!isTxnValueKey(row.key.length) && !rawExpiring.isExpired(row, wallMs)) raw.add(row)
   }
   for await (const rows of reader.pages(Cf.Lock)) {
     for (const row of rows) locks.add(row)

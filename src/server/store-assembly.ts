@@ -1,4 +1,5 @@
 import { boundaryMistake, boundaryOf } from '../common/boundary.js'
+import { logging } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import { mergeFigures } from '../common/figures.js'
 import type { RegionId, StoreId } from '../common/ids.js'
@@ -25,7 +26,9 @@ import type { Txns } from '../txn/txn-service.js'
 import type { FindDetector } from '../txn/wait-reports.js'
 import { spoken } from '../wire/features.js'
 import type { Hello, StoreMeta } from '../wire/messages.js'
+import { BadRecords } from './bad-records.js'
 import { Closers } from './closers.js'
+import { containedEnv, containedHandler } from './contained-requests.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { RegionChecks } from './region-checks.js'
 import { RpcDoor, storeRequests } from './rpc-door.js'
@@ -99,7 +102,7 @@ export class StoreAssembly {
     this.#place = place
     this.identity = place.keeper.load()
     this.vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
-    this.#door = new RpcDoor(storeRequests, this.vitals.timed)
+    this.#door = new RpcDoor(storeRequests, (name, handler) => this.vitals.timed(name, containedHandler(place.env, name, handler)))
   }
 
   readonly hello = (): Hello => ({
@@ -142,10 +145,11 @@ export class StoreAssembly {
     }
     store.start()
     this.store = store
+    const serviceEnv = containedEnv(env)
     this.txns = openTxns({
-      store, env, storeId: identity.storeId,
-      askTimestamp: done => { this.adapter!.timestamp(done) },
-      findDetector: done => { this.#findDetector(identity.storeId, directory, done) },
+      store, env: serviceEnv, storeId: identity.storeId,
+      askTimestamp: done => { this.adapter!.timestamp(logging(env, done)) },
+      findDetector: done => { this.#findDetector(identity.storeId, directory, logging(env, done)) },
       channelTo: to => directory.requestChannel(to),
       ...(leaderLocks !== undefined && { leaderLocks }), ...(advanceMs !== undefined && { advanceMs }),
     })
@@ -153,7 +157,9 @@ export class StoreAssembly {
       env, storeId: identity.storeId, checks: store.checks, channelTo: to => directory.requestChannel(to),
     })
     this.#closers.add(() => { checks.close() })
-    this.#door.open({ ...storeHandlers(store, env, this.txns), ...checks.handlers, StoreVitals: this.vitals.answer })
+    const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
+    store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
+    this.#door.open({ ...storeHandlers(store, serviceEnv, this.txns), ...checks.handlers, StoreVitals: this.vitals.answer })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)

@@ -1,14 +1,15 @@
 import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
-import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
+import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/key-range.js'
 import type { LedSummary } from '../common/led-regions.js'
 import type { PeerRef, Region } from '../common/region.js'
 import type { RequestTrace } from '../common/request-trace.js'
+import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/traffic.js'
-import type { Cf, Engine, EngineReader, RaftLog, Row } from '../engine/api.js'
+import type { Cf, Engine, EngineReader, PendingRead, RaftLog, ReadDone, Row } from '../engine/api.js'
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
 import type {
@@ -47,7 +48,8 @@ export interface ExpiringRows {
   readonly end: Uint8Array
   /** So much of a value's end says when the row does. */
   readonly tailBytes: number
-  isExpired(tail: Uint8Array, nowMs: number): boolean
+  /** @param row  its value may be cut to the last `tailBytes` */
+  isExpired(row: Row, nowMs: number): boolean
 }
 
 /** Rows with versions, of which old ones go (mvcc/gc.ts). */
@@ -58,7 +60,10 @@ export interface VersionedRows {
   garbageOf(rows: readonly Row[], horizon: Ts, isAll: boolean): readonly { readonly cf: Cf; readonly key: Uint8Array }[]
 }
 
-/** What a data service (rawkv, later txn) needs of a store. */
+/**
+ * What a data service (rawkv, txn) needs from a store. An exception in a `done` callback, or in the callback of a cold read, never reaches
+ * the store: it is logged, and the callback is called again with an error (common/containment.ts).
+ */
 export interface RegionStore {
   /**
    * Proposes packed records (engine BatchOp or ApplyOp, CF default) to one region. All keys must be inside
@@ -68,6 +73,11 @@ export interface RegionStore {
    */
   write(context: RequestContext, range: KeyRange, records: Uint8Array,
     done: (result: Result<readonly Uint8Array[], ServerError>) => void, options?: WriteOptions): void
+  /**
+   * Deletes the rows of one kind from CF default, a page at a time, where a range tombstone would also delete the other kind.
+   * After an error a part of the range may be deleted. Repeating the request deletes the rest.
+   */
+  deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void
   /**
    * Linearizable view of one region: by lease when it holds (then `done` runs before read returns), else after ReadIndex.
    * The reader is valid during `done` only; what it is asked for in there to be read later is read as of then.
@@ -95,6 +105,15 @@ export interface RegionStore {
   readonly isBusy: boolean
   /** Hears from now on what regions go through, and at once which ones are led here. */
   observe(observer: RegionObserver): void
+}
+
+export interface RowDeletes {
+  readonly context: RequestContext
+  /** Inside the region of the context. */
+  readonly range: KeyRange
+  readonly kind: 'raw' | 'txn'
+  readonly options?: WriteOptions
+  readonly isLate?: () => boolean
 }
 
 export type BeforeEvent = 'transfer' | 'stop' | 'split' | 'merge'
@@ -154,20 +173,25 @@ export interface WriteOptions {
    * The leader's log has it: this leadership applies it behind all that was proposed before, and before all that will be. Another
    * leader may never have heard of it.
    */
-  readonly onProposed?: (at: EntryPlace) => void
+  readonly onProposed?: ((at: EntryPlace) => void) | undefined
   /**
    * A majority has it: it is applied on every replica, whoever leads, whatever `done` says (a store that stops says Undetermined).
    * Those who read may not see it yet. Of a conditional operation only `done` tells the outcome.
    */
-  readonly onCommitted?: (at: EntryPlace) => void
+  readonly onCommitted?: ((at: EntryPlace) => void) | undefined
   /**
    * Runs once a write that was let in can no longer be applied by this leader: before `done`, or, after an Undetermined, when
    * its entry is applied after all or another term leads. What belongs to the write is not free before. Of a write that was not let in only
    * `done` is heard.
    */
-  readonly onSettled?: () => void
+  readonly onSettled?: (() => void) | undefined
   /** Of the view on which it was decided: a leadership that was lost and won again in between is StaleCommand. */
   readonly term?: Term
+  /**
+   * Together with `term`: the write fails with StaleCommand if a transaction's write follows this index in the region's log. A
+   * transaction's write is one that has `term` and lacks this option.
+   */
+  readonly noTxnWriteAfter?: LogIndex
   /** It ends something that takes up space, or keeps others waiting: also an almost full disk takes it. */
   readonly isRelief?: boolean
 }
@@ -227,16 +251,34 @@ export interface Pin extends EngineReader {
   release(): void
 }
 
-/** A pinned state was let go while somebody read in it. */
-export class PinEndedError extends StorageError {
-  constructor(readonly refusal: ServerError) { super('closed', `a pinned state was let go: ${refusal.kind}`) }
+/** A read failed for a reason that says nothing about the disk. `refusal` is the error for the client. */
+export class RefusedReadError extends StorageError {
+  constructor(readonly refusal: ServerError, message = `a read was refused: ${refusal.kind}`) { super('closed', message) }
 }
 
-/** A damaged or unreadable block costs the region's replica, not the process. */
+/** A pinned state was released during a read. */
+export class PinEndedError extends RefusedReadError {
+  constructor(refusal: ServerError) { super(refusal, `a pinned state was let go: ${refusal.kind}`) }
+}
+
+/** Reports a failed read to the store. @returns the error for the client @throws what is no StorageError */
 export function readFailure(view: RegionView, thrown: unknown): ServerError {
-  if (thrown instanceof PinEndedError) return thrown.refusal
+  if (thrown instanceof RefusedReadError) return thrown.refusal
   if (!(thrown instanceof StorageError)) throw thrown
   return view.failed(view.region.regionId, thrown)
+}
+
+/** Runs a cold read of a view on a read thread. @param start  returns undefined when the read pool is full */
+export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => PendingRead | undefined,
+  take: (value: T) => void, fail: (result: Result<never, ServerError>) => void): void {
+  const pending = start((result, blocks) => {
+    view.trace?.addBlocks(blocks)
+    const ended = view.ended()
+    if (ended !== undefined) fail(err(ended))
+    else if (result.ok) take(result.value)
+    else fail(err(readFailure(view, result.error)))
+  })
+  if (pending === undefined) fail(err({ kind: 'ServerIsBusy', reason: 'too many reads wait for the disk', backoffMs: 20 }))
 }
 
 export type BeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolean | undefined) => void
@@ -359,11 +401,24 @@ export interface CheckPoint {
   readonly pin: Result<Pin, ServerError>
 }
 
+/** A local replica in which a read found a bad record. */
+export interface SuspectReplica {
+  readonly region: Region
+  readonly peerId: PeerId
+  /** The store of the region's leader, if known. */
+  readonly leader: StoreId | undefined
+  readonly reason: string
+}
+
 export interface StoreChecks {
   /** At the leader. `done` runs when its own listener has had the point. */
   propose(context: RequestContext, safePoint: Ts, done: (result: Result<Pick<CheckPoint, 'region' | 'index'>, ServerError>) => void): void
   /** Of each such entry that is applied here; not of those that a restart replays or a raft snapshot passes. */
   listen(listener: (point: CheckPoint) => void): void
+  /** Registers the listener for reads that found a bad record. It may compare the replicas and call `markDamaged`. */
+  onBadRecord(listener: (suspect: SuspectReplica) => void): void
+  /** The other replicas are intact and this one is not: PD replaces it. */
+  markDamaged(suspect: SuspectReplica): void
 }
 
 /** The public face of a store for server/ and sim/. */

@@ -3,8 +3,9 @@ import type { Ts } from '../common/ids.js'
 import { err, ok } from '../common/result.js'
 import { laterTs, readTs, tsBytes, writeTs } from '../common/ts-codec.js'
 import type { RequestContext } from '../wire/messages.js'
-import type { CheckPoint, StoreChecks } from './api.js'
+import type { CheckPoint, StoreChecks, SuspectReplica } from './api.js'
 import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from './entry.js'
+import type { Quarantine } from './quarantine.js'
 import { leaderFor } from './requests.js'
 import type { StoreShared } from './shared.js'
 import type { Turn } from './turn.js'
@@ -13,10 +14,19 @@ import type { Turn } from './turn.js'
 export class CheckPoints implements StoreChecks {
   readonly #shared: StoreShared
   readonly #turn: Turn
+  readonly #quarantine: Quarantine
 
-  constructor(shared: StoreShared, turn: Turn) {
+  constructor(shared: StoreShared, turn: Turn, quarantine: Quarantine) {
     this.#shared = shared
     this.#turn = turn
+    this.#quarantine = quarantine
+  }
+
+  onBadRecord(listener: (suspect: SuspectReplica) => void): void { this.#shared.onBadRecord = listener }
+
+  markDamaged({ region, peerId, reason }: SuspectReplica): void {
+    const peer = this.#shared.peers.get(region.regionId)
+    if (peer?.peerId === peerId) this.#shared.guarded(() => { this.#quarantine.take(peer, reason) })
   }
 
   propose(context: RequestContext, safePoint: Ts, done: Parameters<StoreChecks['propose']>[2]): void {

@@ -161,7 +161,7 @@ export class ExpirySweeper {
   #sweep(sweep: Sweep, watch: WriteWatch, page: ScanPage, sinceMs: number): void {
     const { peer, region } = sweep
     const nowMs = this.#nowMs()
-    const expired = page.rows.filter(({ value }) => this.#rows.isExpired(value, nowMs)).map(({ key }) => key)
+    const expired = page.rows.filter(row => this.#rows.isExpired(row, nowMs)).map(({ key }) => key)
     const keys = watch.untouched(expired)
     const goOn = (): void => { this.#rest(sweep, page, sinceMs) }
     if (keys.length === 0) return goOn()

@@ -27,6 +27,7 @@ import type { RegionLoad } from './region-load.js'
 import { Removals } from './removals.js'
 import type { Doomed } from './state-records.js'
 import type { QueuedWrite, WriteLedger } from './write-ledger.js'
+import { isOvertaken } from './write-watch.js'
 import type { WriteWatch } from './write-watch.js'
 
 export interface PeerStart {
@@ -132,6 +133,8 @@ export class Peer {
   writtenBytes = 0
   lastPatrolMs = -Infinity
   plannedTick = 0
+  /** The entry that holds the last write of a transaction proposed here. */
+  lastTxnIndex = 0
   readonly heardFrom = new Map<PeerId, number>()
   /** Who wrote to us, for answers before the region is known. */
   readonly strangers = new Map<PeerId, PeerRef>()
@@ -305,8 +308,7 @@ export class Peer {
       if (!this.isLeader || region === undefined || this.isRemoved) return this.#refuseQueue(answers)
       const { writes: taken, isConditional } = takeEntry(this.queue)
       const writes = taken.filter(write => {
-        const { term: wanted } = write.options
-        const isStale = wanted !== undefined && wanted !== this.node.term
+        const isStale = isOvertaken(this, write.options)
         if (write.version === region.epoch.version && !isStale) return true
         answers.push(() => ledger.end(write, err(isStale ? { kind: 'StaleCommand' } : { kind: 'EpochNotMatch', currentRegions: [region] })))
         return false

@@ -12,6 +12,7 @@ import type {
 import { PinEndedError } from './api.js'
 import type { Pin, PinWish } from './api.js'
 import { storeLimits } from './config.js'
+import { containRead } from './contained-callbacks.js'
 
 /** [start, end) of engine keys; an empty end is no bound. */
 interface Range {
@@ -195,7 +196,8 @@ class PinnedState implements Pin {
    * Who comes back from another read to ask the next one has nobody above him who would catch: he is answered.
    * What was read counts if the state still stood when it was there.
    */
-  #later<T>(start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined, done: ReadDone<T>): PendingRead | undefined {
+  #later<T>(start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined, callback: ReadDone<T>): PendingRead | undefined {
+    const done = containRead(this.#env, callback)
     if (this.#snapshot !== undefined) {
       return start(this.#snapshot, (result, blocks) => { done(this.#refusal === undefined ? result : err(this.#failure), blocks) })
     }

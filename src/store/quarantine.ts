@@ -1,5 +1,5 @@
 import { compareBytes } from '../common/bytes.js'
-import { isUnreadable, StorageError } from '../common/errors.js'
+import { BadRecordError, isUnreadable, StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 import { afterKey } from '../common/key-range.js'
@@ -8,6 +8,9 @@ import { Cf } from '../engine/api.js'
 import type { EngineDamage } from '../engine/api.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from './shared.js'
+
+/** The shortest interval between two log lines about bad records. */
+const badRecordLogMs = 1_000
 
 export interface QuarantinePorts {
   /** To a voter whose rows are good; `orAny`: better to a damaged one than to nobody. */
@@ -26,6 +29,8 @@ export class Quarantine {
   #files: readonly EngineDamage[] = []
   readonly #damaged = new Set<Peer>()
   #failedReads = 0
+  #badRecords = 0
+  #badRecordLoggedAtMs = -Infinity
 
   constructor(shared: StoreShared, ports: QuarantinePorts) {
     this.#shared = shared
@@ -35,16 +40,40 @@ export class Quarantine {
   metrics(): Readonly<Record<string, number>> {
     this.#forgetHealed()
     const damaged = this.#damaged.size
-    return { engine_damaged_files: this.#files.length, store_peers_damaged: damaged, store_reads_failed_total: this.#failedReads }
+    return {
+      engine_damaged_files: this.#files.length, store_peers_damaged: damaged, store_reads_failed_total: this.#failedReads,
+      store_bad_record_reads_total: this.#badRecords,
+    }
   }
 
   /** @returns what the reader is told */
   readFailed(regionId: RegionId, error: StorageError): ServerError {
     this.#failedReads++
+    if (error instanceof BadRecordError) return this.#badRecord(regionId, error.message)
     if (error.code === 'closed') return { kind: 'ServerIsBusy', reason: 'the store stops', backoffMs: 100 }
     this.#shared.env.log('error', 'store.read-failed', { region: regionId, code: error.code, reason: error.message })
     if (isUnreadable(error)) this.take(this.#shared.peers.get(regionId), error.message)
     return { kind: 'ServerIsBusy', reason: `rows of this replica cannot be read (${error.code})`, backoffMs: 500 }
+  }
+
+  /**
+   * A new copy of the replica would probably have the same record, so only the request fails. The replica is replaced only if a
+   * consistency check shows that it differs from the others (server/bad-records.ts).
+   */
+  #badRecord(regionId: RegionId, reason: string): ServerError {
+    const { env, peers } = this.#shared
+    const advice = 'overwrite or delete the key; other keys are not affected'
+    this.#badRecords++
+    const nowMs = env.clock.monotonicMs()
+    if (nowMs - this.#badRecordLoggedAtMs >= badRecordLogMs) {
+      this.#badRecordLoggedAtMs = nowMs
+      env.log('error', 'store.bad-record', { region: regionId, reason, advice })
+    }
+    const peer = peers.get(regionId)
+    if (peer?.region !== undefined && !peer.isDamaged) {
+      this.#shared.onBadRecord({ region: peer.region, peerId: peer.peerId, leader: peer.leaderRef?.storeId, reason })
+    }
+    return { kind: 'OtherFailure', reason: `a stored record in region ${regionId} is invalid (${reason}): ${advice}` }
   }
 
   patrol(): void {

@@ -9,7 +9,7 @@ import type { Entry } from '../raft/types.js'
 import { crc32c } from '../wire/crc32c.js'
 import { hasFeature } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
-import type { Checksum, StoreConfig, StoreDependencies } from './api.js'
+import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica } from './api.js'
 import { Applier } from './applier.js'
 import type { ChildFate } from './applier.js'
 import { Elections } from './elections.js'
@@ -111,6 +111,8 @@ export class StoreShared {
   features = 0n
   /** The engine could not read something of this region; see Quarantine. */
   onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
+  /** A read found a bad record; see Quarantine. */
+  onBadRecord: (suspect: SuspectReplica) => void = () => {}
   /** The older region whose raft snapshot is on its way here with some of these keys; see SnapshotReceiver. */
   arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
   /** An entry of a consistency check is being applied; see CheckPoints. */

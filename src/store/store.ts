@@ -1,3 +1,4 @@
+import { contain, failed, undetermined } from '../common/containment.js'
 import type { ServerError, StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { PeerRef, Region } from '../common/region.js'
@@ -7,9 +8,10 @@ import type { Result } from '../common/result.js'
 import { MessageType } from '../raft/types.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type { KeyRange, RegionObserver, RegionView, StoreApi, StoreDependencies } from './api.js'
+import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { CheckPoints } from './check-points.js'
 import { storeConfigMistakes, storeLimits } from './config.js'
+import { ContainedReader, containOptions } from './contained-callbacks.js'
 import { DiskWatch } from './disk-watch.js'
 import { ExpirySweeper } from './expiry-sweeper.js'
 import { peerInfo, storeFigures, storeStats } from './figures.js'
@@ -34,6 +36,7 @@ import { PeerView } from './region-view.js'
 import type { ViewSource } from './region-view.js'
 import { ReplicaReads } from './replica-reads.js'
 import { leaderFor, replicaFor, staleReadRefusal } from './requests.js'
+import { deleteRows } from './row-deletes.js'
 import { Salvage } from './salvage.js'
 import { StoreShared } from './shared.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'
@@ -113,7 +116,8 @@ class Store implements StoreApi {
       snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId), onOperator: operator => { operators.carryOut(operator) },
     })
     this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
-    this.#source = { reader: shared.engine, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
+    const reader = new ContainedReader(deps.env, shared.engine)
+    this.#source = { reader, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
     this.#replicaReads = new ReplicaReads(shared, (peer, context) => this.#view(peer, context))
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
@@ -126,7 +130,7 @@ class Store implements StoreApi {
       shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer, disk: this.#disk,
       step: (peer, envelope) => { this.#step(peer, envelope) },
     })
-    this.checks = new CheckPoints(shared, this.#turn)
+    this.checks = new CheckPoints(shared, this.#turn, this.#quarantine)
     this.salvage = new Salvage({ shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer })
     this.#ticks = new PeerTicks({
       shared, turn: this.#turn, hibernation: this.#hibernation, quarantine: this.#quarantine, beats: this.#beats,
@@ -298,7 +302,9 @@ class Store implements StoreApi {
   }
 
   // hot path: bench put
-  write(context: RequestContext, range: KeyRange, records: Uint8Array, done: WriteDone, options = noOptions): void {
+  write(context: RequestContext, range: KeyRange, records: Uint8Array, callback: WriteDone, given = noOptions): void {
+    const done = contain(this.#shared.env, callback, undetermined)
+    const options = given === noOptions ? given : containOptions(this.#shared.env, given)
     const found = leaderFor(this.#shared, context, range)
     if (!found.ok) return this.#sendElsewhere(found, done)
     const peer = found.value
@@ -312,6 +318,8 @@ class Store implements StoreApi {
     peer.queue.push(write)
     this.#turn.markDirty(peer)
   }
+
+  deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void { deleteRows(this, job, done) }
 
   #sendElsewhere<T>(found: Result<T, ServerError> & { readonly ok: false }, done: (result: typeof found) => void): void {
     this.#sentElsewhere++
@@ -327,7 +335,8 @@ class Store implements StoreApi {
   }
 
   // hot path: bench get
-  read(context: RequestContext, range: KeyRange, done: (result: Result<RegionView, ServerError>) => void): void {
+  read(context: RequestContext, range: KeyRange, callback: (result: Result<RegionView, ServerError>) => void): void {
+    const done = contain(this.#shared.env, callback, failed)
     const refusal = staleReadRefusal(context)
     if (refusal !== undefined) return done(err(refusal))
     const found = leaderFor(this.#shared, context, range)
@@ -363,7 +372,7 @@ class Store implements StoreApi {
   }
 
   readReplica(context: RequestContext, range: KeyRange, index: LogIndex, done: (result: Result<RegionView, ServerError>) => void): void {
-    this.#replicaReads.read(context, range, index, done)
+    this.#replicaReads.read(context, range, index, contain(this.#shared.env, done, failed))
   }
 
   leaderOf(context: RequestContext, range: KeyRange): Result<PeerRef | undefined, ServerError> {

@@ -2,6 +2,7 @@ import { toHex } from '../common/bytes.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import { BatchOp, Cf } from '../engine/api.js'
 import { readBatch } from '../engine/batch-writer.js'
+import type { WriteOptions } from './api.js'
 import { storeLimits } from './config.js'
 import type { QueuedWrite } from './write-ledger.js'
 
@@ -57,4 +58,13 @@ export class WriteWatch {
     }
     return [...left.values()]
   }
+}
+
+/** Whether the view on which a write was decided is out of date. Call it for each write, in the order of proposal. */
+export function isOvertaken(peer: Pick<Watched, 'node'> & { lastTxnIndex: number }, { term, noTxnWriteAfter }: WriteOptions): boolean {
+  if (term === undefined) return false
+  if (term !== peer.node.term) return true
+  if (noTxnWriteAfter !== undefined) return peer.lastTxnIndex > noTxnWriteAfter
+  peer.lastTxnIndex = peer.node.lastIndex + 1
+  return false
 }

@@ -1,5 +1,6 @@
 import { ByteSlab } from '../common/byte-slab.js'
 import { compareBytes } from '../common/bytes.js'
+import { contain, failed, logging, reportException, undetermined } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import { peerId } from '../common/ids.js'
@@ -9,6 +10,7 @@ import { endWithin } from '../common/region.js'
 import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import { isInSharedSpace } from '../common/row-kinds.js'
 import { Cf } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
@@ -55,6 +57,14 @@ export interface SchedulerPorts {
   readonly onReleased: (keys: readonly Uint8Array[]) => void
 }
 
+/** What a running command has to release. */
+interface Held {
+  readonly latch: Latch
+  memoryLocks: Decision<unknown>['memoryLocks']
+  /** The command has ended, or its write will end it. */
+  isDecided: boolean
+}
+
 const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions under way', backoffMs: 20 })
 const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
 const late: ServerError = { kind: 'DeadlineExceeded' }
@@ -99,60 +109,75 @@ export class Scheduler {
   }
 
   #start<Request, Value>(command: Command<Request, Value>): void {
-    const reads = command.action.reads(command.request)
+    let reads: readonly KeyRead[]
+    try {
+      reads = command.action.reads(command.request)
+    } catch (thrown) {
+      this.#running--
+      return command.done(err(failed(reportException(this.#ports.env, thrown))))
+    }
     command.context.trace?.enter(Stage.latch)
-    this.#latches.acquire(reads.map(read => read.engineKey), latch => { this.#begin(command, reads, latch) }, command.isWoken)
+    this.#latches.acquire(reads.map(read => read.engineKey), latch => {
+      this.#begin(command, reads, { latch, memoryLocks: [], isDecided: false })
+    }, command.isWoken)
   }
 
-  #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], latch: Latch): void {
-    if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, latch, err(late))
+  #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], held: Held): void {
+    if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
     const range = rangeOfKeys(reads.map(read => read.engineKey))
     store.read(command.context, range, viewed => {
-      if (!viewed.ok) return this.#end(command, latch, viewed)
+      if (!viewed.ok) return this.#end(command, held, viewed)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
-      if (deletes === undefined) return this.#end(command, latch, emptied)
+      if (deletes === undefined) return this.#end(command, held, emptied)
       const adapted = command.adapt?.(command.request, viewed.value) ?? ok(command.request)
-      if (!adapted.ok) return this.#end(command, latch, adapted)
+      if (!adapted.ok) return this.#end(command, held, adapted)
       readPacked(viewed.value, packedPrefetch(reads), fetched => {
-        if (!fetched.ok) return this.#end(command, latch, fetched)
+        if (!fetched.ok) return this.#end(command, held, fetched)
         const { safePoint: safeTs } = store
         const beganAt = command.action.beganAt?.(command.request) ?? safeTs
-        if (beganAt < safeTs) return this.#end(command, latch, err({ kind: 'BelowSafePoint', safeTs }))
+        if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax
         const decision = decide(command.action, adapted.value, { reads, memory }, concurrency, shortValueBytes)
-        // The view is of the past by now: it is asked for anew.
-        if (decision.kind === 'unread') this.#begin(command, decision.reads, latch)
-        else if (decision.modifies.length === 0) this.#end(command, latch, ok(decision.outcome))
+        // The view is out of date by now, so the command takes a new one.
+        if (decision.kind === 'unread') return this.#begin(command, decision.reads, held)
+        held.memoryLocks = decision.memoryLocks
+        if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
         else if (locks.carryOut(viewed.value, decision)) {
           this.#tellReleased(decision)
-          this.#end(command, latch, ok(decision.outcome))
+          this.#end(command, held, ok(decision.outcome))
           this.#saveSoon()
-        } else this.#carryOut(command, decision, latch, viewed.value, deletes)
+        } else this.#carryOut(command, decision, held, viewed.value, deletes)
       })
     })
   }
 
-  /** Nothing has to be written. */
-  #end<Request, Value>(command: Command<Request, Value>, latch: Latch, result: Result<Outcome<Value>, ServerError>): void {
+  /** Ends a command that writes nothing. The store calls back with an error after an exception, which may be a second call. */
+  #end<Request, Value>(command: Command<Request, Value>, held: Held, result: Result<Outcome<Value>, ServerError>): void {
+    if (held.isDecided) return
+    held.isDecided = true
     this.#running--
-    command.done(result)
-    this.#latches.release(latch)
+    for (const lock of held.memoryLocks) this.#ports.concurrency.unlock(lock)
+    contain(this.#ports.env, command.done, failed)(result)
+    this.#latches.release(held.latch)
   }
 
-  /** @param deletes  of ranges in this region, when it was read */
+  /** @param deletes  the region's count of range deletes when the command read it */
   #carryOut<Request, Value>(
-    command: Command<Request, Value>, decision: Decision<Value>, latch: Latch, { region, term }: RegionView, deletes: number,
+    command: Command<Request, Value>, decision: Decision<Value>, held: Held, { region, term }: RegionView, deletes: number,
   ): void {
     const { context, isRelief } = command
+    const { modifies } = decision
     const isVoid = (): boolean => this.#deletes.count(region.regionId) !== deletes
-    this.#write({ context, term, modifies: decision.modifies, isRelief, isVoid }, {
+    const write = { context, term, modifies, isRelief, isVoid, ...this.#pack(modifies) }
+    held.isDecided = true
+    this.#propose(write, {
       free: () => {
         this.#running--
-        for (const lock of decision.memoryLocks) this.#ports.concurrency.unlock(lock)
+        for (const lock of held.memoryLocks) this.#ports.concurrency.unlock(lock)
         this.#tellReleased(decision)
-        this.#latches.release(latch)
+        this.#latches.release(held.latch)
       },
       done: written => { command.done(written.ok ? ok(decision.outcome) : written) },
     })
@@ -196,13 +221,15 @@ export class Scheduler {
         return done()
       }
       const { region: { regionId, epoch }, term } = unsaved
-      this.#write({ context: { regionId, epoch, peerId: peerId(0), timeoutMs: 0 }, term, modifies, isRelief: true }, { free, done })
+      const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 0 }
+      this.#propose({ context, term, modifies, isRelief: true, ...this.#pack(modifies) }, { free, done })
     })
   }
 
   /**
-   * All that stands in [start, end), clipped to the region, goes for good: transactional and raw, with all versions. Who is at work there
-   * begins anew.
+   * Deletes all rows and versions in [start, end), clipped to the region. Commands under way in the region start again.
+   * Under API V1 raw keys lie between transactional ones and must stay: locks and commit records are deleted first, atomically, and then
+   * their long values, while the region accepts no other command.
    */
   deleteRange({ context, start, end }: Requests['KvDeleteRange'], done: WriteEnds['done']): void {
     const { store, locks } = this.#ports
@@ -211,31 +238,45 @@ export class Scheduler {
       const { region, term } = viewed.value
       const range = { start, end: endWithin(end, region), single: false }
       if (range.end.length > 0 && compareBytes(start, range.end) >= 0) return done(ok({}))
-      for (const cf of [Cf.Default, Cf.Lock, Cf.Write]) this.#writer.deleteRange(cf, start, range.end)
+      const isShared = isInSharedSpace(start)
+      for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write]) this.#writer.deleteRange(cf, start, range.end)
       const free = this.#deletes.begin(region.regionId)
       locks.forgetWithin(region.regionId, range)
-      this.#propose({ context, term, modifies: [], records: this.#writer.finish(), range, isRelief: true }, { free, done })
+      const write = { context, term, modifies: [], records: this.#writer.finish(), range, isRelief: true }
+      if (!isShared) return this.#propose(write, { free, done })
+      let unblock: (() => void) | undefined = this.#deletes.begin(region.regionId)
+      const finish: WriteEnds['done'] = result => {
+        unblock?.()
+        unblock = undefined
+        done(result)
+      }
+      this.#propose(write, {
+        free,
+        done: written => {
+          if (written.ok) store.deleteRows({ context, range, kind: 'txn', options: { term, isRelief: true } }, finish)
+          else finish(written)
+        },
+      })
     })
   }
 
-  #write({ context, term, modifies, isRelief, isVoid }: Omit<Decided, 'records' | 'range'>, ends: WriteEnds): void {
-    // Keys of records begin with the engine key, so they are in the region when that is.
-    const range = rangeOfKeys(modifies.map(({ key }) => key))
-    this.#propose({ context, term, modifies, records: this.#pack(modifies), range, isRelief, isVoid }, ends)
-  }
-
-  #propose(write: Decided, ends: WriteEnds): void {
-    const { store, locks } = this.#ports
+  /** An exception in `ends` must not make the store call them again: a latch is released exactly once. */
+  #propose(write: Decided, { free, done }: WriteEnds): void {
+    const { env, store, locks } = this.#ports
+    const ends = { free: logging(env, free), done: contain(env, done, undetermined) }
     new TermWrite({ store, locks, patience: this.#patience }, write, ends).run()
   }
 
-  #pack(modifies: readonly Modify[]): Uint8Array {
-    for (const { cf, key, value } of modifies) {
-      if (value === undefined) this.#writer.del(cf, key)
-      else this.#writer.put(cf, key, value)
+  #pack(modifies: readonly Modify[]): Pick<Decided, 'records' | 'range'> {
+    try {
+      for (const { cf, key, value } of modifies) {
+        if (value === undefined) this.#writer.del(cf, key)
+        else this.#writer.put(cf, key, value)
+      }
+      // Record keys begin with the engine key, so they lie in the same region.
+      return { records: this.#slab.copy(this.#writer.view()), range: rangeOfKeys(modifies.map(({ key }) => key)) }
+    } finally {
+      this.#writer.clear()
     }
-    const records = this.#slab.copy(this.#writer.view())
-    this.#writer.clear()
-    return records
   }
 }

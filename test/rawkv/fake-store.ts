@@ -115,6 +115,7 @@ export class FakeStore implements RegionStore {
   termOf(): undefined { return undefined }
   regionAt(): undefined { return undefined }
   observe(): void {}
+  deleteRows(): never { throw new Error('the fake store has no transactional rows') }
 
   constructor(public regions: readonly Region[], readonly reader = new MapReader()) {}
 

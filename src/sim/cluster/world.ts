@@ -1,5 +1,5 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import type { LogLevel, Network } from '../../common/env.js'
+import type { LogFields, LogLevel, Network } from '../../common/env.js'
 import { sameEpoch } from '../../common/region.js'
 import { laterTs } from '../../common/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
@@ -335,11 +335,15 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.nemesis.ended(node)
   }
 
-  onLogged(node: SimNode, event: string, level: LogLevel): void {
+  onLogged(node: SimNode, event: string, level: LogLevel, fields?: LogFields): void {
     this.logged.set(event, (this.logged.get(event) ?? 0) + 1)
     // The store would have it replaced, and so hide the bug that lost its rows.
     if (event === 'peer.damaged' && this.plan.diskFaults.rot + this.plan.diskFaults.log === 0) {
       this.#failure ??= new OracleFailure('no replica is damaged on a sound disk', file, node.name, this.oracles.safety.regionIds)
+    }
+    // The store survives these by failing one request, which would hide the bug.
+    if (event === 'request.exception' || event === 'store.bad-record') {
+      this.#failure ??= new OracleFailure('no request fails by an exception or a bad record', file, `${node.name}: ${fields?.['reason']}`)
     }
     if (level !== 'info') this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)

@@ -1,0 +1,13 @@
+import { tsBytes } from './ts-codec.js'
+
+/** The prefix under which clients of API V1 keep both raw and transactional keys (gateway/bare-keys.ts). */
+export const sharedSpace = Uint8Array.of(0x78, 0xff, 0xff, 0xfe)
+
+/** Accepts wire keys and engine keys: memcomparable encoding leaves the first eight bytes as they are. */
+export const isInSharedSpace = (key: Uint8Array): boolean => sharedSpace.every((byte, at) => key[at] === byte)
+
+/**
+ * CF default holds raw values and the long values of transactions, and the key length tells them apart: an engine key consists of
+ * groups of nine bytes, and a transaction appends its start timestamp.
+ */
+export const isTxnValueKey = (keyBytes: number): boolean => keyBytes % 9 === tsBytes

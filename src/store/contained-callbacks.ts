@@ -1,0 +1,58 @@
+import { contain, failed, logging } from '../common/containment.js'
+import type { Env } from '../common/env.js'
+import type { StorageError } from '../common/errors.js'
+import type { PackedKeys } from '../common/packed-keys.js'
+import type { Cf, EngineReader, Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, ValuesPage } from '../engine/api.js'
+import { RefusedReadError } from './api.js'
+import type { WriteOptions } from './api.js'
+
+const callbackFailed = (reason: string): StorageError => new RefusedReadError(failed(reason))
+
+/** An exception in the callback of a cold read comes back to that callback as a failed read. */
+export const containRead = <T>(env: Env, done: ReadDone<T>): ReadDone<T> => contain(env, done, callbackFailed)
+
+/** These callbacks run inside the store's turn, where an exception would stop the store. */
+export function containOptions(env: Env, options: WriteOptions): WriteOptions {
+  const { onProposed, onCommitted, onSettled } = options
+  return {
+    ...options, onProposed: onProposed && logging(env, onProposed), onCommitted: onCommitted && logging(env, onCommitted),
+    onSettled: onSettled && logging(env, onSettled),
+  }
+}
+
+/** The engine as requests read it: their callbacks cannot throw into the engine's completion loop. */
+// hot path: bench get
+export class ContainedReader implements EngineReader {
+  readonly #env: Env
+  readonly #engine: EngineReader
+  readonly records: RecordReader | undefined
+
+  constructor(env: Env, engine: EngineReader) {
+    this.#env = env
+    this.#engine = engine
+    this.records = engine.records && {
+      read: request => engine.records!.read(request),
+      tryRead: request => engine.records!.tryRead(request),
+      readLater: (request, done) => engine.records!.readLater(request, containRead(env, done)),
+    }
+  }
+
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.#engine.get(cf, key) }
+  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage { return this.#engine.multiGet(cf, keys, bytesMax) }
+  scan(options: ScanOptions): ScanPage { return this.#engine.scan(options) }
+  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> { return this.#engine.tryGet(cf, key, tailBytes) }
+  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> { return this.#engine.tryMultiGet(cf, keys, bytesMax) }
+  tryScan(options: ScanOptions): Hot<ScanPage> { return this.#engine.tryScan(options) }
+
+  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+    return this.#engine.getLater(cf, key, tailBytes, containRead(this.#env, done))
+  }
+
+  multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
+    return this.#engine.multiGetLater(cf, keys, bytesMax, containRead(this.#env, done))
+  }
+
+  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
+    return this.#engine.scanLater(options, containRead(this.#env, done))
+  }
+}
