@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Level } from '../../src/sim/outcome.js'
 import { GlobalsGuard } from '../../src/sim/guard.js'
-import { runTwice } from '../../src/sim/run.js'
+import { runSeed, runTwice } from '../../src/sim/run.js'
 import { run } from './runs.js'
 
 for (const [level, seeds] of [['raft', [1, 2, 3, 4, 5, 6, 7, 8]], ['cluster', [1, 2, 3]]] as [Level, number[]][]) {
@@ -21,6 +21,12 @@ for (const [level, seeds] of [['raft', [1, 2, 3, 4, 5, 6, 7, 8]], ['cluster', [1
     t.ok(lines > 100, `${lines} lines`)
   })
 }
+
+t.test('--until also ends a run that is waiting for the cluster to converge', async t => {
+  const faultsEndMs = Number(/machines, (\d+) ms;/.exec((await run('raft', 1)).plan)![1])
+  const outcome = await runSeed('raft', { seed: 1, untilMs: faultsEndMs + 0.001, print: undefined })
+  t.match(outcome, { phase: 'done', simulatedMs: faultsEndMs + 0.001 })
+})
 
 t.test('the real world is shut out while simulated code runs, and back afterwards', async t => {
   const guard = new GlobalsGuard()

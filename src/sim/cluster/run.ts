@@ -1,4 +1,6 @@
 import { gcRoundMs } from '../../server/gc-worker.js'
+import { runUnlessCut } from '../cut.js'
+import type { RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
 import type { Outcome } from '../outcome.js'
@@ -27,8 +29,6 @@ const quietEventsMax = 0.105
 const gcRoundEvents = 4
 const stepMs = 250
 
-type RunUntil = (until: number) => Promise<void>
-
 /** One seed at cluster level: a fresh cluster, faults, healing, quiet, the verdict of the history. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
@@ -50,7 +50,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     world.startFaults()
     await runUntil(world.scheduler.now + plan.safetyMs)
     state.phase = 'liveness'
-    if (!isCut()) await converge(world, runUntil)
+    await runUnlessCut(runUntil, isCut, run => converge(world, run))
     state.phase = 'verdict'
     world.history.check(world.oracles.safety.regionIds)
     if (!isCut()) {

@@ -1,3 +1,5 @@
+import { runUnlessCut } from '../cut.js'
+import type { RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
 import { describePlan } from '../faults.js'
@@ -37,7 +39,7 @@ export async function runRaftLevel(options: RunOptions): Promise<Outcome> {
     world.start()
     await runUntil(plan.safetyMs)
     state.phase = 'liveness'
-    if (options.untilMs === undefined || options.untilMs > plan.safetyMs) await converge(world, runUntil)
+    await runUnlessCut(runUntil, () => world.scheduler.now >= (options.untilMs ?? Infinity), run => converge(world, run))
     state.phase = 'verdict'
     world.history.check([1])
     state.phase = 'done'
@@ -55,7 +57,7 @@ export async function runRaftLevel(options: RunOptions): Promise<Outcome> {
 }
 
 /** Faults stop; a healthy cluster owes progress: everyone catches up, writes succeed, all keys can be read. */
-async function converge(world: RaftLevel, runUntil: (until: number) => Promise<void>): Promise<void> {
+async function converge(world: RaftLevel, runUntil: RunUntil): Promise<void> {
   world.nemesis.heal()
   world.admin.stop()
   world.comeback.stop()
