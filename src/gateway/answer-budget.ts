@@ -167,6 +167,8 @@ export class AnswerClaim {
     this.isRefused = !this.reach(smallAnswerBytes)
   }
 
+  get bytes(): number { return this.#bytes }
+
   /** The answer has come to so many bytes. @returns false: there is no room for them now */
   reach(bytes: number): boolean {
     const more = bytes - this.#bytes

@@ -4,6 +4,7 @@ import type { TikvService } from './generated/tikvpb.js'
 import type { BareApi, BareKeys } from './bare-keys.js'
 import type { Caller, UnaryCalls } from './grpc-server.js'
 import type { Sent } from './proto-codec.js'
+import { closedRanges } from './raw-commands.js'
 import { inRegionError } from './store-calls.js'
 import type * as errorpb from './generated/errorpb.js'
 import type * as metapb from './generated/metapb.js'
@@ -14,8 +15,7 @@ type Call = (request: Message, caller: Caller) => Promise<Message>
 type Encode = (key: Uint8Array) => Uint8Array
 
 const keyFields: ReadonlySet<string> =
-  new Set(['key', 'keys', 'primaryLock', 'primaryKey', 'primary', 'secondaries', 'lockKey', 'deadlockKey', 'splitKey', 'splitKeys',
-    'regionKey'])
+  new Set(['key', 'keys', 'primaryLock', 'primaryKey', 'primary', 'secondaries', 'lockKey', 'deadlockKey', 'splitKeys', 'regionKey'])
 
 const isMessage = (value: unknown): value is Message => typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
 /** What a message leaves out stands in its prototype. */
@@ -23,9 +23,13 @@ const copyOf = (message: Message): Record<string, unknown> =>
   Object.assign(Object.create(Object.getPrototypeOf(message) as object) as object, message)
 
 /** @param more  changes what is about more than one field */
-function withKeys(message: Message, encode: Encode, more: (copy: Record<string, unknown>) => void = () => {}): Message {
+function withKeys(
+  message: Message, encode: Encode, more: (copy: Record<string, unknown>) => void = () => {},
+): Record<string, unknown> {
   const copy = copyOf(message)
-  for (const [name, value] of Object.entries(message)) {
+  // Protobuf omits an empty key, which is a key all the same.
+  for (const name of keyFields) if (copy[name] instanceof Uint8Array) copy[name] = message[name]
+  for (const [name, value] of Object.entries(copy)) {
     const each = (one: unknown): unknown =>
       isMessage(one) ? withKeys(one, encode, more) : keyFields.has(name) && one instanceof Uint8Array ? encode(one) : one
     if (name !== 'context' && name !== 'regionError' && name !== 'header') copy[name] = Array.isArray(value) ? value.map(each) : each(value)
@@ -49,11 +53,18 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
     const isRaw = name.startsWith('Raw') || request['isRawKv'] === true
     const reason = refusalOf(name, request, keys.api)
     if (reason !== undefined) return { ...inRegionError(reason) }
+    // The command refuses an empty bound. It must not become a bound of the whole key space first.
+    if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange)) return await run(request, caller)
     const encode = isRaw ? keys.raw : keys.txn
-    const asked = copyOf(withKeys(request, encode, copy => {
+    // Open ends are resolved first: afterwards they cannot be told from the end of the key space.
+    const closed = name !== 'RawBatchScan' ? request
+      : Object.assign(copyOf(request), { ranges: closedRanges(request['ranges'] as readonly kvrpcpb.KeyRange[]) })
+    const asked = withKeys(closed, encode, copy => {
       setBounds(copy, request['reverse'] === true, key => keys.start(key, encode), key => keys.end(key, encode))
-    }))
-    const { context } = request
+    })
+    const { context, splitKey } = request
+    // Here an empty key means that the field is not used.
+    if (splitKey instanceof Uint8Array && splitKey.length > 0) asked['splitKey'] = encode(splitKey)
     if (isMessage(context)) asked['context'] = Object.assign(copyOf(context), { apiVersion: APIVersion.V2 })
     return answerOut(withKeys(await run(asked, caller), isRaw ? keys.rawOut : keys.txnOut), keys)
   }
@@ -61,12 +72,14 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
   return Object.fromEntries(all) as unknown as UnaryCalls<TikvService>
 }
 
+const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
+
 const timed: ReadonlySet<string> = new Set(['RawPut', 'RawBatchPut', 'RawCompareAndSwap'])
 
 function refusalOf(name: string, request: Message, api: BareApi): string | undefined {
   const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
   if (context?.apiVersion === APIVersion.V2) return 'this cluster has API version 1: connect without a keyspace'
-  if (api === '1ttl') return name.startsWith('Kv') ? 'this cluster has TTL (storage.enable-ttl), and so raw keys only' : undefined
+  if (api === '1ttl') return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), and so raw keys only' : undefined
   const isTimed = name === 'RawGetKeyTTL' || (timed.has(name) && [ttl ?? 0n, ...ttls ?? []].some(one => one !== 0n))
   return isTimed ? 'TTL is not enabled in this cluster (storage.enable-ttl)' : undefined
 }
@@ -92,7 +105,9 @@ function answerOut(answer: Message, keys: BareKeys): Message {
       ...(epochNotMatch && {
         epochNotMatch: { currentRegions: (epochNotMatch.currentRegions ?? []).flatMap(region => seen(region) ?? []) },
       }),
-      ...(keyNotInRegion && { keyNotInRegion: { ...keyNotInRegion, ...seen(keyNotInRegion) } }),
+      ...(keyNotInRegion && { keyNotInRegion: {
+        ...keyNotInRegion, ...seen(keyNotInRegion), key: seen({ startKey: keyNotInRegion.key })?.startKey,
+      } }),
     },
   }
 }

@@ -1,10 +1,13 @@
 import type { status } from '@grpc/grpc-js'
 import type { Env } from '../common/env.js'
-import type { BatchCommandsRequest, BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from './generated/tikvpb.js'
+import { limits } from '../common/limits.js'
+import { commandsOf } from './batch-message.js'
+import type { UnparsedCommand } from './batch-message.js'
+import type { BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from './generated/tikvpb.js'
 import type { AnswerBudget, AnswerClaim } from './answer-budget.js'
 import { decoded, statusOf } from './grpc-server.js'
 import type { Caller, Stream, UnaryCalls } from './grpc-server.js'
-import { codecOf } from './proto-codec.js'
+import { codecOf, firstFieldOf } from './proto-codec.js'
 import type { Sent } from './proto-codec.js'
 
 type Commands = UnaryCalls<TikvService>
@@ -22,10 +25,15 @@ const names = {
   RawBatchScan: 'RawBatchScan',
 } as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
 
-const requests = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest')
+const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
 const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
 
-/** Of one stream; beyond them it is read again when some are answered. */
+/** Of one request message. client-go packs up to 128 commands into it whatever their size, and each may fill a Raft entry. */
+export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
+/** Responses share a message up to this size, half of what gRPC clients accept by default. A larger response travels alone. */
+const responseBytesMax = 2 << 20
+
+/** Of the commands that one stream runs at a time. Further commands wait. */
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
 
@@ -34,6 +42,8 @@ export interface BatchDoor {
   readonly commands: Commands
   readonly answers: AnswerBudget
 }
+
+interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
 
 interface Answer {
   readonly id: bigint
@@ -53,6 +63,9 @@ export class BatchStream {
   /** Commands whose answer has not left. */
   #running = 0
   #requestBytes = 0
+  /** Received commands, of which the first `#started` have been started. */
+  readonly #waiting: Waiting[] = []
+  #started = 0
   #answers: Answer[] = []
   #isWriting = false
   #isOver = false
@@ -72,20 +85,12 @@ export class BatchStream {
     }
   }
 
-  #take(bytes: Uint8Array): void {
+  #take(message: Uint8Array): void {
+    if (this.#isOver) return
     try {
-      const frame = decoded(requests, bytes)
-      this.#requestBytes += bytes.length
-      let left = frame.requests.length
-      const done = (): void => { if (--left === 0) this.#release(bytes.length) }
-      if (left === 0) return this.#release(bytes.length)
-      const caller = { remote: this.#remote, arrivedAtMs: this.#env.clock.monotonicMs(), bytes: Math.ceil(bytes.length / left) }
-      this.#running += left
-      frame.requests.forEach((request, at) => {
-        const claim = this.#door.answers.claim(this.#remote)
-        void this.#run(request, frame.requestIds[at] ?? 0n, { ...caller, claim }).finally(done)
-      })
-      if (this.#isFull) this.#stream.pause()
+      const arrivedAtMs = this.#env.clock.monotonicMs()
+      for (const command of commandsOf(message)) this.#waiting.push({ ...command, arrivedAtMs })
+      this.#goOn()
     } catch (error) {
       this.#fail(statusOf(this.#env, 'BatchCommands', error))
     }
@@ -93,30 +98,42 @@ export class BatchStream {
 
   get #isFull(): boolean { return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax }
 
-  #release(bytes: number): void {
-    this.#requestBytes -= bytes
-    this.#goOn()
-  }
-
+  /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
   #goOn(): void {
-    if (this.#stream.isPaused() && !this.#isFull) this.#stream.resume()
+    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) void this.#run(this.#waiting[this.#started++]!)
+    if (this.#started === this.#waiting.length) this.#started = this.#waiting.length = 0
+    if (this.#isFull) this.#stream.pause()
+    else if (this.#stream.isPaused()) this.#stream.resume()
     if (this.#stream.readableEnded) this.#finish()
   }
 
-  /** An answer without a command says that this one broke: the client tells apart what it does about it. */
-  async #run(request: BatchedRequest, id: bigint, caller: Caller & { readonly claim: AnswerClaim }): Promise<void> {
-    const { cmd } = request
-    let response: Sent<BatchedResponse> = {}
-    try {
-      if (cmd === 'Empty') response = { Empty: { testId: request.Empty?.testId } }
-      else if (cmd !== undefined) {
-        const command = this.#door.commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
-        response = { [cmd]: await command(request[cmd], caller) }
-      }
-    } catch (error) {
-      statusOf(this.#env, cmd ?? 'BatchCommands', error)
+  /** A response without a command tells the client that this one command failed. */
+  async #run({ id, bytes, arrivedAtMs }: Waiting): Promise<void> {
+    const claim = this.#door.answers.claim(this.#remote)
+    this.#running++
+    this.#requestBytes += bytes.length
+    const response = await this.#respond(bytes, { remote: this.#remote, arrivedAtMs, bytes: bytes.length, claim })
+      .catch((error: unknown) => {
+        statusOf(this.#env, 'BatchCommands', error)
+        return {}
+      })
+    this.#requestBytes -= bytes.length
+    this.#answer({ id, response, claim })
+    this.#goOn()
+  }
+
+  async #respond(bytes: Uint8Array, caller: Caller): Promise<Sent<BatchedResponse>> {
+    if (bytes.length > limits.frameBytesMax) {
+      const cmd = firstFieldOf('tikvpb.BatchedRequest', bytes)
+      const message = `a command of ${bytes.length} bytes exceeds the limit of ${limits.frameBytesMax}: send fewer or smaller pairs`
+      return cmd === undefined ? {} : { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
     }
-    this.#answer({ id, response, claim: caller.claim })
+    const request = decoded(requests, bytes)
+    const { cmd } = request
+    if (cmd === undefined) return {}
+    if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
+    const command = this.#door.commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
+    return { [cmd]: await command(request[cmd], caller) }
   }
 
   #answer(answer: Answer): void {
@@ -127,8 +144,9 @@ export class BatchStream {
 
   #flush(): void {
     if (this.#isOver || this.#isWriting || this.#answers.length === 0) return
-    const answers = this.#answers
-    this.#answers = []
+    let total = 0
+    const over = this.#answers.findIndex(({ claim }) => (total += claim.bytes) > responseBytesMax)
+    const answers = this.#answers.splice(0, over < 0 ? this.#answers.length : Math.max(1, over))
     const bytes = responses.encode({ responses: answers.map(({ response }) => response), requestIds: answers.map(({ id }) => id) })
     for (const { claim } of answers) claim.end()
     this.#running -= answers.length

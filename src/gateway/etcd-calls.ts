@@ -16,7 +16,11 @@ const safePointKey = utf8(savedSafePointKey)
 const valueBytesMax = 64 << 10
 
 const unsupported = (what: string): CallError =>
-  new CallError(status.UNIMPLEMENTED, `etcd here is Range and Put of single keys: ${what} is not`)
+  new CallError(status.UNIMPLEMENTED, `${what} is not supported: karst's etcd API has only Range and Put of single keys`)
+
+function checkKey(key: Uint8Array): void {
+  if (key.length === 0) throw new CallError(status.INVALID_ARGUMENT, 'etcdserver: key is not provided')
+}
 
 /** Revisions are timestamps of PD: they grow, and outlive its members. A value stands behind the revision that wrote it. */
 export function etcdCalls(pd: PdClient, kept: Kept): UnaryCalls<KVService> {
@@ -27,19 +31,26 @@ export function etcdCalls(pd: PdClient, kept: Kept): UnaryCalls<KVService> {
   const answered = <Request, Response>(run: (request: Request) => Promise<Response>) => (request: Request): Promise<Response> =>
     run(request).catch((error: unknown) => { throw callErrorOf(error) })
   return {
-    Range: answered(async ({ key, rangeEnd, revision }) => {
+    Range: answered(async request => {
+      const { key, rangeEnd, revision, keysOnly, countOnly } = request
+      checkKey(key)
       if (rangeEnd.length > 0) throw unsupported('a range')
-      if (revision !== 0n) throw unsupported('the past')
+      if (revision > 0n) throw unsupported('a past revision')
+      const filters = [request.minModRevision, request.maxModRevision, request.minCreateRevision, request.maxCreateRevision]
+      if (filters.some(bound => bound !== 0n)) throw unsupported('a revision filter')
       const found = await kept.getEtcd(key)
       const stored = found?.subarray(revisionBytes)
       const value = equalBytes(key, safePointKey) ? await savedSafePoint(pd, stored) : stored
       if (value === undefined) return { header: await header() }
       const written = found === undefined ? 1n : readU64(found, 0)
-      const kv = { key, value, createRevision: written, modRevision: written, version: 1n }
-      return { header: await header(), kvs: [kv], count: 1n }
+      const kv = { key, value: keysOnly ? undefined : value, createRevision: written, modRevision: written, version: 1n }
+      return { header: await header(), kvs: countOnly ? [] : [kv], count: 1n }
     }),
-    Put: answered(async ({ key, value, lease }) => {
-      if (lease !== 0n) throw unsupported('a lease')
+    Put: answered(async ({ key, value, lease, prevKv, ignoreValue, ignoreLease }) => {
+      checkKey(key)
+      if (lease !== 0n || ignoreLease) throw unsupported('a lease')
+      if (prevKv) throw unsupported('prev_kv')
+      if (ignoreValue) throw unsupported('ignore_value')
       if (value.length > valueBytesMax) throw new CallError(status.INVALID_ARGUMENT, `a value has at most ${valueBytesMax} bytes`)
       const head = await header()
       const stored = new Uint8Array(revisionBytes + value.length)

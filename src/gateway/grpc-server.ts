@@ -1,5 +1,7 @@
 import { Server, ServerCredentials, status } from '@grpc/grpc-js'
-import type { sendUnaryData, ServerDuplexStream, ServerUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js'
+import type {
+  sendUnaryData, ServerDuplexStream, ServerInterceptor, ServerUnaryCall, ServiceDefinition, UntypedServiceImplementation,
+} from '@grpc/grpc-js'
 import type { Env } from '../common/env.js'
 import { limits } from '../common/limits.js'
 import { AnswerBudget } from './answer-budget.js'
@@ -44,25 +46,50 @@ const windowBytes = 1 << 20
 const streamsMax = 1_024
 const asIs = (bytes: Buffer): Buffer => bytes
 
+/** Where grpc-js keeps the receive limit of one call: for the message as it arrives, and after decompression. */
+interface ReceiveLimits {
+  readonly decoder: { maxReadMessageLength: number }
+  maxReceiveMessageSize: number
+}
+
 /** gRPC in clear text: services are added, then it takes connections. Health is answered as long as it does. */
 export class GrpcServer {
   readonly #env: Env
   readonly #server: Server
   readonly #injector: ReturnType<Server['createConnectionInjector']>
+  readonly #services = new Set([''])
+  readonly #bytesMaxByPath = new Map<string, number>()
 
   constructor(env: Env, readonly answers = new AnswerBudget(env)) {
     this.#env = env
     this.#server = new Server({
       'grpc.max_receive_message_length': limits.frameBytesMax, 'grpc.max_send_message_length': -1,
-      'grpc-node.flow_control_window': windowBytes, 'grpc.max_concurrent_streams': streamsMax, interceptors: [answers.interceptor],
+      'grpc-node.flow_control_window': windowBytes, 'grpc.max_concurrent_streams': streamsMax,
+      interceptors: [this.#interceptor],
     })
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure())
-    this.add<HealthService>('grpc.health.v1.Health', { Check: () => Promise.resolve({ status: ServingStatus.SERVING }) }, {})
+    this.add<HealthService>('grpc.health.v1.Health', {
+      Check: ({ service }) => this.#services.has(service) ? Promise.resolve({ status: ServingStatus.SERVING })
+        : Promise.reject(new CallError(status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`)),
+    }, {})
+  }
+
+  /** Raises the size limit of request messages for one method. grpc-js has an option only for the whole server. */
+  allowMessages(path: string, bytesMax: number): void { this.#bytesMaxByPath.set(path, bytesMax) }
+
+  readonly #interceptor: ServerInterceptor = (method, call) => {
+    const bytesMax = this.#bytesMaxByPath.get(method.path)
+    if (bytesMax !== undefined) {
+      const receive = call as unknown as ReceiveLimits
+      receive.decoder.maxReadMessageLength = receive.maxReceiveMessageSize = bytesMax
+    }
+    return this.answers.interceptor(method, call)
   }
 
   /** @param name  with its package */
   add<Service>(name: string, calls: UnaryCalls<Service>, streams: StreamCalls<Service>): void {
     const methods = methodsOf(name)
+    this.#services.add(name)
     const definition: ServiceDefinition = Object.fromEntries(methods.map(({ name: method, path, isStream }) => [method, {
       path, requestStream: isStream, responseStream: isStream, requestSerialize: asIs, requestDeserialize: asIs,
       responseSerialize: asIs, responseDeserialize: asIs,

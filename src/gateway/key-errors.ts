@@ -15,11 +15,17 @@ export const lockOut = (lock: LockInfo): Sent<kvrpcpb.LockInfo> => ({ ...lock, l
 export function keyErrorOut(error: KeyError): Sent<kvrpcpb.KeyError> {
   switch (error.kind) {
     case 'Locked': return { locked: lockOut(error.lock) }
-    case 'WriteConflict': return { conflict: { ...error, reason: reasons[error.reason] } }
+    case 'WriteConflict': return {
+      conflict: { ...error, reason: reasons[error.reason] },
+      // Older clients know only this text.
+      retryable: `WriteConflict: start ${error.startTs}, conflicting commit ${error.conflictCommitTs}`,
+    }
     case 'AlreadyExist': return { alreadyExist: { key: error.key } }
     case 'CommitTsExpired': return { commitTsExpired: error }
     case 'TxnNotFound': return { txnNotFound: error }
-    case 'TxnLockNotFound': return { retryable: `TxnLockNotFound: start ${error.startTs}, commit ${error.commitTs}` }
+    case 'TxnLockNotFound': return {
+      txnLockNotFound: { key: error.key }, retryable: `TxnLockNotFound: start ${error.startTs}, commit ${error.commitTs}`,
+    }
     case 'Committed': return { abort: `Committed: start ${error.startTs}, commit ${error.commitTs}` }
     case 'AssertionFailed': return { assertionFailed: { ...error, assertion: assertions[error.assertion] } }
     case 'PrimaryMismatch': return { primaryMismatch: { lockInfo: lockOut(error.lock) } }

@@ -20,6 +20,7 @@ import { GrpcServer } from './grpc-server.js'
 import type { UnaryCalls } from './grpc-server.js'
 import { Kept } from './kept.js'
 import { callErrorOf, pdCall, refusedHeader } from './pd-calls.js'
+import type { Header } from './pd-calls.js'
 import { externalTsCalls } from './pd-external-ts.js'
 import { safePointCalls } from './pd-safe-points.js'
 import { scatterCalls, scatterRegions } from './pd-scatter.js'
@@ -70,15 +71,21 @@ export function pdDoor(options: PdDoorOptions): PdDoor {
   }, {
     Tso: stream => { void serveTso(env, pd, stream) },
   })
+  const noNamespaces = (): { readonly header: Header } =>
+    ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })
   server.add<KeyspaceService>('keyspacepb.Keyspace', {
-    LoadKeyspace: pdCall(pd, async ({ name }, header) => {
+    LoadKeyspace: pdCall(pd, async ({ name, namespace }, header) => {
+      if (namespace.length > 0) return noNamespaces()
       const hasKeyspaces = await api.keys() === undefined
       if (hasKeyspaces && name === defaultKeyspace.name) return { header, keyspace: defaultKeyspace }
       const reason = hasKeyspaces ? `keyspace does not exist: "${name}"; there is ${defaultKeyspace.name}`
         : 'this cluster has API version 1, and no keyspaces: connect without one'
       return { header: refusedHeader(pd.clusterId, 'ENTRY_NOT_FOUND', reason) }
     }),
-    GetAllKeyspaces: pdCall(pd, ({ startId }, header) => Promise.resolve({ header, keyspaces: startId === 0 ? [defaultKeyspace] : [] })),
+    GetAllKeyspaces: pdCall(pd, async ({ startId, namespace, startKeyspaceIdentity }, header) => {
+      if (namespace.length > 0 || startKeyspaceIdentity.length > 0) return noNamespaces()
+      return { header, keyspaces: startId === 0 && await api.keys() === undefined ? [defaultKeyspace] : [] }
+    }),
   }, {})
   server.add<KVService>('etcdserverpb.KV', etcdCalls(pd, kept), {})
   server.add<ClusterService>('etcdserverpb.Cluster', {

@@ -48,6 +48,9 @@ async function storesOut(pd: PdClient): Promise<readonly Sent<metapb.Store>[]> {
 
 const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({ region: regionOut(region), leader: leader && peerOut(leader) })
 
+/** In the result of a scan, PD gives a region without a leader an empty peer. */
+const scannedOut = (route: RegionRoute): Sent<pdpb.Region> => ({ ...routeOut(route), ...(route.leader === undefined && { leader: {} }) })
+
 const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetRegionResponse> =>
   ({ header, ...(route && routeOut(route)) })
 
@@ -66,24 +69,39 @@ export const regionQueries = (pd: PdClient): Queries => ({
     found(header, regionId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getRegionById(Number(regionId) as RegionId))),
   ScanRegions: pdCall(pd, async ({ startKey, endKey, limit }, header) => {
     const routes = await scanRegions(pd, { startKey, endKey }, limit > 0 ? limit : Infinity)
-    const regions = routes.map(routeOut)
+    const regions = routes.map(scannedOut)
     const regionMetas = routes.map(({ region }) => regionOut(region))
-    return { header, regions, regionMetas, leaders: regions.map(({ leader }) => leader ?? {}) }
+    return { header, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
   }),
   BatchScanRegions: pdCall(pd, async ({ ranges, limit, containAllKeyRange }, header) => {
+    const mistake = rangesMistake(ranges)
+    if (mistake !== undefined) return { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) }
     const routes = new Map<RegionId, RegionRoute>()
     const regionsMax = limit > 0 ? limit : Infinity
     for (const range of ranges) {
       if (routes.size >= regionsMax) break
-      const part = await scanRegions(pd, range, regionsMax - routes.size + 1)
-      if (containAllKeyRange && part.length < regionsMax && !isCovered(range, part)) {
+      const taken: RegionRoute[] = []
+      // One more, because the first may also be the last region of the previous range.
+      for (const route of await scanRegions(pd, range, regionsMax - routes.size + 1)) {
+        if (routes.size >= regionsMax) break
+        routes.set(route.region.regionId, route)
+        taken.push(route)
+      }
+      if (containAllKeyRange && hasHole(range, taken, routes.size >= regionsMax)) {
         return { header: refusedHeader(pd.clusterId, 'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE', 'no region is known for a part of the keys') }
       }
-      for (const route of part) if (routes.size < regionsMax) routes.set(route.region.regionId, route)
     }
-    return { header, regions: [...routes.values()].map(routeOut) }
+    return { header, regions: [...routes.values()].map(scannedOut) }
   }),
 })
+
+function rangesMistake(ranges: readonly Range[]): string | undefined {
+  for (const [at, { startKey, endKey }] of ranges.entries()) {
+    if (at > 0 && compareBytes(startKey, ranges[at - 1]!.endKey) < 0) return `ranges overlapped at range ${at}: sort and merge them`
+    if (endKey.length > 0 && compareBytes(startKey, endKey) > 0) return `start key > end key in range ${at}`
+  }
+  return undefined
+}
 
 /** The one before the region of `key`. */
 async function previousRegion(pd: PdClient, key: Uint8Array): Promise<RegionRoute | undefined> {
@@ -106,12 +124,13 @@ async function scanRegions(pd: PdClient, { startKey, endKey }: Range, regionsMax
   return routes
 }
 
-function isCovered({ startKey, endKey }: Range, routes: readonly RegionRoute[]): boolean {
+/** @param isCut  the limit ended the scan, so the rest of the range need not be covered */
+function hasHole({ startKey, endKey }: Range, routes: readonly RegionRoute[], isCut: boolean): boolean {
   let next = startKey
   for (const { region } of routes) {
-    if (compareBytes(region.startKey, next) > 0) return false
+    if (compareBytes(region.startKey, next) > 0) return true
     next = region.endKey
-    if (next.length === 0) return true
+    if (next.length === 0) return false
   }
-  return routes.length > 0 && endKey.length > 0 && compareBytes(next, endKey) >= 0
+  return !isCut && (endKey.length === 0 || compareBytes(next, endKey) < 0)
 }

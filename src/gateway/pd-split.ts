@@ -17,28 +17,36 @@ interface SplitPlace {
 const waitMsMax = 2_500
 const pauseMs = 50
 
-/** Asks the leaders, again while they move. Keys are engine keys. @returns the regions that begin with them, as far as they got */
-export async function splitRegions(place: SplitPlace, keys: readonly Uint8Array[]): Promise<Sent<pdpb.SplitRegionsResponse>> {
+/** As many as a store accepts in one SplitRegion request. */
+const splitKeysMax = 1_024
+
+/**
+ * Sends splits to the leaders, and retries while those move. Keys are engine keys, in any order.
+ * @returns the regions that start at the keys, as far as it got in time
+ */
+export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array[]): Promise<Sent<pdpb.SplitRegionsResponse>> {
   const { env, client: { pd } } = place
   const untilMs = env.clock.monotonicMs() + waitMsMax
-  const made = new Map<Uint8Array, bigint>()
+  const keys = [...asked].sort(compareBytes).filter((key, at, all) => at === 0 || !equalBytes(key, all[at - 1]!))
+  /** Of the first keys, in their order. */
+  const regionsId: bigint[] = []
   const take = (regions: readonly Region[]): void => {
-    for (const key of keys) {
-      const region = regions.find(one => equalBytes(one.startKey, key))
-      if (region !== undefined) made.set(key, BigInt(region.regionId))
+    for (const { startKey, regionId } of [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))) {
+      const key = keys[regionsId.length]
+      if (key !== undefined && equalBytes(startKey, key)) regionsId.push(BigInt(regionId))
     }
   }
-  while (made.size < keys.length && env.clock.monotonicMs() < untilMs) {
-    const key = keys.find(one => !made.has(one))!
-    const route = await pd.getRegion(key)
-    if (route !== undefined) take([route.region])
-    if (route === undefined || made.has(key)) continue
-    const others = keys.filter(one => !made.has(one) && isInside(route.region, one))
-    const regions = await splitAt(place, route, others, untilMs - env.clock.monotonicMs())
-    take(regions)
-    if (regions.length === 0) await new Promise<void>(resolve => { env.setTimer(pauseMs, resolve) })
+  while (regionsId.length < keys.length && env.clock.monotonicMs() < untilMs) {
+    const done = regionsId.length
+    const route = await pd.getRegion(keys[done]!)
+    if (route !== undefined) {
+      const inside = keys.slice(done, done + splitKeysMax).filter(key => isInside(route.region, key))
+      const isSplit = equalBytes(route.region.startKey, keys[done]!)
+      take(isSplit ? [route.region] : await splitAt(place, route, inside, untilMs - env.clock.monotonicMs()))
+    }
+    if (regionsId.length === done) await new Promise<void>(resolve => { env.setTimer(pauseMs, resolve) })
   }
-  return { finishedPercentage: BigInt(keys.length === 0 ? 100 : Math.floor(100 * made.size / keys.length)), regionsId: [...made.values()] }
+  return { finishedPercentage: BigInt(keys.length === 0 ? 100 : Math.floor(100 * regionsId.length / keys.length)), regionsId }
 }
 
 const isInside = ({ startKey, endKey }: Region, key: Uint8Array): boolean =>

@@ -14,7 +14,7 @@ const bitsOf = (value: unknown): Wide => {
   return { low: Number(whole & lowBits), high: Number(whole >> 32n), unsigned: true } as unknown as Wide
 }
 
-class WideReader extends protobuf.Reader {
+export class WideReader extends protobuf.Reader {
   override uint64(): Wide {
     const { low, high } = super.uint64()
     return (BigInt(high >>> 0) << 32n | BigInt(low >>> 0)) as unknown as Wide
@@ -75,6 +75,11 @@ function codec<Message>(type: protobuf.Type): Codec<Message> {
 
 /** @param name  with its package, such as `kvrpcpb.GetRequest` */
 export const codecOf = <Message>(name: string): Codec<Message> => codec(root.lookupType(name))
+
+/** The name of the field that a message starts with, without parsing the rest. undefined: empty, or an unknown field. */
+export function firstFieldOf(name: string, bytes: Uint8Array): string | undefined {
+  return bytes.length === 0 ? undefined : root.lookupType(name).fieldsById[new WideReader(bytes).uint32() >>> 3]?.name
+}
 
 export function methodsOf(service: string): readonly Method[] {
   return root.lookupService(service).methodsArray.map(({ name, requestType, responseType, requestStream }) => ({

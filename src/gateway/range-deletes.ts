@@ -1,10 +1,11 @@
 import { KarstError } from '../client/errors.js'
+import { compareBytes } from '../common/bytes.js'
 import type { TikvService } from './generated/tikvpb.js'
 import type { UnaryCalls } from './grpc-server.js'
-import { Refused } from './region-errors.js'
+import { refuse } from './region-errors.js'
 import { answered, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { boundOf, checkTxnKeys } from './txn-keys.js'
+import { boundOf, checkTxnKeys, deleteEndOf } from './txn-keys.js'
 
 /** In the whole cluster, whoever leads there; engine keys. Rejects with KarstError. */
 export type DestroyRange = (start: Uint8Array, end: Uint8Array) => Promise<void>
@@ -16,7 +17,8 @@ export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Del
   KvDeleteRange: answered(inText, async ({ context: asked, startKey, endKey, notifyOnly }, caller) => {
     checkTxnKeys(asked, [startKey])
     const context = calls.contextOf(asked)
-    if (!notifyOnly) await calls.ask('KvDeleteRange', { context, start: boundOf(startKey), end: boundOf(endKey) }, caller)
+    const end = boundOf(deleteEndOf(startKey, endKey))
+    if (!notifyOnly) await calls.ask('KvDeleteRange', { context, start: boundOf(startKey), end }, caller)
     return {}
   }),
   /**
@@ -24,7 +26,8 @@ export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Del
    * asked deletes everywhere, and the others find nothing left.
    */
   UnsafeDestroyRange: answered(inText, async ({ startKey, endKey }) => {
-    if (startKey.length === 0 || endKey.length === 0) throw new Refused({ kind: 'InvalidArgument', reason: 'both bounds are needed' })
+    if (startKey.length === 0 || endKey.length === 0) refuse('both bounds are needed')
+    if (compareBytes(startKey, endKey) > 0) refuse('start_key is above end_key: swap them')
     try {
       await destroyRange(boundOf(startKey), boundOf(endKey))
       return {}

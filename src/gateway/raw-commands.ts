@@ -2,7 +2,7 @@ import { compareBytes } from '../common/bytes.js'
 import { afterKey } from '../common/key-range.js'
 import { limits } from '../common/limits.js'
 import { PackedKeys } from '../common/packed-keys.js'
-import { ceilWireKey, engineKeyOf } from '../rawkv/codec.js'
+import { ceilWireKey, engineKeyOf, spaceEnd, wirePrefixBytes } from '../rawkv/codec.js'
 import type { PackedRows } from '../common/rows.js'
 import { ttlSecondsMax } from '../rawkv/limits.js'
 import type { RawPair } from '../wire/messages.js'
@@ -11,14 +11,15 @@ import type * as kvrpcpb from './generated/kvrpcpb.js'
 import type { TikvService } from './generated/tikvpb.js'
 import type { Caller, UnaryCalls } from './grpc-server.js'
 import type { Sent } from './proto-codec.js'
-import { Refused } from './region-errors.js'
+import { refuse, Refused } from './region-errors.js'
 import { answered, checkAnswerBytes, inRegionError, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
 type Raw = Pick<UnaryCalls<TikvService>, Extract<keyof TikvService, `Raw${string}`>>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 
-const refuse = (reason: string): never => { throw new Refused({ kind: 'InvalidArgument', reason }) }
+/** A keyspace prefix alone. It cannot be written, so reading it finds nothing and deleting it does nothing. */
+const isEmptyKey = (key: Uint8Array): boolean => key.length === wirePrefixBytes && spaceEnd(key) !== undefined
 
 /** There is one family of raw values. */
 function checkCf(cf: string): void {
@@ -38,15 +39,16 @@ async function batchGet(
   checkCf(request.cf)
   const context = calls.contextOf(request.context)
   const pairs: Pair[] = []
+  const all = request.keys.filter(key => !isEmptyKey(key))
   let bytes = 0
-  for (let from = 0; from < request.keys.length;) {
+  for (let from = 0; from < all.length;) {
     calls.checkTime(context, caller)
-    const keys = request.keys.slice(from, from + limits.batchKeysMax)
+    const keys = all.slice(from, from + limits.batchKeysMax)
     const { values } = await calls.ask('RawBatchGet', { context, keys: PackedKeys.of(keys), prefixWelcome: true }, caller)
     values.forEach((value, at) => {
       if (value === undefined) return
       pairs.push({ key: keys[at]!, value })
-      bytes += value.length
+      bytes += keys[at]!.length + value.length
     })
     checkAnswerBytes(bytes, caller)
     from += Math.max(1, values.length)
@@ -117,18 +119,28 @@ async function checksum(
   return sum
 }
 
+/** In a RawBatchScan, a range without an end stops where the next range starts. Only the last may stay open. */
+export const closedRanges = (ranges: readonly kvrpcpb.KeyRange[]): readonly kvrpcpb.KeyRange[] =>
+  ranges.map(({ startKey, endKey }, at) => ({ startKey, endKey: endKey.length > 0 ? endKey : ranges[at + 1]?.startKey ?? endKey }))
+
 async function batchScan(
   calls: StoreCalls, request: kvrpcpb.RawBatchScanRequest, caller: Caller,
 ): Promise<Sent<kvrpcpb.RawBatchScanResponse>> {
   checkCf(request.cf)
+  const ranges = closedRanges(request.ranges)
+  const order = request.reverse ? -1 : 1
+  const invalid = ranges.findIndex(({ startKey, endKey }) => endKey.length > 0 && order * compareBytes(startKey, endKey) >= 0)
+  if (invalid >= 0) refuse(`Invalid KeyRanges: range ${invalid} must start ${request.reverse ? 'above' : 'below'} its end`)
   const kvs: Pair[] = []
   let bytes = 0
-  for (const bounds of request.ranges) {
+  for (const bounds of ranges) {
     const found = await scan(calls, {
       context: request.context, limit: request.eachLimit, keysOnly: request.keyOnly, reverse: request.reverse, bounds,
     }, caller, bytes)
-    for (const { key, value } of found) bytes += key.length + (value?.length ?? 0)
-    kvs.push(...found)
+    for (const pair of found) {
+      bytes += pair.key.length + (pair.value?.length ?? 0)
+      kvs.push(pair)
+    }
   }
   return { kvs }
 }
@@ -137,8 +149,8 @@ async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest,
   const { key, value, previousNotExist, previousValue } = request
   checkCf(request.cf)
   const { swapped, previous } = await calls.ask('RawCas', {
-    context: calls.contextOf(request.context), key, value, expected: previousNotExist ? undefined : previousValue,
-    ttlSeconds: secondsOf(request.ttl),
+    context: calls.contextOf(request.context), key, expected: previousNotExist ? undefined : previousValue,
+    ...(request.delete ? { value: undefined, ttlSeconds: 0 } : { value, ttlSeconds: secondsOf(request.ttl) }),
   }, caller)
   // It has happened: what it found cannot be asked for again.
   if (previous !== undefined && caller.claim?.reach(previous.length) === false) {
@@ -150,6 +162,7 @@ async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest,
 export const rawCommands = (calls: StoreCalls): Raw => ({
   RawGet: answered(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
+    if (isEmptyKey(key)) return { notFound: true }
     const { value } = await calls.ask('RawGet', { context: calls.contextOf(context), key }, caller)
     if (value === undefined) return { notFound: true }
     checkAnswerBytes(value.length, caller)
@@ -157,6 +170,7 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
   }),
   RawGetKeyTTL: answered(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
+    if (isEmptyKey(key)) return { notFound: true }
     const { ttlSeconds } = await calls.ask('RawGetTtl', { context: calls.contextOf(context), key }, caller)
     return ttlSeconds === undefined ? { notFound: true } : { ttl: BigInt(ttlSeconds) }
   }),
@@ -167,7 +181,7 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
   }),
   RawDelete: answered(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
-    await calls.ask('RawDelete', { context: calls.contextOf(context), key }, caller)
+    if (!isEmptyKey(key)) await calls.ask('RawDelete', { context: calls.contextOf(context), key }, caller)
     return {}
   }),
   RawBatchGet: answered(inRegionError, (request, caller) => batchGet(calls, request, caller)),
@@ -177,8 +191,9 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
     if (pairs.length > 0) await calls.ask('RawBatchPut', { context: calls.contextOf(request.context), pairs }, caller)
     return {}
   }),
-  RawBatchDelete: answered(inText, async ({ context, keys, cf }, caller) => {
+  RawBatchDelete: answered(inText, async ({ context, keys: all, cf }, caller) => {
     checkCf(cf)
+    const keys = all.filter(key => !isEmptyKey(key))
     if (keys.length > 0) await calls.ask('RawBatchDelete', { context: calls.contextOf(context), keys }, caller)
     return {}
   }),

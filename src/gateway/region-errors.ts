@@ -1,5 +1,6 @@
 import { unreachable } from '../common/assert.js'
 import type { RegionError, RequestError, ServerError } from '../common/errors.js'
+import type { KeyError } from '../common/key-error.js'
 import type * as errorpb from './generated/errorpb.js'
 import type { Sent } from './proto-codec.js'
 import { peerOut, regionOut } from './regions.js'
@@ -9,6 +10,25 @@ export class Refused extends Error {
   override readonly name = 'Refused'
   constructor(readonly refusal: ServerError) { super(refusal.kind) }
 }
+
+/** A timestamp that is ahead of PD. TiKV reports it as a region error; client-go matches the first words and does not retry. */
+export class FutureTimestamp extends Refused {
+  /** The response also carries it as a key error, for programs that look only there. */
+  readonly abort: string
+
+  constructor({ reason, startTs, detail }: KeyError & { readonly kind: 'Abort' }) {
+    super({ kind: 'OtherRegionError', reason: `invalid max_ts update: ${detail}` })
+    this.abort = `${reason}: start ${startTs}, ${detail}`
+  }
+}
+
+/** @throws FutureTimestamp when the store has reported one */
+export function checkTimestamp(error: KeyError | undefined): void {
+  if (error?.kind === 'Abort' && error.reason === 'InvalidMaxTsUpdate') throw new FutureTimestamp(error)
+}
+
+/** Ends a command because the request is invalid. */
+export function refuse(reason: string): never { throw new Refused({ kind: 'InvalidArgument', reason }) }
 
 type Out = Sent<errorpb.Error>
 

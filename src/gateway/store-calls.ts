@@ -2,19 +2,20 @@ import { status } from '@grpc/grpc-js'
 import type { Env } from '../common/env.js'
 import { isRegionError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
+import type { KeyError } from '../common/key-error.js'
 import type { PeerId, RegionId, StoreId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { err } from '../common/result.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../transport/api.js'
 import { noExtras } from '../wire/context.js'
-import type { RequestContext, RequestExtras, Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
+import type { PeerInfo, RequestContext, RequestExtras, Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
 import type { BareKeys } from './bare-keys.js'
 import { CommandPri } from './generated/kvrpcpb.js'
 import type * as kvrpcpb from './generated/kvrpcpb.js'
 import { CallError } from './grpc-server.js'
 import type { Caller } from './grpc-server.js'
 import type { Sent } from './proto-codec.js'
-import { finalOut, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
+import { checkTimestamp, finalOut, FutureTimestamp, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
 import type * as errorpb from './generated/errorpb.js'
 
 /** Bytes of one answer. Clients have no word for "there is more": what does not fit is refused. */
@@ -38,7 +39,7 @@ export interface StoreCallsOptions {
 
 const idOf = (id: bigint | undefined): number => id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
 
-/** Of the version of keys the keys tell themselves (txn-keys.ts); of a term TiKV's clients do not know. */
+/** The API version and the term of a context are checked before the command runs (request-checks.ts). */
 function extrasOf(context: kvrpcpb.Context | undefined): RequestExtras | undefined {
   const priority = context?.priority === CommandPri.Low ? 'low' : 'normal'
   const readMode = context?.staleRead === true ? 'stale' : context?.replicaRead === true ? 'replica' : 'leader'
@@ -54,13 +55,19 @@ export class StoreCalls {
   get bareKeys(): BareKeys | undefined { return this.#options.bareKeys }
   get #nowMs(): number { return this.#options.env.clock.monotonicMs() }
 
-  /** @throws Refused, CallError */
-  contextOf(context: kvrpcpb.Context | undefined): RequestContext {
-    const { clusterId, regionId, regionEpoch, peer } = context ?? {}
+  /** @throws CallError when the request is addressed to another cluster */
+  checkCluster(context: kvrpcpb.Context | undefined): void {
+    const clusterId = context?.clusterId
     const ownCluster = this.#options.clusterId()
     if (clusterId !== undefined && clusterId !== 0n && ownCluster !== 0n && clusterId !== ownCluster) {
       throw new CallError(status.INVALID_ARGUMENT, `this is cluster ${ownCluster}, not ${clusterId}`)
     }
+  }
+
+  /** @throws Refused, CallError */
+  contextOf(context: kvrpcpb.Context | undefined): RequestContext {
+    const { regionId, regionEpoch, peer } = context ?? {}
+    this.checkCluster(context)
     // Also where the first question is about no region.
     const [asked, own] = [idOf(peer?.storeId), this.#options.storeId()]
     if (asked !== 0 && asked !== own) {
@@ -74,11 +81,19 @@ export class StoreCalls {
     }
   }
 
-  /** As this store knows it. @throws Refused */
-  async region({ regionId }: RequestContext, caller: Caller): Promise<Region> {
+  /** This store's replica of the region. @throws Refused */
+  async peer({ regionId }: RequestContext, caller: Caller): Promise<PeerInfo> {
     const { peers } = await this.ask('ListPeers', { regionId }, caller)
-    const region = peers.find(peer => peer.region.regionId === regionId)?.region
-    if (region === undefined) throw new Refused({ kind: 'RegionNotFound', regionId })
+    const peer = peers.find(({ region }) => region.regionId === regionId)
+    if (peer === undefined) throw new Refused({ kind: 'RegionNotFound', regionId })
+    return peer
+  }
+
+  /** The region's bounds, for clipping a range. @throws Refused */
+  async region(context: RequestContext, caller: Caller): Promise<Region> {
+    const { region } = await this.peer(context, caller)
+    // A replica that lags may catch up before the read, which would then pass the epoch check with outdated bounds.
+    if (region.epoch.version < context.epoch.version) throw new Refused({ kind: 'EpochNotMatch', currentRegions: [region] })
     return region
   }
 
@@ -89,14 +104,19 @@ export class StoreCalls {
     const busyUntilMs = this.#nowMs + busyMsMax
     for (;;) {
       const result = await this.#once(name, request, rpc)
-      if (result.ok) return result.value
+      if (result.ok) {
+        checkTimestamp((result.value as { readonly errors?: readonly KeyError[] }).errors?.[0])
+        return result.value
+      }
       const { error } = result
       const waitMs = error.kind === 'ServerIsBusy' ? Math.max(1, error.backoffMs)
         : error.kind === 'MaxTimestampNotSynced' ? stepMs : Infinity
       if (this.#nowMs + waitMs > busyUntilMs) throw new Refused(error)
-      await new Promise<void>(resolve => { this.#options.env.setTimer(waitMs, resolve) })
+      await this.pause(waitMs)
     }
   }
+
+  pause(ms: number): Promise<void> { return new Promise(resolve => { this.#options.env.setTimer(ms, resolve) }) }
 
   #once<N extends RpcName>(name: N, request: Requests[N], rpc: RpcHandlerContext): Promise<RpcResult<N>> {
     const handler = this.#options.handlers[name] as RpcHandler<N> | undefined
@@ -137,7 +157,9 @@ export function answered<Request, Response, Refusal>(
     } catch (error) {
       if (!(error instanceof Refused)) throw error
       const { refusal } = error
-      if (isRegionError(refusal)) return { regionError: regionErrorOut(refusal) }
+      if (isRegionError(refusal)) {
+        return { ...(error instanceof FutureTimestamp && refuse(error.abort)), regionError: regionErrorOut(refusal) }
+      }
       if (refusal.kind === 'DeadlineExceeded') return { regionError: lateOut }
       // A client takes a call that broke for what it is: the write may have happened.
       if (refusal.kind === 'Undetermined') throw new CallError(status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)

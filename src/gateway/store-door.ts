@@ -1,15 +1,16 @@
-import { emptyBytes } from '../common/bytes.js'
+import { compareBytes, emptyBytes } from '../common/bytes.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import { bareCommands } from './bare-calls.js'
-import { BatchStream } from './batch-commands.js'
+import { batchBytesMax, BatchStream } from './batch-commands.js'
 import type { TikvService } from './generated/tikvpb.js'
 import { GrpcServer } from './grpc-server.js'
 import type { Caller, UnaryCalls } from './grpc-server.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
-import { Refused, regionErrorOut } from './region-errors.js'
+import { refuse, Refused, regionErrorOut } from './region-errors.js'
 import { rawCommands } from './raw-commands.js'
 import { regionOut } from './regions.js'
+import { checkedCommands } from './request-checks.js'
 import { answered, inRegionError, StoreCalls } from './store-calls.js'
 import type { StoreCallsOptions, WithRegionError } from './store-calls.js'
 import { boundOf } from './txn-keys.js'
@@ -22,9 +23,12 @@ export interface StoreDoorOptions extends StoreCallsOptions { readonly destroyRa
 /** A store as TiKV's clients know it. */
 export function storeDoor(options: StoreDoorOptions): GrpcServer {
   const { env } = options
-  const all = storeCommands(new StoreCalls(options), options)
-  const commands = bounded(options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys), requestBytesMax)
+  const calls = new StoreCalls(options)
+  const all = storeCommands(calls, options)
+  const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
+  const commands = bounded(checkedCommands(mapped, calls), requestBytesMax)
   const server = new GrpcServer(env)
+  server.allowMessages('/tikvpb.Tikv/BatchCommands', batchBytesMax)
   server.add<TikvService>('tikvpb.Tikv', commands, {
     BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers: server.answers }, stream, remote) },
   })
@@ -59,9 +63,10 @@ const storeCommands = (calls: StoreCalls, options: StoreDoorOptions): UnaryCalls
   ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
   ...rangeDeletes(calls, options.destroyRange),
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
-    const keys = (splitKeys.length > 0 ? splitKeys : [splitKey]).map(encodeBytes)
+    const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
+    if (keys.length === 0) refuse('there is no key to split at: set split_keys')
     const regions = (await calls.ask('SplitRegion', { context: calls.contextOf(context), keys }, caller)).regions.map(regionOut)
-    return { regions, left: regions[0], right: regions[1] }
+    return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
   }),
   /** Nobody counts how slow a store is. */
   GetHealthFeedback: () => Promise.resolve({

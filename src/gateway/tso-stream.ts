@@ -29,8 +29,11 @@ export async function serveTso(env: Env, pd: PdClient, stream: Stream): Promise<
   }
 }
 
-async function timestampsFor(pd: PdClient, { header, count }: TsoRequest): Promise<Sent<TsoResponse>> {
+async function timestampsFor(pd: PdClient, { header, count, dcLocation }: TsoRequest): Promise<Sent<TsoResponse>> {
   if (count === 0) throw new CallError(status.INVALID_ARGUMENT, 'tso count should be positive')
+  if (dcLocation !== '' && dcLocation !== 'global') {
+    throw new CallError(status.INVALID_ARGUMENT, `local timestamps (dc_location "${dcLocation}") are not supported: use "global"`)
+  }
   const last = await pd.tso(count) + BigInt(count - 1)
   checkCluster(pd, header)
   return {

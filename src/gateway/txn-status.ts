@@ -9,9 +9,10 @@ import type { TikvService } from './generated/tikvpb.js'
 import type { Caller, UnaryCalls } from './grpc-server.js'
 import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from './proto-codec.js'
+import { refuse } from './region-errors.js'
 import { answered, checkAnswerBytes, inKeyError, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys } from './txn-keys.js'
+import { checkTxnKeys, inBatches } from './txn-keys.js'
 
 type Status = Pick<UnaryCalls<TikvService>,
   'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus' | 'MvccGetByKey'>
@@ -34,9 +35,12 @@ export const statusCommands = (calls: StoreCalls): Status => ({
   }),
   KvResolveLock: answered(inKeyError, async ({ context, startVersion, commitVersion, txnInfos, keys }, caller) => {
     checkTxnKeys(context, keys)
-    const fates = txnInfos.length === 0 ? [{ startTs: startVersion as Ts, commitTs: commitVersion as Ts }]
+    if (keys.length > 0 && startVersion === 0n) refuse('a ResolveLock with keys needs a start_version')
+    // As in TiKV, txn_infos count only without a start_version.
+    const fates = startVersion > 0n || txnInfos.length === 0 ? [{ startTs: startVersion as Ts, commitTs: commitVersion as Ts }]
       : txnInfos.map(({ txn, status }) => ({ startTs: txn as Ts, commitTs: status as Ts }))
-    const { errors: [error] } = await calls.ask('KvResolveLock', { context: calls.contextOf(context), fates, keys }, caller)
+    const request = { context: calls.contextOf(context), fates }
+    const [error] = await inBatches(keys, some => calls.ask('KvResolveLock', { ...request, keys: some }, caller))
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),
   /** A hint for caches that karst does not have. */
@@ -71,6 +75,7 @@ async function inspect(
   const tsAt = encodeBytes(key).length
   const lock = found.lock && decodeLock(found.lock)
   return {
+    ...(found.more && { error: `the key has more versions than one response holds (${versionsMax}, or 1 MiB): info lists the newest` }),
     info: {
       lock: lock && {
         ...lock, type: lockOut(lockInfo(key, lock)).lockType,

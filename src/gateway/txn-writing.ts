@@ -1,16 +1,17 @@
 import type { Ts } from '../common/ids.js'
 import type { Assertion } from '../common/key-error.js'
 import type { Mutation } from '../txn/actions/prewrite-key.js'
-import { LockResult, Op, WakeUpMode } from './generated/kvrpcpb.js'
+import { LockResult, Op } from './generated/kvrpcpb.js'
 import type * as kvrpcpb from './generated/kvrpcpb.js'
 import type { TikvService } from './generated/tikvpb.js'
 import type { Caller, UnaryCalls } from './grpc-server.js'
 import { keyErrorOut } from './key-errors.js'
 import type { Sent } from './proto-codec.js'
-import { Refused } from './region-errors.js'
+import { refuse } from './region-errors.js'
+import { knownValue } from './request-checks.js'
 import { answered, inKeyError, inKeyErrors } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys } from './txn-keys.js'
+import { checkTxnKeys, inBatches } from './txn-keys.js'
 
 type Writes = Pick<UnaryCalls<TikvService>,
   'KvPrewrite' | 'KvFlush' | 'KvCommit' | 'KvBatchRollback' | 'KvCleanup' | 'KvPessimisticLock' | 'KVPessimisticRollback'>
@@ -22,18 +23,22 @@ const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
 const assertionLevels = ['Off', 'Fast', 'Strict'] as const
 const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck'] as const
 
-function mutationsOf({ mutations, ...more }: Pick<kvrpcpb.PrewriteRequest, 'mutations'> &
-  Partial<Pick<kvrpcpb.PrewriteRequest, 'pessimisticActions' | 'forUpdateTsConstraints'>>): readonly Mutation[] {
-  const expected = new Map(more.forUpdateTsConstraints?.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
-  return mutations.map(({ op, key, value, assertion }, at) => {
-    const known = ops.get(op)
-    if (known === undefined) throw new Refused({ kind: 'InvalidArgument', reason: `no mutation of kind ${op} can be prewritten` })
-    return {
-      op: known, key, value, assertion: assertions[assertion] ?? 'None',
-      pessimisticAction: pessimisticActions[more.pessimisticActions?.[at] ?? 0] ?? 'SkipPessimisticCheck',
-      expectedForUpdateTs: expected.get(at),
-    }
-  })
+type PessimisticChecks = Pick<kvrpcpb.PrewriteRequest, 'pessimisticActions' | 'forUpdateTsConstraints'>
+const noChecks: PessimisticChecks = { pessimisticActions: [], forUpdateTsConstraints: [] }
+
+function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: PessimisticChecks): readonly Mutation[] {
+  const { pessimisticActions: actions, forUpdateTsConstraints: constraints } = checks
+  if (actions.length > 0 && actions.length !== mutations.length) {
+    refuse(`${actions.length} pessimistic_actions for ${mutations.length} mutations: send one for each`)
+  }
+  const stray = constraints.find(({ index }) => index >= mutations.length)
+  if (stray !== undefined) refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
+  const expected = new Map(constraints.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
+  return mutations.map(({ op, key, value, assertion }, at) => ({
+    op: ops.get(op) ?? refuse(`no mutation of kind ${op} can be prewritten`), key, value,
+    assertion: knownValue('assertion', assertions, assertion),
+    pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0), expectedForUpdateTs: expected.get(at),
+  }))
 }
 
 const keysOf = (mutations: readonly kvrpcpb.Mutation[]): readonly Uint8Array[] => mutations.map(({ key }) => key)
@@ -42,11 +47,14 @@ async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, cal
   const { context, lockTtl, txnSize, tryOnePc, skipConstraintCheck } = request
   checkTxnKeys(context, [request.primaryLock, ...keysOf(request.mutations)])
   const { errors, minCommitTs, onePcCommitTs } = await calls.ask('KvPrewrite', {
-    context: calls.contextOf(context), mutations: mutationsOf(request), primary: request.primaryLock,
+    context: calls.contextOf(context), primary: request.primaryLock,
+    // Without a for_update_ts the transaction is optimistic, and has no pessimistic locks to check.
+    mutations: mutationsOf(request.mutations, request.forUpdateTs === 0n ? noChecks : request),
     startTs: request.startVersion as Ts, forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts,
     maxCommitTs: request.maxCommitTs as Ts, lockTtl, txnSize, tryOnePc, skipConstraintCheck,
     secondaries: request.useAsyncCommit ? request.secondaries : undefined, isRetryRequest: context?.isRetryRequest === true,
-    assertionLevel: assertionLevels[request.assertionLevel] ?? 'Off', generation: 0n, txnSource: context?.txnSource ?? 0n,
+    assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel), generation: 0n,
+    txnSource: context?.txnSource ?? 0n,
   }, caller)
   return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
 }
@@ -60,10 +68,12 @@ async function lock(
 ): Promise<Sent<kvrpcpb.PessimisticLockResponse>> {
   const { context, mutations, lockTtl, returnValues, checkExistence, lockOnlyIfExists } = request
   checkTxnKeys(context, [request.primaryLock, ...keysOf(mutations)])
-  const allowLockWithConflict = request.wakeUpMode === WakeUpMode.WakeUpModeForceLock
+  const allowLockWithConflict = knownValue('wake_up_mode', ['Normal', 'ForceLock'], request.wakeUpMode) === 'ForceLock'
+  const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
+  if (other !== undefined) refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
   const { errors, locked } = await calls.ask('KvPessimisticLock', {
     context: calls.contextOf(context), primary: request.primaryLock, startTs: request.startVersion as Ts,
-    keys: mutations.map(({ key, assertion }) => ({ key, shouldNotExist: assertions[assertion] === 'NotExist' })),
+    keys: mutations.map(({ key, assertion }) => ({ key, shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist' })),
     forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts, lockTtl, returnValues, checkExistence,
     lockOnlyIfExists, allowLockWithConflict, waitMs: waitMsOf(request.waitTimeout),
   }, caller)
@@ -87,11 +97,11 @@ async function lock(
 
 export const writeCommands = (calls: StoreCalls): Writes => ({
   KvPrewrite: answered(inKeyErrors, (request, caller) => prewrite(calls, request, caller)),
-  KvFlush: answered(inKeyErrors, async ({ context, mutations, primaryKey, startTs, ...request }, caller) => {
+  KvFlush: answered(inKeyErrors, async ({ context, mutations, primaryKey, startTs, generation, lockTtl, assertionLevel }, caller) => {
     checkTxnKeys(context, [primaryKey, ...keysOf(mutations)])
     const { errors } = await calls.ask('KvFlush', {
-      context: calls.contextOf(context), mutations: mutationsOf({ mutations }), primary: primaryKey, startTs: startTs as Ts,
-      generation: request.generation, lockTtl: request.lockTtl, assertionLevel: assertionLevels[request.assertionLevel] ?? 'Off',
+      context: calls.contextOf(context), mutations: mutationsOf(mutations, noChecks), primary: primaryKey, startTs: startTs as Ts,
+      generation, lockTtl, assertionLevel: knownValue('assertion_level', assertionLevels, assertionLevel),
       txnSource: context?.txnSource ?? 0n,
     }, caller)
     return { errors: errors.map(keyErrorOut) }
@@ -104,8 +114,8 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
   }),
   KvBatchRollback: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
     checkTxnKeys(context, keys)
-    const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts }
-    const { errors: [error] } = await calls.ask('KvBatchRollback', request, caller)
+    const request = { context: calls.contextOf(context), startTs: startVersion as Ts }
+    const [error] = await inBatches(keys, some => calls.ask('KvBatchRollback', { ...request, keys: some }, caller))
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),
   KvCleanup: answered(inKeyError, async ({ context, key, startVersion, currentTs }, caller) => {
@@ -118,8 +128,8 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
   KvPessimisticLock: answered(inKeyErrors, (request, caller) => lock(calls, request, caller)),
   KVPessimisticRollback: answered(inKeyErrors, async ({ context, keys, startVersion, forUpdateTs }, caller) => {
     checkTxnKeys(context, keys)
-    const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts, forUpdateTs: forUpdateTs as Ts }
-    const { errors } = await calls.ask('KvPessimisticRollback', request, caller)
+    const request = { context: calls.contextOf(context), startTs: startVersion as Ts, forUpdateTs: forUpdateTs as Ts }
+    const errors = await inBatches(keys, some => calls.ask('KvPessimisticRollback', { ...request, keys: some }, caller))
     return { errors: errors.map(keyErrorOut) }
   }),
 })

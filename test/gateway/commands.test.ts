@@ -10,6 +10,7 @@ import { err, ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/rows.js'
 import type * as errorpb from '../../src/gateway/generated/errorpb.js'
 import { CommandPri } from '../../src/gateway/generated/kvrpcpb.js'
+import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import { NodeState } from '../../src/gateway/generated/metapb.js'
 import { regionQueries } from '../../src/gateway/pd-regions.js'
 import { codecOf } from '../../src/gateway/proto-codec.js'
@@ -23,6 +24,7 @@ import type { RpcHandlers } from '../../src/transport/api.js'
 import { noExtras } from '../../src/wire/context.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
 import { errors as regionErrors } from '../wire/samples.js'
+import { withDefaults } from './messages.js'
 
 const clock = { nowMs: 0 }
 const env = {
@@ -36,11 +38,9 @@ const env = {
 const caller = { remote: 'test', arrivedAtMs: 0, bytes: 100 }
 const statistics = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 }
 const key = (mode: string, name: string): Buffer => Buffer.from(`${mode}\0\0\0${name}`)
-const context = {
-  regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer: { id: 8n, storeId: 1n, role: 0 }, isolationLevel: 0, replicaRead: false,
-  resolvedLocks: [], maxExecutionDurationMs: 0n, staleRead: false, isRetryRequest: false, apiVersion: 2, committedLocks: [], txnSource: 0n,
-  clusterId: 0n, priority: CommandPri.Normal,
-}
+const context = withDefaults<Context>('kvrpcpb.Context', {
+  regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2,
+})
 
 const callsOn = (handlers: RpcHandlers): StoreCalls => {
   clock.nowMs = 0
@@ -95,14 +95,14 @@ t.test('a sample is every so manieth row, whatever the pages are', async t => {
 t.test('a batch get answers all keys', async t => {
   const { KvBatchGet } = readCommands(callsOn(pagedStore(0)))
   const keys = Array.from({ length: 7 }, (_, at) => key('x', String(at)))
-  t.equal(namesOf((await KvBatchGet({ context, keys, version: 9n }, caller)).pairs), '0 1 2 3 4 5 6')
+  t.equal(namesOf((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs), '0 1 2 3 4 5 6')
 })
 
 t.test('more than an answer holds is refused in words', async t => {
   const { KvScan, KvBatchGet } = readCommands(callsOn(pagedStore(100, 4 << 20)))
   t.match((await KvScan({ ...scanRequest, limit: 100 }, caller)).error?.abort, /answerBytesMax exceeded/)
   const keys = Array.from({ length: 20 }, (_, at) => key('x', String(at)))
-  t.match((await KvBatchGet({ context, keys, version: 9n }, caller)).error?.abort, /answerBytesMax exceeded/)
+  t.match((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).error?.abort, /answerBytesMax exceeded/)
 })
 
 t.test('an error beside which the other keys are not told is an error of the whole answer', async t => {
@@ -116,7 +116,7 @@ t.test('an error beside which the other keys are not told is an error of the who
     KvGet: (_request, respond) => { respond(ok({ ...blocked, keysRead: 0 })) },
   }))
   t.equal((await KvScan(scanRequest, caller)).error?.locked?.lockVersion, 5n)
-  t.equal((await KvBatchGet({ context, keys: [key('x', '1'), key('x', '2')], version: 9n }, caller)).error?.locked?.lockVersion, 5n)
+  t.equal((await KvBatchGet({ context, keys: [key('x', '1'), key('x', '2')], version: 9n, needCommitTs: false }, caller)).error?.locked?.lockVersion, 5n)
 })
 
 const failing = (...errors: ServerError[]): RpcHandlers => ({
@@ -152,7 +152,7 @@ t.test('what clients have under way at a time is bounded, and room comes back', 
 t.test('who means another store, region or cluster is told', async t => {
   const { RawGet, RawScan } = rawCommands(callsOn(failing()))
   const get = (more: Partial<typeof context>): ReturnType<typeof RawGet> => RawGet({ ...rawGet, context: { ...context, ...more } }, caller)
-  t.match((await get({ peer: { id: 1n, storeId: 2n, role: 0 } })).regionError?.storeNotMatch, { requestStoreId: 2n, actualStoreId: 1n })
+  t.match((await get({ peer: { id: 1n, storeId: 2n, role: 0, isWitness: false } })).regionError?.storeNotMatch, { requestStoreId: 2n, actualStoreId: 1n })
   await t.rejects(get({ clusterId: 6n }), /this is cluster 5, not 6/)
   t.match((await RawGet({ ...rawGet, cf: 'write' }, caller)).error, /no column family "write"/)
   const { regionError } = await RawScan({ context, startKey: key('r', ''), endKey: key('r', 'z'), limit: 1, keyOnly: false, reverse: false, cf: 'x' }, caller)

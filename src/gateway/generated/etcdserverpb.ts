@@ -30,6 +30,15 @@ export interface RangeRequest {
   readonly rangeEnd: Uint8Array
   readonly limit: bigint
   readonly revision: bigint
+  readonly sortOrder: number
+  readonly sortTarget: number
+  readonly serializable: boolean
+  readonly keysOnly: boolean
+  readonly countOnly: boolean
+  readonly minModRevision: bigint
+  readonly maxModRevision: bigint
+  readonly minCreateRevision: bigint
+  readonly maxCreateRevision: bigint
 }
 
 export interface RangeResponse {
@@ -43,6 +52,9 @@ export interface PutRequest {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly lease: bigint
+  readonly prevKv: boolean
+  readonly ignoreValue: boolean
+  readonly ignoreLease: boolean
 }
 
 export interface PutResponse {
@@ -57,7 +69,7 @@ export interface Member {
 }
 
 export interface MemberListRequest {
-
+  readonly linearizable: boolean
 }
 
 export interface MemberListResponse {

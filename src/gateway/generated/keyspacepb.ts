@@ -19,6 +19,7 @@ export interface KeyspaceMeta {
 export interface LoadKeyspaceRequest {
   readonly header: pdpb.RequestHeader | undefined
   readonly name: string
+  readonly namespace: Uint8Array
 }
 
 export interface LoadKeyspaceResponse {
@@ -30,6 +31,8 @@ export interface GetAllKeyspacesRequest {
   readonly header: pdpb.RequestHeader | undefined
   readonly startId: number
   readonly limit: number
+  readonly namespace: Uint8Array
+  readonly startKeyspaceIdentity: Uint8Array
 }
 
 export interface GetAllKeyspacesResponse {

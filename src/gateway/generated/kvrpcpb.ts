@@ -4,9 +4,11 @@ import type * as metapb from './metapb.js'
 
 export const IsolationLevel = { SI: 0, RC: 1, RCCheckTS: 2 } as const
 
-export const APIVersion = { V1: 0, V1TTL: 1, V2: 2 } as const
+export const APIVersion = { V1: 0, V1TTL: 1, V2: 2, V3: 3 } as const
 
-export const Op = { Put: 0, Del: 1, Lock: 2, Rollback: 3, Insert: 4, PessimisticLock: 5, CheckNotExists: 6 } as const
+export const Op = { Put: 0, Del: 1, Lock: 2, Rollback: 3, Insert: 4, PessimisticLock: 5, CheckNotExists: 6, SharedLock: 7, SharedPessimisticLock: 8 } as const
+
+export const ChecksumAlgorithm = { Crc64_Xor: 0 } as const
 
 export const Assertion = { None: 0, Exist: 1, NotExist: 2 } as const
 
@@ -39,6 +41,27 @@ export interface Context {
   readonly committedLocks: readonly bigint[]
   readonly txnSource: bigint
   readonly clusterId: bigint
+  readonly term: bigint
+  readonly keyspaceIdentity: Uint8Array
+  readonly notFillCache: boolean
+  readonly syncLog: boolean
+  readonly recordTimeStat: boolean
+  readonly recordScanStat: boolean
+  readonly appliedIndex: bigint
+  readonly taskId: bigint
+  readonly resourceGroupTag: Uint8Array
+  readonly diskFullOpt: number
+  readonly traceContext: Uint8Array
+  readonly requestSource: Uint8Array
+  readonly busyThresholdMs: number
+  readonly resourceControlContext: Uint8Array
+  readonly requestOrigin: number
+  readonly keyspaceName: Uint8Array
+  readonly keyspaceId: number
+  readonly bucketsVersion: bigint
+  readonly sourceStmt: Uint8Array
+  readonly traceId: Uint8Array
+  readonly traceControlFlags: bigint
 }
 
 export interface LockInfo {
@@ -106,6 +129,10 @@ export interface PrimaryMismatch {
   readonly lockInfo: LockInfo | undefined
 }
 
+export interface TxnLockNotFound {
+  readonly key: Uint8Array
+}
+
 export interface KeyError {
   readonly locked: LockInfo | undefined
   readonly retryable: string
@@ -117,12 +144,14 @@ export interface KeyError {
   readonly txnNotFound: TxnNotFound | undefined
   readonly assertionFailed: AssertionFailed | undefined
   readonly primaryMismatch: PrimaryMismatch | undefined
+  readonly txnLockNotFound: TxnLockNotFound | undefined
 }
 
 export interface KvPair {
   readonly error: KeyError | undefined
   readonly key: Uint8Array
   readonly value: Uint8Array
+  readonly commitTs: bigint
 }
 
 export interface Mutation {
@@ -141,6 +170,7 @@ export interface GetRequest {
   readonly context: Context | undefined
   readonly key: Uint8Array
   readonly version: bigint
+  readonly needCommitTs: boolean
 }
 
 export interface GetResponse {
@@ -148,12 +178,14 @@ export interface GetResponse {
   readonly error: KeyError | undefined
   readonly value: Uint8Array
   readonly notFound: boolean
+  readonly commitTs: bigint
 }
 
 export interface BatchGetRequest {
   readonly context: Context | undefined
   readonly keys: readonly Uint8Array[]
   readonly version: bigint
+  readonly needCommitTs: boolean
 }
 
 export interface BatchGetResponse {
@@ -213,6 +245,7 @@ export interface PrewriteRequest {
   readonly maxCommitTs: bigint
   readonly assertionLevel: number
   readonly forUpdateTsConstraints: readonly ForUpdateTSConstraint[]
+  readonly txnFileChunks: readonly bigint[]
 }
 
 export interface PrewriteResponse {
@@ -243,6 +276,10 @@ export interface CommitRequest {
   readonly startVersion: bigint
   readonly keys: readonly Uint8Array[]
   readonly commitVersion: bigint
+  readonly commitRole: number
+  readonly primaryKey: Uint8Array
+  readonly useAsyncCommit: boolean
+  readonly isTxnFile: boolean
 }
 
 export interface CommitResponse {
@@ -255,6 +292,7 @@ export interface BatchRollbackRequest {
   readonly context: Context | undefined
   readonly startVersion: bigint
   readonly keys: readonly Uint8Array[]
+  readonly isTxnFile: boolean
 }
 
 export interface BatchRollbackResponse {
@@ -289,6 +327,7 @@ export interface PessimisticLockRequest {
   readonly checkExistence: boolean
   readonly lockOnlyIfExists: boolean
   readonly wakeUpMode: number
+  readonly force: boolean
 }
 
 export interface PessimisticLockKeyResult {
@@ -324,6 +363,7 @@ export interface TxnHeartBeatRequest {
   readonly startVersion: bigint
   readonly adviseLockTtl: bigint
   readonly minCommitTs: bigint
+  readonly isTxnFile: boolean
 }
 
 export interface TxnHeartBeatResponse {
@@ -342,6 +382,7 @@ export interface CheckTxnStatusRequest {
   readonly forceSyncCommit: boolean
   readonly resolvingPessimisticLock: boolean
   readonly verifyIsPrimary: boolean
+  readonly isTxnFile: boolean
 }
 
 export interface CheckTxnStatusResponse {
@@ -383,6 +424,7 @@ export interface ScanLockResponse {
 export interface TxnInfo {
   readonly txn: bigint
   readonly status: bigint
+  readonly isTxnFile: boolean
 }
 
 export interface ResolveLockRequest {
@@ -391,6 +433,8 @@ export interface ResolveLockRequest {
   readonly commitVersion: bigint
   readonly txnInfos: readonly TxnInfo[]
   readonly keys: readonly Uint8Array[]
+  readonly isAsync: boolean
+  readonly isTxnFile: boolean
 }
 
 export interface ResolveLockResponse {
@@ -400,6 +444,7 @@ export interface ResolveLockResponse {
 
 export interface BroadcastTxnStatusRequest {
   readonly context: Context | undefined
+  readonly txnStatus: readonly Uint8Array[]
 }
 
 export interface BroadcastTxnStatusResponse {
@@ -478,6 +523,7 @@ export interface RawPutRequest {
   readonly value: Uint8Array
   readonly cf: string
   readonly ttl: bigint
+  readonly forCas: boolean
 }
 
 export interface RawPutResponse {
@@ -491,6 +537,7 @@ export interface RawBatchPutRequest {
   readonly cf: string
   readonly ttl: bigint
   readonly ttls: readonly bigint[]
+  readonly forCas: boolean
 }
 
 export interface RawBatchPutResponse {
@@ -502,6 +549,7 @@ export interface RawDeleteRequest {
   readonly context: Context | undefined
   readonly key: Uint8Array
   readonly cf: string
+  readonly forCas: boolean
 }
 
 export interface RawDeleteResponse {
@@ -513,6 +561,7 @@ export interface RawBatchDeleteRequest {
   readonly context: Context | undefined
   readonly keys: readonly Uint8Array[]
   readonly cf: string
+  readonly forCas: boolean
 }
 
 export interface RawBatchDeleteResponse {
@@ -582,6 +631,7 @@ export interface RawCASRequest {
   readonly previousValue: Uint8Array
   readonly cf: string
   readonly ttl: bigint
+  readonly delete: boolean
 }
 
 export interface RawCASResponse {
@@ -595,6 +645,7 @@ export interface RawCASResponse {
 export interface RawChecksumRequest {
   readonly context: Context | undefined
   readonly ranges: readonly KeyRange[]
+  readonly algorithm: number
 }
 
 export interface RawChecksumResponse {

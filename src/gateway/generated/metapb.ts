@@ -38,6 +38,7 @@ export interface Peer {
   readonly id: bigint
   readonly storeId: bigint
   readonly role: number
+  readonly isWitness: boolean
 }
 
 export interface Region {

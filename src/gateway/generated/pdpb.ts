@@ -39,6 +39,8 @@ export interface Error {
 export interface RequestHeader {
   readonly clusterId: bigint
   readonly senderId: bigint
+  readonly callerId: Uint8Array
+  readonly callerComponent: Uint8Array
 }
 
 export interface ResponseHeader {
@@ -133,11 +135,13 @@ export interface GetAllStoresResponse {
 export interface GetRegionRequest {
   readonly header: RequestHeader | undefined
   readonly regionKey: Uint8Array
+  readonly needBuckets: boolean
 }
 
 export interface GetRegionByIDRequest {
   readonly header: RequestHeader | undefined
   readonly regionId: bigint
+  readonly needBuckets: boolean
 }
 
 export interface GetRegionResponse {
@@ -175,6 +179,7 @@ export interface BatchScanRegionsRequest {
   readonly ranges: readonly KeyRange[]
   readonly limit: number
   readonly containAllKeyRange: boolean
+  readonly needBuckets: boolean
 }
 
 export interface BatchScanRegionsResponse {
@@ -185,6 +190,7 @@ export interface BatchScanRegionsResponse {
 export interface SplitRegionsRequest {
   readonly header: RequestHeader | undefined
   readonly splitKeys: readonly Uint8Array[]
+  readonly retryLimit: bigint
 }
 
 export interface SplitRegionsResponse {
@@ -197,6 +203,7 @@ export interface SplitAndScatterRegionsRequest {
   readonly header: RequestHeader | undefined
   readonly splitKeys: readonly Uint8Array[]
   readonly group: string
+  readonly retryLimit: bigint
 }
 
 export interface SplitAndScatterRegionsResponse {
@@ -229,6 +236,10 @@ export interface ScatterRegionRequest {
   readonly regionId: bigint
   readonly group: string
   readonly regionsId: readonly bigint[]
+  readonly region: Uint8Array
+  readonly leader: Uint8Array
+  readonly retryLimit: bigint
+  readonly skipStoreLimit: boolean
 }
 
 export interface ScatterRegionResponse {

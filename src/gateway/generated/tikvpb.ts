@@ -44,6 +44,7 @@ export interface TikvService {
 export interface BatchCommandsRequest {
   readonly requests: readonly BatchedRequest[]
   readonly requestIds: readonly bigint[]
+  readonly clientSendTimeNs: bigint
 }
 
 export interface BatchCommandsResponse {
@@ -119,6 +120,7 @@ export interface BatchedResponse {
 
 export interface EmptyRequest {
   readonly testId: bigint
+  readonly delayTime: bigint
 }
 
 export interface EmptyResponse {

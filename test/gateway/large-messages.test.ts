@@ -1,0 +1,115 @@
+/** Large requests and responses, against a store whose answers are given. */
+import { createServer } from 'node:net'
+import type { AddressInfo } from 'node:net'
+import t from 'tap'
+import type { Env } from '../../src/common/env.js'
+import { storeId } from '../../src/common/ids.js'
+import type { KeyError } from '../../src/common/key-error.js'
+import { limits } from '../../src/common/limits.js'
+import { ok } from '../../src/common/result.js'
+import { PackedRows } from '../../src/common/rows.js'
+import { messageCommandsMax } from '../../src/gateway/batch-message.js'
+import type { RawBatchScanRequest, ScanRequest } from '../../src/gateway/generated/kvrpcpb.js'
+import type { BatchCommandsRequest, BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../../src/gateway/generated/tikvpb.js'
+import { codecOf } from '../../src/gateway/proto-codec.js'
+import type { Sent } from '../../src/gateway/proto-codec.js'
+import { rawCommands } from '../../src/gateway/raw-commands.js'
+import { StoreCalls } from '../../src/gateway/store-calls.js'
+import { storeDoor } from '../../src/gateway/store-door.js'
+import { readCommands } from '../../src/gateway/txn-reading.js'
+import type { RpcHandlers } from '../../src/transport/api.js'
+import { answersOf, GrpcClient } from './grpc-client.js'
+import { withDefaults } from './messages.js'
+
+const env = {
+  clock: { monotonicMs: () => 0, wallMs: () => 0 }, log: () => {}, defer: (run: () => void) => { setImmediate(run) },
+  setTimer: (_ms: number, run: () => void) => { setImmediate(run) },
+} as unknown as Env
+const options = { env, storeId: () => storeId(1), clusterId: () => 1n }
+const caller = { remote: 'test', arrivedAtMs: 0, bytes: 100 }
+const context = { apiVersion: 2 }
+const key = Buffer.from('r\0\0\0a')
+const mib = Buffer.alloc(1 << 20)
+
+const puts = { running: 0, mostAtOnce: 0 }
+const handlers: RpcHandlers = {
+  RawGet: (_request, respond) => { respond(ok({ value: mib })) },
+  RawPut: (_request, respond) => {
+    puts.mostAtOnce = Math.max(puts.mostAtOnce, ++puts.running)
+    setImmediate(() => {
+      puts.running--
+      respond(ok({}))
+    })
+  },
+}
+const server = storeDoor({ ...options, handlers, destroyRange: () => Promise.resolve() })
+const listener = createServer(socket => { server.accept(socket) })
+await new Promise<void>(resolve => { listener.listen(0, '127.0.0.1', resolve) })
+const tikv = new GrpcClient<TikvService>(`127.0.0.1:${(listener.address() as AddressInfo).port}`, 'tikvpb.Tikv')
+t.teardown(() => {
+  tikv.close()
+  server.close()
+  listener.close()
+})
+
+/** Sends the commands in one message. The client accepts messages of up to 4 MiB. @returns the responses in the order of the requests */
+async function batch(requests: readonly Sent<BatchedRequest>[]): Promise<readonly (BatchedResponse | undefined)[]> {
+  const stream = tikv.stream('BatchCommands')
+  const requestIds = requests.map((_, at) => BigInt(at))
+  stream.end(codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({ requests, requestIds }))
+  const messages = await answersOf<BatchCommandsResponse>(stream, 'tikvpb.BatchCommandsResponse', Infinity)
+  const byId = new Map(messages.flatMap(message => message.requestIds.map((id, at) => [id, message.responses[at]])))
+  return requestIds.map(id => byId.get(id))
+}
+
+const put = (value: Uint8Array): Sent<BatchedRequest> => ({ RawPut: { context, key, value } })
+
+t.test('48 writes of 1 MiB in one message all succeed, 32 MiB at a time', async t => {
+  const responses = await batch(Array.from({ length: 48 }, () => put(mib)))
+  t.same(responses.map(response => response?.RawPut), Array.from({ length: 48 }, () => ({})))
+  t.equal(puts.mostAtOnce, 32)
+})
+
+t.test('a command over the limit fails alone', async t => {
+  const tooLarge = Buffer.alloc(limits.frameBytesMax)
+  const [before, large, after] = await batch([put(key), put(tooLarge), put(key)])
+  t.same([before?.RawPut, after?.RawPut], [{}, {}])
+  t.match(large?.RawPut?.regionError, { message: /exceeds the limit of 16777216/, raftEntryTooLarge: Object })
+  await t.rejects(tikv.call('RawPut', { context, key, value: tooLarge }), /RESOURCE_EXHAUSTED/, 'unary calls keep the limit')
+})
+
+t.test('large responses are spread over several messages', async t => {
+  const responses = await batch(Array.from({ length: 12 }, () => ({ RawGet: { context, key } })))
+  t.same(responses.map(response => response?.RawGet?.value.length), Array.from({ length: 12 }, () => mib.length))
+})
+
+t.test('a message may hold more commands than run at a time, up to a limit', async t => {
+  const empty = (count: number): Sent<BatchedRequest>[] => Array.from({ length: count }, () => ({ Empty: {} }))
+  t.ok((await batch(empty(5_000))).every(response => response?.cmd === 'Empty'))
+  await t.rejects(batch(empty(messageCommandsMax + 1)), /more than 65536 commands/)
+})
+
+t.test('a batch scan returns 150,000 rows of one range', async t => {
+  const page = PackedRows.of(Array.from({ length: 10_000 }, () => ({ key, value: key })))
+  const { RawBatchScan } = rawCommands(new StoreCalls({
+    ...options, handlers: { RawScan: (_request, respond) => { respond(ok({ rows: page, more: true })) } },
+  }))
+  const request = withDefaults<RawBatchScanRequest>('kvrpcpb.RawBatchScanRequest', { ranges: [{ startKey: key }], eachLimit: 150_000 })
+  t.equal((await RawBatchScan(request, caller)).kvs?.length, 150_000)
+})
+
+t.test('a scan waits until a lock has left the memory of the leader', async t => {
+  const locked = { kind: 'Locked', lock: { key, primaryLock: key, secondaries: [], lockType: 'Put' } } as unknown as KeyError
+  const nothing = { commitTs: [], statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } }
+  let attempts = 0
+  const { KvScan } = readCommands(new StoreCalls({
+    ...options, handlers: {
+      KvScan: ({ start }, respond) => {
+        respond(ok(++attempts < 3 ? { ...nothing, rows: PackedRows.of([]), errors: [locked], resume: start }
+          : { ...nothing, rows: PackedRows.of([{ key, value: key }]), errors: [], resume: undefined }))
+      },
+    },
+  }))
+  const { pairs, error } = await KvScan(withDefaults<ScanRequest>('kvrpcpb.ScanRequest', { limit: 5 }), caller)
+  t.same([pairs?.length, pairs?.[0]?.error, error, attempts], [1, undefined, undefined, 3])
+})
