@@ -144,7 +144,7 @@ test('a transaction whose commit is undetermined does not claim to be rolled bac
     const txn = own.client[kind]()
     await txn.put(`open/${kind}`, 'stored')
     await t.rejects(txn.commit({ timeoutMs: 300 }), CommitUndeterminedError)
-    await t.rejects(txn.get('open'), { end: 'undetermined' })
+    await t.rejects(txn.get('open'), { code: 'TxnEnded', end: 'undetermined' })
     t.equal(await stored(`open/${kind}`), 'stored')
   }
 })
