@@ -1,7 +1,6 @@
 import { peerId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/region.js'
 import type { Operator } from '../../wire/messages.js'
-import { replacePlan } from './operator-steps.js'
 import type { OperatorPlan } from './operator-steps.js'
 import { borderRefusal } from './placement.js'
 import type { PlacementConfig } from './placement.js'
@@ -41,12 +40,21 @@ export type MergeWish = Extract<Operator, { kind: 'mergeRegion' }>
 
 const touches = (left: RegionRecord, right: RegionRecord): boolean => left.end !== '' && left.end === right.start
 
-function illText(region: RegionRecord): string | undefined {
+function illText(region: RegionRecord, rules: MergeBounds['rules']): string | undefined {
   const { regionId } = region
   if (region.leaderId === 0) return `region ${regionId} has no leader`
   if (region.down.length > 0) return `a replica of region ${regionId} does not answer`
   if (region.pending.length > 0) return `a replica of region ${regionId} has not caught up`
-  return region.peers().every(({ role }) => role === 'voter') ? undefined : `members of region ${regionId} are being changed`
+  return hasSettledRoles(region, rules) ? undefined : `members of region ${regionId} are being changed`
+}
+
+/** All replicas vote, except learners that the placement rules ask for. Any other learner is about to be promoted or removed. */
+function hasSettledRoles(region: RegionRecord, rules: MergeBounds['rules']): boolean {
+  const peers = region.peers()
+  const others = peers.filter(({ role }) => role !== 'voter')
+  if (others.length === 0) return true
+  const { voters = 0, learners = 0 } = rules?.at(region.start) ?? {}
+  return others.every(({ role }) => role === 'learner') && others.length <= learners && peers.length - others.length >= voters
 }
 
 /**
@@ -60,8 +68,8 @@ export function mergeMistake(
   if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is no neighbour of region ${source.regionId}`
   const refusal = borderRefusal(source, target, rules === undefined ? {} : { rules })
   if (refusal !== undefined) return refusal
-  if (!isMoving) return illText(source) ?? illText(target)
-  return source.down.length > 0 ? `a replica of region ${source.regionId} does not answer` : illText(target)
+  if (!isMoving) return illText(source, rules) ?? illText(target, rules)
+  return source.down.length > 0 ? `a replica of region ${source.regionId} does not answer` : illText(target, rules)
 }
 
 /** Stores that have a replica of the target and none of the source. */
@@ -71,18 +79,25 @@ export function missingStores(source: RegionRecord, target: RegionRecord): reado
 }
 
 /**
- * First the source's replicas come to where the target's are; then it is merged.
+ * Moves the source's replicas to the target's stores, each in the role that the target has there, and then merges.
  * @param ids  of as many new peers as `missingStores` tells
  */
 export function mergePlan(source: RegionRecord, target: RegionRecord, ids: readonly number[]): OperatorPlan {
   const place = { regionId: source.regionId, epoch: { confVer: source.confVer, version: source.version } }
   const merge: MergeWish = { kind: 'mergeRegion', ...place, target: target.regionId }
-  const homes = new Set(target.peers().map(({ storeId }) => storeId))
-  const coming = missingStores(source, target).map(({ storeId }, at): PeerRef => ({ peerId: peerId(ids[at]!), storeId, role: 'voter' }))
-  const going = source.peers().filter(({ storeId }) => !homes.has(storeId)).map((peer): PeerRef => ({ ...peer, role: 'learner' }))
-  if (coming.length + going.length === 0) return { name: merge.kind, steps: [merge] }
-  const { steps: [first, ...rest] } = replacePlan({ kind: 'changePeers', ...place, peers: [...coming, ...going] }, coming)
-  return { name: merge.kind, steps: [first, ...rest, merge] }
+  const roles = new Map(target.peers().map(({ storeId, role }) => [storeId, role]))
+  const added = missingStores(source, target).map(({ storeId }, at): PeerRef => ({ peerId: peerId(ids[at]!), storeId, role: 'learner' }))
+  // A replica that has to go becomes a learner first.
+  const asWanted = (peer: PeerRef): PeerRef => ({ ...peer, role: roles.get(peer.storeId) ?? 'learner' })
+  const changed = [...added, ...source.peers()].filter(peer => asWanted(peer).role !== peer.role).map(asWanted)
+  const removed = source.peers().filter(({ storeId }) => !roles.has(storeId)).map(asWanted)
+  const steps: Operator[] = [
+    ...added.map((peer): Operator => ({ kind: 'addLearner', ...place, peer })),
+    ...changed.length === 0 ? [] : [{ kind: 'changePeers', ...place, peers: changed } as const],
+    ...removed.map((peer): Operator => ({ kind: 'removePeer', ...place, peer })),
+  ]
+  const [first = merge, ...rest] = [...steps, merge]
+  return { name: merge.kind, steps: [first, ...rest] }
 }
 
 /** Is it small enough that its neighbour should take it? */
