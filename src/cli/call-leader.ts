@@ -3,6 +3,7 @@ import { peerId } from '../common/ids.js'
 import type { Connection } from '../server/connection.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../wire/messages.js'
 import { CommandError } from './output.js'
+import { pause, timeLeftMs } from './time-limit.js'
 
 /** With their pauses, longer than a few elections. */
 export const attempts = 120
@@ -14,8 +15,10 @@ export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'K
   request: (context: RequestContext) => Requests[N], timeoutMs = 5_000,
 ): Promise<Responses[N]> {
   let reason = 'the region has no leader'
-  for (let attempt = 0; attempt < attempts; attempt++) {
-    if (attempt > 0) await new Promise(resolve => setTimeout(resolve, pauseMs))
+  // With --timeout, pause() ends the loop.
+  const endMs = timeLeftMs() === Infinity ? performance.now() + attempts * pauseMs : Infinity
+  for (let attempt = 0; performance.now() < endMs; attempt++) {
+    if (attempt > 0) await pause(pauseMs, reason)
     const route = await find()
     const leader = route?.leader
     if (route === undefined || leader === undefined) continue

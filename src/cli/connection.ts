@@ -1,17 +1,27 @@
 import type { RegionId } from '../common/ids.js'
 import type { KarstClient } from '../client/client.js'
+import { KarstError } from '../client/errors.js'
 import { PdUnavailableError } from '../pd/api.js'
 import { openConnection } from '../server/connection.js'
 import type { Connection } from '../server/connection.js'
 import { quietLog } from '../server/logging.js'
+import type { RpcChannel } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
-import { CommandError } from './output.js'
+import { reportFailure } from './failures.js'
+import { CommandError, exitCodes } from './output.js'
+import { startTimeLimit, timeLeftMs, timeoutError } from './time-limit.js'
 
 const probeMsMax = 1_000
+/** When PD has not answered after this long, the given addresses are probed for a store. */
+const probeAfterMs = 200
+/** Requests that time out together with the command get this long to report their own, more exact error. */
+const graceMs = 200
 
 export interface ConnectOptions {
   readonly pd: readonly string[]
   readonly timeoutMs: number
+  /** `timeoutMs` limits the whole command, and not only each request. */
+  readonly isTotal?: boolean
   readonly keyspace?: number
   readonly secret?: ClusterSecret
 }
@@ -21,25 +31,69 @@ export async function withConnection<T>(options: ConnectOptions, run: (connectio
   const { keyspace, timeoutMs, secret } = options
   const connection = openConnection({ name: 'cli', log: quietLog(), pdAddresses: options.pd, timeoutMs,
     ...(keyspace !== undefined && { keyspace }), ...(secret && { secret }) })
+  if (options.isTotal === true) startTimeLimit(timeoutMs)
+  let storeAddress: Promise<string | undefined> | undefined
+  const probe = (): Promise<string | undefined> => storeAddress ??= findStore(connection, options.pd)
+  const timers = [setTimeout(() => { if (connection.pd.clusterId === 0n) void probe() }, probeAfterMs)]
+  let isCutOff = false
+  const cutOff = (): void => {
+    isCutOff = true
+    timers.push(exitSoon())
+    connection.close()
+  }
+  // Closing the connection rejects every request in flight, and marks a write that was already sent as undetermined.
+  if (options.isTotal === true) timers.push(setTimeout(cutOff, timeoutMs + graceMs))
   try {
-    return await run(connection)
+    return await run({ ...connection, channel: address => withinTimeLimit(connection.channel(address)) })
   } catch (error) {
-    throw error instanceof PdUnavailableError ? await explained(error, connection, options.pd) : error
+    if (options.isTotal === true) exitSoon().unref()
+    if (error instanceof PdUnavailableError && connection.pd.clusterId === 0n) {
+      const address = await (isCutOff ? storeAddress : probe())
+      if (address !== undefined) throw notPd(address)
+      throw isCutOff ? new PdUnavailableError(`no answer from ${options.pd.join(', ')} within ${timeoutMs} ms`) : error
+    }
+    const isClosedError = error instanceof PdUnavailableError || (error instanceof KarstError && !error.isUndetermined)
+    throw isCutOff && isClosedError ? timeoutError() : error
   } finally {
+    for (const timer of timers) clearTimeout(timer)
     connection.close()
   }
 }
 
-/** Nobody who is PD answers: does somebody else, at the address that was given? */
-async function explained(error: PdUnavailableError, connection: Connection, addresses: readonly string[]): Promise<Error> {
-  for (const address of addresses) {
-    const answer = await connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, { timeoutMs: probeMsMax })
-    if (!answer.answered || !answer.result.ok) continue
-    const message = `${address} is a store, not a member of PD: --pd wants the client address of PD (port 2379 unless told otherwise)`
-    return new CommandError('NotPd', message)
-  }
-  return error
+/** Ends a failed command that still waits after its time limit, for example to roll back on a store that does not answer. */
+function exitSoon(): NodeJS.Timeout {
+  return setTimeout(() => {
+    if (process.exitCode !== undefined) process.exit()
+    reportFailure(timeoutError(), process.argv.includes('--json'))
+    process.exit(exitCodes.undetermined)
+  }, timeLeftMs() + 2 * graceMs)
 }
+
+/** Shortens each call to the time that the command has left. @throws CommandError when there is none */
+export function withinTimeLimit(channel: RpcChannel): RpcChannel {
+  const limited = <T extends { readonly timeoutMs: number }>(options: T): T => {
+    const leftMs = timeLeftMs()
+    if (leftMs === 0) throw timeoutError()
+    return { ...options, timeoutMs: Math.min(options.timeoutMs, leftMs) }
+  }
+  return {
+    address: channel.address,
+    get isConnected() { return channel.isConnected },
+    call: async (name, request, options) => await channel.call(name, request, limited(options)),
+    send: (name, request, options, done) => channel.send(name, request, limited(options), done),
+    close: () => { channel.close() },
+  }
+}
+
+/** @returns the first of `addresses` at which a store answers */
+async function findStore(connection: Connection, addresses: readonly string[]): Promise<string | undefined> {
+  const answers = await Promise.all(addresses.map(address =>
+    connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, { timeoutMs: probeMsMax })))
+  return addresses[answers.findIndex(answer => answer.answered && answer.result.ok)]
+}
+
+const notPd = (address: string): CommandError => new CommandError('NotPd',
+  `${address} is a store, not a member of PD: --pd wants the client address of PD (port 2379 unless told otherwise)`)
 
 export async function withClient<T>(options: ConnectOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
   return await withConnection(options, async ({ client }) => {

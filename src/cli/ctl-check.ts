@@ -8,6 +8,7 @@ import type { ReplicaVerdict } from '../wire/upkeep-messages.js'
 import { callLeader } from './call-leader.js'
 import { idOption, onCluster } from './ctl-cluster.js'
 import { CommandError, exitCodes, printJson, printLine } from './output.js'
+import { timeLeftMs } from './time-limit.js'
 
 const help = `
 Each replica reads all that a reader may see at one entry of the region's log; reads and writes go on meanwhile. Nothing is repaired:
@@ -51,7 +52,7 @@ async function check(connection: Connection, find: () => Promise<RegionRoute | u
   const { safePoint } = await connection.pd.getGcStatus()
   const checked = await callLeader(connection, find, 'CheckRegion', context => ({ context, safePoint }), regionMsMax)
     .catch(async (error: unknown) => {
-      if (!(error instanceof CommandError)) throw error
+      if (!(error instanceof CommandError) || timeLeftMs() === 0) throw error
       const region = (await find())?.region
       const skipped = { verdict: 'skipped', detail: error.message }
       return region && { region, index: null, replicas: region.peers.map(({ storeId }) => ({ storeId, ...skipped })) }

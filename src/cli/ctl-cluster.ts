@@ -6,6 +6,7 @@ import type { Connection } from '../server/connection.js'
 import { bytesArgument, integerOption } from './arguments.js'
 import { withConnection } from './connection.js'
 import { CommandError } from './output.js'
+import { hasTimeout } from './time-limit.js'
 
 export interface CtlOptions {
   readonly pd: readonly string[]
@@ -33,7 +34,7 @@ export async function onCluster<T>(command: Command, run: (connection: Connectio
   const options = command.optsWithGlobals<CtlOptions>()
   const { pd, timeout: timeoutMs, clusterSecretFile: file } = options
   const proof = file !== undefined && { secret: openClusterSecret(file) }
-  return await withConnection({ pd, timeoutMs, ...proof }, connection => run(connection, options))
+  return await withConnection({ pd, timeoutMs, isTotal: hasTimeout(command), ...proof }, connection => run(connection, options))
 }
 
 /** Every region PD knows, in key order. */

@@ -18,6 +18,7 @@ import { addStatus, silentStores, stateText } from './ctl-status.js'
 import { addStoreLife, obstaclesOf } from './ctl-store-life.js'
 import { addUnsafeRecover } from './ctl-unsafe-recover.js'
 import { printJson, printLine, printTable } from './output.js'
+import { timeoutHelp } from './time-limit.js'
 
 const help = `
 Examples:
@@ -91,7 +92,7 @@ function addCommonOptions(command: Command): void {
     addCommonOptions(child)
     child
       .option('--pd <addresses>', 'client addresses of PD members, host:port', addressesOption, ['127.0.0.1:2379'])
-      .option('--timeout <duration>', 'how long to try', durationOption, 10_000)
+      .option('--timeout <duration>', timeoutHelp, durationOption, 10_000)
       .option('--json', 'one JSON object on stdout')
     if (child.options.some(option => option.long === '--cluster-secret-file')) continue
     child.option('--cluster-secret-file <path>', 'as the nodes have it; changes need it unless PD is reached over loopback')

@@ -14,6 +14,7 @@ import { allRegions, engineKey, idOption, onCluster } from './ctl-cluster.js'
 import { addMergeCommand, addReplicaCommands } from './ctl-operator.js'
 import { addScatter } from './ctl-scatter.js'
 import { CommandError, printJson, printLine, printTable, showBytes, usageError } from './output.js'
+import { pause, timeLeftMs } from './time-limit.js'
 
 interface RegionOptions {
   readonly key?: string
@@ -158,7 +159,9 @@ async function routesOf(pd: Connection['pd'], regions: readonly Region[]): Promi
     for (let attempt = 0; attempt < attempts; attempt++) {
       const route = await pd.getRegionById(region.regionId)
       if (route?.leader !== undefined) return route
-      await new Promise(resolve => setTimeout(resolve, pauseMs))
+      // The split is done, so running out of time here is no failure.
+      if (timeLeftMs() <= 2 * pauseMs) break
+      await pause(pauseMs)
     }
     return { region, leader: undefined }
   }

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { compareBytes, equalBytes } from '../common/bytes.js'
 import { regionId } from '../common/ids.js'
@@ -12,6 +11,7 @@ import { allRegions, engineKey, idOption, onCluster } from './ctl-cluster.js'
 import type { KeyOptions } from './ctl-cluster.js'
 import { isOpen } from './ctl-scheduler.js'
 import { CommandError, exitCodes, printJson, printLine, usageError } from './output.js'
+import { pause } from './time-limit.js'
 
 interface ScatterOptions extends KeyOptions {
   readonly all?: true
@@ -64,7 +64,7 @@ export async function regionFrom(connection: Connection, key: Uint8Array): Promi
     const route = await pd.getRegion(key)
     if (route !== undefined && equalBytes(route.region.startKey, key)) return route.region.regionId
     if (attempt === 0) await callLeader(connection, () => pd.getRegion(key), 'SplitRegion', context => ({ context, keys: [key] }))
-    else await sleep(attempt * pauseMs / 4)
+    else await pause(attempt * pauseMs / 4, 'PD has not heard of a split yet')
   }
   throw new CommandError('Timeout', 'PD has not heard of a split; the keys before it are split, and nothing is scattered')
 }
@@ -73,7 +73,7 @@ async function scatter(pd: PdClient, ids: readonly RegionId[], group: string, un
   const failed: Failure[] = (await pd.scatterRegions(ids, group)).map(({ regionId: region, reason }) => ({ region, reason }))
   const open = new Set(ids.filter(id => !failed.some(one => one.region === id)))
   while (open.size > 0) {
-    await sleep(lookMs)
+    await pause(lookMs, `${open.size} regions are still being scattered`)
     const records = (await pd.getOperators([...open])).filter(one => one.by === scatterName)
     for (const region of open) {
       const { status = 'not known', detail = 'another member leads PD now' } = records.find(one => one.regionId === region) ?? {}

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { storeId } from '../common/ids.js'
 import { PdRefusedError } from '../pd/api.js'
@@ -8,6 +7,7 @@ import type { StoreStatus } from '../wire/schedule-messages.js'
 import { integerOption } from './arguments.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { CommandError, exitCodes, printJson, printLine, printTable } from './output.js'
+import { pause } from './time-limit.js'
 
 const lookMs = 1_000
 /** Who waits for a removal gives up when it has had an obstacle and has not moved for so many looks. */
@@ -86,12 +86,12 @@ async function untilKnown(pd: PdClient): Promise<void> {
     const { unknown } = await pd.getScheduling()
     if (unknown === '') return
     if (looks === unknownLooksMax) throw new CommandError('Timeout', `PD cannot tell what the store holds: ${unknown}`)
-    await sleep(lookMs)
+    await pause(lookMs, unknown)
   }
 }
 
 async function untilRemoved(pd: PdClient, id: number, tell: (line: string) => void): Promise<void> {
-  for (let [stuckLooks, before] = [0, -1]; ; await sleep(lookMs)) {
+  for (let [stuckLooks, before] = [0, -1]; ; await pause(lookMs, `store ${id} is still being emptied`)) {
     const status = await statusOf(pd, id)
     if (status.state === 'removed') return
     if (status.state !== 'removing') throw new CommandError('Cancelled', `somebody has taken store ${id} back`)

@@ -4,9 +4,11 @@ import { storeId } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
 import { RecoveryRefusedError, UnsafeRecovery } from '../server/unsafe-recovery.js'
 import type { RecoveredLoss, RecoveryReport } from '../server/unsafe-recovery.js'
+import { withinTimeLimit } from './connection.js'
 import { idOption, onCluster } from './ctl-cluster.js'
 import { boundText } from './ctl-region.js'
 import { CommandError, exitCodes, printJson, printLine } from './output.js'
+import { timeLeftMs } from './time-limit.js'
 import { openTrusted } from './trusted-channels.js'
 
 const help = `
@@ -36,7 +38,8 @@ export function addUnsafeRecover(ctl: Command): void {
         let isAborted = false
         if (flags.yes) for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { isAborted = true })
         const recovery = new UnsafeRecovery({
-          env, pd, channel: open, failed: flags.stores, isAborted: () => isAborted,
+          env, pd, channel: address => withinTimeLimit(open(address)), failed: flags.stores,
+          isAborted: () => isAborted || timeLeftMs() === 0,
           onRecovered: loss => { (json ? process.stderr : process.stdout).write(`${lossText(loss)}\n`) },
         })
         try {

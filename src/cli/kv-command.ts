@@ -9,12 +9,15 @@ import { addTxn } from './kv-txn.js'
 import { addWatch } from './kv-watch.js'
 import type { Row } from '../engine/api.js'
 import { bytesJson, exitCodes, isUtf8Text, printJson, printLine, printSlowly, printTable, usageError } from './output.js'
+import { hasTimeout, timeoutHelp } from './time-limit.js'
 import { printWaterfall } from './waterfall.js'
 import { toHex } from '../common/bytes.js'
 
 interface KvOptions {
   readonly pd: readonly string[]
   readonly timeout: number
+  /** The timeout limits the whole command. */
+  readonly isTotal: boolean
   readonly keyspace: number
   readonly hex?: true
   readonly json?: true
@@ -67,10 +70,13 @@ export function register(program: Command): void {
   for (const command of kv.commands) {
     command
       .option('--pd <addresses>', 'client addresses of PD members, host:port', addressesOption, ['127.0.0.1:2379'])
-      .option('--timeout <duration>', 'how long to try', durationOption, 10_000)
+      .option('--timeout <duration>', command.name() === 'watch' ? 'limit for connecting and for each request' : timeoutHelp,
+        durationOption, 10_000)
       .option('--keyspace <id>', 'keyspaces see nothing of each other', integerOption(0, 0xff_ffff), 0)
       .option('--hex', 'keys and values are hex, in and out')
       .option('--json', 'one JSON object on stdout')
+      // A watch runs until it is interrupted.
+      .hook('preAction', () => { command.setOptionValue('isTotal', hasTimeout(command) && command.name() !== 'watch') })
   }
 }
 
@@ -78,7 +84,7 @@ const isHex = (options: KvOptions): boolean => options.hex === true
 const input = (text: string, options: KvOptions): Uint8Array => bytesArgument(text, isHex(options))
 
 async function onCluster<T>(options: KvOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
-  return await withClient({ pd: options.pd, timeoutMs: options.timeout, keyspace: options.keyspace }, run)
+  return await withClient({ pd: options.pd, timeoutMs: options.timeout, isTotal: options.isTotal, keyspace: options.keyspace }, run)
 }
 
 /** Bytes as they are for a pipe; a terminal gets hex when they are no text. */

@@ -12,6 +12,7 @@ import { bytesJson, CommandError, printJson, printLine, usageError } from './out
 export interface TxnCommandOptions {
   readonly pd: readonly string[]
   readonly timeout: number
+  readonly isTotal: boolean
   readonly keyspace: number
   readonly hex?: true
   readonly json?: true
@@ -44,7 +45,9 @@ export function addTxn(kv: Command): void {
     .addHelpText('after', examples)
     .action(async (words: string[], options: TxnCommandOptions) => {
       if (words.length > 0 && options.file !== undefined) throw usageError('give either words or --file')
-      await withClient({ pd: options.pd, timeoutMs: options.timeout, keyspace: options.keyspace }, async client => {
+      // Standard input is a session: there the timeout limits each statement.
+      const isTotal = options.isTotal && (words.length > 0 || (options.file ?? '-') !== '-')
+      await withClient({ pd: options.pd, timeoutMs: options.timeout, isTotal, keyspace: options.keyspace }, async client => {
         const session = new TxnSession(client, options)
         if (words.length > 0) await session.script(words.join(' ').split(/[;\n]/))
         else if (options.file !== undefined || !process.stdin.isTTY) await session.script(linesOf(options.file ?? '-'))
