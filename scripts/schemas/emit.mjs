@@ -18,6 +18,7 @@ const ownTypes = {
   ReplicaVerdict: "Responses['CheckRegion']['replicas'][number]", ReplicaReport: "Responses['SurveyReplicas']['replicas'][number]",
   RequestLatencies: "Responses['StoreVitals']['requests'][number]", SlowRequest: "Responses['StoreVitals']['slow'][number]",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
+  PdPosition: "NonNullable<Requests['PutStore']['position']>",
   Traffic: "NonNullable<StoreStats['traffic']>",
   DownPeer: "RegionBeat['downPeers'][number]", Label: '{ readonly name: string; readonly value: string }',
   RaftBatch: '{ readonly envelopes: readonly RaftEnvelope[] }', ProtocolError: '{ readonly reason: string }',

@@ -30,11 +30,11 @@ export function addGc(ctl: Command): void {
         printLine(`held by     ${status.heldBy === '' ? 'nobody' : status.heldBy}`)
         printLine(`resolved    ${resolvedText(slowest)}`)
         if (barriers.length === 0) return
-        printTable(['barrier', 'needs', 'for another', 'reason'],
-          barriers.map(one => [one.owner, `${seconds(one.ageMs)} ago`, seconds(one.leftMs), one.reason]))
+        printTable(['barrier', 'needs', 'for another', 'reason'], barriers.map(one => [one.owner, `${seconds(one.ageMs)} ago`,
+          one.unmovedMs === undefined ? seconds(one.leftMs) : `unlimited, not moved for ${seconds(one.unmovedMs)}`, one.reason]))
       })
     })
-  gc.command('drop <owner>').description('takes a barrier away whose owner is gone')
+  gc.command('drop <owner>').description('remove a barrier or service safe point, such as gc_worker, whose owner is gone')
     .action(async (owner: string, _options: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const { barriers } = await pd.getGcStatus()

@@ -16,6 +16,7 @@ import { openTrusted } from './trusted-channels.js'
 
 const help = `
 For when the data of PD is gone: of its only member, or of all. Where one has its data still, \`karst ctl member replace\` is the way.
+Also for a PD that refuses to serve because its data is an old copy: first stop all members and move their data folders away.
   1. leave the stores running, or start them: they wait for PD
   2. on the host of PD, with the flags or the --config of \`karst pd\`, and the cluster's secret file:
        karst ctl recover-pd --stores 10.0.0.2:20160 --data-dir /var/lib/karst/pd
@@ -82,7 +83,7 @@ async function recover(settings: PdSettings, options: RecoverOptions): Promise<v
 function refuseUsedFolder({ dataDir }: PdSettings): void {
   if (!existsSync(join(resolve(dataDir), 'PD.json'))) return
   throw new CommandError('Refused', `${resolve(dataDir)} has the data of a PD member: start \`karst pd\` with it. `
-    + 'If it was begun after the old data was lost, remove it: PD is made anew in an empty --data-dir only')
+    + 'If it is an old copy that PD refuses, or was created after the data was lost, move it away: recover-pd needs an empty --data-dir')
 }
 
 const listed = (doubts: readonly string[]): string => doubts.map(doubt => `\n  ${doubt}`).join('')

@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { addressOf } from '../client/pd-leader.js'
-import { PdUnavailableError } from '../pd/api.js'
+import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { Connection } from '../server/connection.js'
-import type { ClusterHealth, Member, StoreMeta } from '../wire/messages.js'
+import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../wire/messages.js'
+import type { SchedulingStatus } from '../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { exitCodes, printJson, printLine, printTable } from './output.js'
 
@@ -29,10 +30,15 @@ export function addStatus(ctl: Command): void {
         const known = await fromPd(connection)
         const stores = known === undefined ? [] : known.stores.filter(store => store.state !== 'tombstone')
         const silent = await silentStores(connection, stores)
-        const problems = [...memberProblems(members, known !== undefined), ...storeProblems(silent), ...known?.health.problems ?? []]
+        const problems = [
+          ...memberProblems(members, known !== undefined), ...storeProblems(silent), ...known?.scheduling?.isPaused ? [pausedProblem] : [],
+          ...known?.health.problems ?? [],
+        ]
         const view = {
           isWell: problems.length === 0, clusterId: connection.pd.clusterId.toString(), members, stores: stores.length,
           storesWithoutAnswer: silent.map(store => store.storeId), health: known?.health ?? null,
+          pdLeader: members.find(member => member.isLeader)?.name ?? null, regions: known?.health.regions ?? null,
+          regionsWithoutLeader: known?.health.withoutLeader ?? null, gc: gcView(known?.gc), scheduling: schedulingView(known?.scheduling),
           problems, problemCount: problems.length + (known === undefined ? 0 : known.health.problemCount - known.health.problems.length),
         }
         if (options.json) printJson(view)
@@ -63,11 +69,26 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
   }))
 }
 
-/** What only a leader of PD with a quorum can say; undefined when there is none. */
-async function fromPd({ pd }: Connection): Promise<{ readonly stores: readonly StoreMeta[]; readonly health: ClusterHealth } | undefined> {
+interface PdView {
+  readonly stores: readonly StoreMeta[]
+  readonly health: ClusterHealth
+  /** undefined: PD's version does not have it. */
+  readonly gc: GcStatus | undefined
+  readonly scheduling: SchedulingStatus | undefined
+}
+
+function ignoreUnimplemented(error: unknown): undefined {
+  if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return undefined
+  throw error
+}
+
+/** What only a PD leader with a quorum can report; undefined when there is none. */
+async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
   try {
-    const [stores, health] = await Promise.all([pd.getStores(), pd.getHealth()])
-    return { stores, health }
+    const [stores, health, gc, scheduling] = await Promise.all([
+      pd.getStores(), pd.getHealth(), pd.getGcStatus().catch(ignoreUnimplemented), pd.getScheduling().catch(ignoreUnimplemented),
+    ])
+    return { stores, health, gc, scheduling }
   } catch (error) {
     if (error instanceof PdUnavailableError) return undefined
     throw error
@@ -102,10 +123,48 @@ function memberProblems(members: readonly MemberView[], hasLeader: boolean): rea
 const storeProblems = (silent: readonly StoreMeta[]): readonly Problem[] => silent.map(({ storeId, address }) =>
   ({ kind: 'store-no-answer', subject: storeId, text: `store ${storeId} does not answer at ${address}` }))
 
+const pausedProblem: Problem = {
+  kind: 'scheduling-paused', subject: 0,
+  text: 'all scheduling is paused, so lost replicas are not replaced. To resume it, run: karst ctl scheduler resume all',
+}
+
+interface SchedulingView {
+  readonly isPaused: boolean
+  readonly pausedSchedulers: readonly string[]
+}
+
+const schedulingView = (status: SchedulingStatus | undefined): SchedulingView | null => status === undefined ? null
+  : { isPaused: status.isPaused, pausedSchedulers: status.schedulers.filter(one => one.isPaused).map(one => one.name) }
+
+function schedulingRows(view: SchedulingView | null): readonly string[][] {
+  if (view === null || (!view.isPaused && view.pausedSchedulers.length === 0)) return []
+  return [['scheduling', `paused: ${view.isPaused ? 'all' : view.pausedSchedulers.join(', ')}`]]
+}
+
+interface GcView {
+  readonly safePoint: string
+  readonly heldBy: string | null
+  readonly unlimitedHolds: readonly { readonly owner: string; readonly ts: string; readonly unmovedMs: number }[]
+}
+
+const gcView = (status: GcStatus | undefined): GcView | null => status === undefined ? null : {
+  safePoint: String(status.safePoint), heldBy: status.heldBy === '' ? null : status.heldBy,
+  unlimitedHolds: status.barriers.flatMap(({ owner, ts, unmovedMs }) =>
+    unmovedMs === undefined ? [] : { owner, ts: String(ts), unmovedMs }),
+}
+
+const gcRows = (view: GcView | null): readonly string[][] => view === null ? [] : [
+  ...view.heldBy === null ? [] : [['GC', `held by ${view.heldBy}`]],
+  ...view.unlimitedHolds.map(({ owner, ts, unmovedMs }) =>
+    ['GC hold', `${owner} at ${ts}, unlimited, not moved for ${Math.round(unmovedMs / 1_000)} s`]),
+]
+
 interface View {
   readonly clusterId: string
   readonly members: readonly MemberView[]
   readonly health: ClusterHealth | null
+  readonly gc: GcView | null
+  readonly scheduling: SchedulingView | null
   readonly problems: readonly Problem[]
   readonly problemCount: number
 }
@@ -117,6 +176,7 @@ function print(view: View, stores: readonly StoreMeta[], silent: ReadonlySet<num
     ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
     ['stores', stores.map(store => `${store.storeId} ${stateText(store, silent)}`).join(', ')],
     ['regions', health === null ? 'not known' : regionsText(health)],
+    ...schedulingRows(view.scheduling), ...gcRows(view.gc),
   ])
   if (problems.length === 0) return
   printLine('')

@@ -10,8 +10,7 @@ import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { GcBarrierWish, PdClient, StoreBearer } from '../pd/api.js'
 import type {
   ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Requests, Responses, RouteAnswer,
-  RpcName, StoreMeta,
-  StoreStats,
+  PdPosition, RpcName, StoreMeta, StoreStats,
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
 import { PdLeader } from './pd-leader.js'
@@ -116,6 +115,7 @@ class RemotePdClient implements PdClient {
 
   /** Ends early when the client is closed. */
   #sleep(delayMs: number): Promise<void> {
+    if (this.#isClosed) return Promise.resolve()
     return new Promise(resolve => {
       const wake = (): void => {
         timer.cancel()
@@ -194,13 +194,14 @@ class RemotePdClient implements PdClient {
   async allocIds(count: number): Promise<number> { return (await this.#call('AllocId', { count })).first }
 
   async putStore(store: StoreMeta, force = false, bearer?: StoreBearer): Promise<void> {
-    await this.#call('PutStore', { store, force, incarnation: bearer?.incarnation ?? 0, previous: bearer?.previous ?? [] })
+    const { incarnation = 0, previous = [], position } = bearer ?? {}
+    await this.#call('PutStore', { store, force, incarnation, previous, position })
   }
 
   async getStores(): Promise<readonly StoreMeta[]> { return (await this.#call('GetStores', {})).stores }
 
-  async storeHeartbeat(stats: StoreStats, incarnation = 0, tsoBoundMs = 0): Promise<Responses['StoreHeartbeat']> {
-    return await this.#call('StoreHeartbeat', { stats, incarnation, tsoBoundMs })
+  async storeHeartbeat(stats: StoreStats, incarnation = 0, tsoBoundMs = 0, position?: PdPosition): Promise<Responses['StoreHeartbeat']> {
+    return await this.#call('StoreHeartbeat', { stats, incarnation, tsoBoundMs, position })
   }
 
   async regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']> {
@@ -256,7 +257,7 @@ class RemotePdClient implements PdClient {
 
   async getHealth(): Promise<ClusterHealth> { return await this.#call('GetHealth', {}) }
 
-  async getGcStatus(): Promise<GcStatus> { return await this.#call('GetGcStatus', {}) }
+  async getGcStatus(isPoll = false): Promise<GcStatus> { return await this.#call('GetGcStatus', { isPoll }) }
   async setGcBarrier(barrier: GcBarrierWish): Promise<GcStatus> { return await this.#call('SetGcBarrier', barrier) }
   async dropGcBarrier(owner: string): Promise<GcStatus> {
     return await this.#call('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })

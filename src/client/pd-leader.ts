@@ -20,6 +20,8 @@ export interface PdLeaderOptions {
    * restarted and know nothing of regions and of who lives. Stores then send all heartbeats.
    */
   readonly onLeaderFound?: (address: string) => void
+  /** How often an idle client checks its connection to the leader, and looks for a leader without one. Absent: every 5 s, by a request. */
+  readonly reconnectMs?: number
   /** The highest generation of PD that was obeyed before; a lower one is no PD of this cluster any more. */
   readonly generation?: number
   /** PD was made anew since. */
@@ -58,6 +60,7 @@ export class PdLeader {
   #requestsAnswered = 0
   #silenceTimer: Timer | undefined
   #refreshTimer: Timer | undefined
+  #reconnectTimer: Timer | undefined
   #isClosed = false
 
   /** @throws Error without an address */
@@ -127,6 +130,18 @@ export class PdLeader {
     }, true)
   }
 
+  #reconnectLater(): void {
+    const { reconnectMs } = this.#options
+    if (reconnectMs === undefined) return
+    this.#reconnectTimer = this.#env.setTimer(reconnectMs, () => {
+      this.#reconnectLater()
+      const leader = this.#leader
+      if (this.#requestsOpen > 0 || (leader !== undefined && this.#channel(leader).isConnected)) return
+      if (leader !== undefined) this.forget(leader)
+      void this.find()
+    }, true)
+  }
+
   /** @param done  gets the address of the leader that the member names */
   #ask(address: string, done: (named: string | undefined, answer: CallResult<'GetMembers'>) => void): void {
     const timeoutMs = Math.min(this.#options.attemptMs ?? searchMsMax, searchMsMax)
@@ -174,6 +189,7 @@ export class PdLeader {
     if (this.#leader !== undefined || this.#isClosed) return
     this.#leader = address
     if (this.#refreshTimer === undefined) this.#refreshLater()
+    if (this.#reconnectTimer === undefined) this.#reconnectLater()
     this.#options.onLeaderFound?.(address)
   }
 
@@ -241,6 +257,7 @@ export class PdLeader {
     this.#isClosed = true
     this.#silenceTimer?.cancel()
     this.#refreshTimer?.cancel()
+    this.#reconnectTimer?.cancel()
     for (const channel of this.#channels.values()) channel.close()
   }
 }

@@ -250,7 +250,7 @@ export interface Engine extends EngineReader {
 }
 
 /** Small records that ride in the same group commit as entries. */
-export const LogStateKind = { Region: 1, Store: 2, SafePoint: 3 } as const
+export const LogStateKind = { Region: 1, Store: 2, SafePoint: 3, PdPosition: 4 } as const
 export type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind]
 
 /** What the log knows of one region when it is opened. Entries are (truncatedIndex, lastIndex]. */

@@ -10,13 +10,18 @@ type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafeP
 
 /** As TiDB's collector calls itself. PD's own gives way to it. */
 const collector = 'gc_worker'
+/** The TTL of a hold without a time limit. */
+const unlimited = 2n ** 63n - 1n
 const msMax = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Service safe points are barriers of PD, under the service's name. */
 export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
   GetGCSafePoint: pdCall(pd, async (_request, header) => ({ header, safePoint: (await pd.getGcStatus()).safePoint })),
-  UpdateGCSafePoint: pdCall(pd, async ({ safePoint }, header) =>
-    ({ header, newSafePoint: (await pd.raiseSafePoint(toTs(safePoint))).safePoint })),
+  UpdateGCSafePoint: pdCall(pd, async ({ safePoint }, header) => {
+    // client-go polls for the first time 10 s after its start, and can collect before that.
+    await pd.getGcStatus(true)
+    return { header, newSafePoint: (await pd.raiseSafePoint(toTs(safePoint))).safePoint }
+  }),
   UpdateServiceGCSafePoint: pdCall(pd, async ({ serviceId, TTL, safePoint }, header) => {
     const owner = new TextDecoder().decode(serviceId)
     const ttlMs = TTL <= 0n ? 0 : Number(TTL * 1_000n < msMax ? TTL * 1_000n : msMax)
@@ -43,16 +48,17 @@ interface Lowest {
 }
 
 function lowestOf({ barriers: [lowest], safePoint }: GcStatus): Lowest {
-  if (lowest === undefined) return { service: collector, minSafePoint: safePoint, TTL: msMax }
-  return { service: lowest.owner, minSafePoint: lowest.ts, TTL: BigInt(Math.ceil(lowest.leftMs / 1_000)) }
+  if (lowest === undefined) return { service: collector, minSafePoint: safePoint, TTL: unlimited }
+  const TTL = lowest.unmovedMs === undefined ? BigInt(Math.ceil(lowest.leftMs / 1_000)) : unlimited
+  return { service: lowest.owner, minSafePoint: lowest.ts, TTL }
 }
 
 /** Where client-go looks before it reads: what is below is refused there already. */
 export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
 
-/** Whoever sets the safe point may have written it there himself. @param saved  what he wrote @returns undefined: there is none yet */
+/** @param saved  what an external collector wrote to that key @returns the higher of that and PD's safe point; undefined: none yet */
 export async function savedSafePoint(pd: PdClient, saved: Uint8Array | undefined): Promise<Uint8Array | undefined> {
-  const { safePoint } = await pd.getGcStatus()
+  const { safePoint } = await pd.getGcStatus(true)
   const text = saved === undefined ? '' : new TextDecoder().decode(saved)
   const told = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n
   return told >= safePoint ? saved : new TextEncoder().encode(String(safePoint))

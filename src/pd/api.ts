@@ -3,8 +3,8 @@ import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type {
-  ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta,
-  StoreStats,
+  ClusterHealth, GcStatus, LedRegions, Member, Operator, PdPosition, PlacementReport, RegionBeat, RegionRoute, Responses, SplitIds,
+  StoreMeta, StoreStats,
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus, SchedulingWish } from '../wire/schedule-messages.js'
 
@@ -28,6 +28,8 @@ export class PdRefusedError extends Error {
 export interface StoreBearer {
   readonly incarnation: number
   readonly previous: readonly number[]
+  /** The last position in PD's history that the store has seen. */
+  readonly position?: PdPosition | undefined
 }
 
 export interface GcBarrierWish {
@@ -62,7 +64,7 @@ export interface PdClient {
   getStores(): Promise<readonly StoreMeta[]>
   /** @returns all stores that are not tombstones, and whose disks are full. */
   /** @param incarnation  as it registered with; `tsoBoundMs`: the highest that an answer to this brought */
-  storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number): Promise<Responses['StoreHeartbeat']>
+  storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition): Promise<Responses['StoreHeartbeat']>
   /** @param led  a store has told all, with these: does PD know the same? */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>
   /** For the regions that the asking store leads. */
@@ -97,14 +99,15 @@ export interface PdClient {
   removeMember(memberId: number): Promise<void>
   /** Resolves when that member leads. */
   transferPdLeader(memberId: number): Promise<void>
-  getGcStatus(): Promise<GcStatus>
+  /** @param isPoll  the caller checks its own reads against the safe point, so stores enforce a new one later */
+  getGcStatus(isPoll?: boolean): Promise<GcStatus>
   /**
    * Keeps what can be read at `ts` and above, for `ttlMs` from now on: whoever needs it longer sets it again, before that is over.
    * `owner` has one barrier. Rejects with PdRefusedError `BelowSafePoint` when some of it may be gone.
    */
   setGcBarrier(barrier: GcBarrierWish): Promise<GcStatus>
   dropGcBarrier(owner: string): Promise<GcStatus>
-  /** For collectors that are none of PD's own. Never goes back, nor past a barrier. */
+  /** For external collectors. PD resolves older locks first. The safe point never goes back, nor past a barrier or a live transaction. */
   raiseSafePoint(safePoint: Ts): Promise<GcStatus>
   /** PD's JSON: all groups of placement rules. */
   getPlacement(): Promise<string>

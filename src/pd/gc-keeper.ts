@@ -3,12 +3,14 @@ import type { Ts } from '../common/ids.js'
 import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import { laterTs } from '../common/ts-codec.js'
 import { hasFeature } from '../wire/features.js'
-import type { GcStatus, Requests } from '../wire/messages.js'
+import type { GcBarrier, GcStatus, HealthProblem, Requests } from '../wire/messages.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { foreignCollector } from './core/gc-state.js'
 import type { GcConfig } from './core/gc-state.js'
+import { SafePointDelay } from './core/safe-point-delay.js'
 
 export interface GcPorts {
   readonly config: GcConfig
@@ -22,25 +24,40 @@ export interface GcPorts {
 
 type Done = (result: Result<GcStatus, ServerError>) => void
 
-/** For so long after its last word a collector that is none of ours is believed to live. TiDB's speaks every ten minutes. */
+/** PD's own collector pauses for this long after an external one moved the safe point. TiDB's does so every ten minutes. */
 const foreignMs = 30 * 60_000
-/** Barriers that are set for ever. */
-const barrierMsMax = 100 * 365 * 24 * 3_600_000
+/**
+ * A barrier without a time limit is stored as one that expires this long after its timestamp last moved, on the TSO clock. The expiry
+ * thus records when it moved, for every later leader.
+ */
+const unlimitedMs = 100 * 365 * 24 * 3_600_000
+const isUnlimited = (ttlMs: number): boolean => ttlMs > unlimitedMs / 2
+/** An unlimited barrier that has not moved for this long is reported as a problem. */
+const unmovedMsMax = 24 * 3_600_000
+/** A smaller lead of the TSO clock is normal after a restart, and is not reported. */
+const jumpMsMin = 60_000
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
 const off: ServerError = { kind: 'Unimplemented', what: 'safe points, while some node of the cluster does not know them' }
 
-/** What PD's leader does about old versions: says up to where they may go by age, and passes on what others need. */
+/** The PD leader's part of GC: computes the next safe point from the life time, and proposes safe points and barriers. */
 export class GcKeeper {
   readonly #ports: GcPorts
-  /** Who collects says what keeps him: a transaction that lives, a store that is silent. */
+  /** What limited the last lock sweep, such as a live transaction or an unreachable store. */
   obstacle = ''
 
   #clock: { readonly ms: number; readonly atMs: number } | undefined
+  /** The monotonic and the TSO clock at the start of this leadership. */
   readonly #sinceMs: number
+  readonly #sinceTsoMs: number
+  readonly #delay: SafePointDelay
+  /** The external collector's barriers that are proposed and not applied yet. A raise that follows one in the log must not shorten it. */
+  readonly #proposed = new Set<{ readonly leftMs: number }>()
 
   constructor(ports: GcPorts) {
     this.#ports = ports
     this.#sinceMs = ports.monotonicMs()
+    this.#sinceTsoMs = Math.floor(ports.tsoMs())
+    this.#delay = new SafePointDelay(ports.state().gc.safePoint, this.#sinceMs)
   }
 
   /**
@@ -59,61 +76,120 @@ export class GcKeeper {
   #isAhead(ts: Ts): boolean { return ts > composeTs(Math.ceil(this.#ports.tsoMs()) + 1, 0) }
   get #isOn(): boolean { return hasFeature(this.#ports.state().features, 'gc') }
 
-  /** Up to where versions may go now, once no lock is left below; undefined: nothing has changed, or others see to it. */
+  /**
+   * Versions older than this TSO time have outlived the life time. After a forward jump of the TSO clock, `#nowMs` needs as long as the
+   * jump to catch up. GC does not wait for that: once this leadership has lasted a life time, all timestamps before it are old enough.
+   */
+  get #expiredMs(): number {
+    const { config: { gcLifeTimeMs }, tsoMs, monotonicMs } = this.#ports
+    const ledMs = monotonicMs() - this.#sinceMs
+    const provenMs = ledMs < gcLifeTimeMs ? 0 : Math.floor(Math.min(tsoMs(), this.#sinceTsoMs + ledMs))
+    return Math.max(this.#nowMs, provenMs) - gcLifeTimeMs
+  }
+
+  /** The next safe point, once the locks below it are resolved; undefined: there is nothing to do, or an external collector does it. */
   get target(): Ts | undefined {
     const { config: { gcLifeTimeMs }, state } = this.#ports
-    const [nowMs, { gc }] = [this.#nowMs, state()]
-    if (gcLifeTimeMs === 0 || nowMs <= gcLifeTimeMs || !this.#isOn || gc.isForeign(nowMs)) return undefined
-    const byAge = composeTs(nowMs - gcLifeTimeMs, 0)
+    const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs, state()]
+    if (gcLifeTimeMs === 0 || expiredMs <= 0 || !this.#isOn || gc.isForeign(nowMs)) return undefined
+    const byAge = composeTs(expiredMs, 0)
     const [lowest] = gc.barriers(nowMs)
     const target = lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge
     return target > gc.safePoint ? target : undefined
   }
 
-  /** How far the safe point is behind where the life time would have it. Before there is one: since this member leads. */
+  /** How much longer than the life time versions are kept. Before the first safe point, counted from the start of this leadership. */
   get lagMs(): number {
-    const { config: { gcLifeTimeMs }, state, monotonicMs } = this.#ports
+    const { config: { gcLifeTimeMs }, state, monotonicMs, tsoMs } = this.#ports
     const { safePoint } = state().gc
-    const ageMs = safePoint === 0n ? monotonicMs() - this.#sinceMs : this.#nowMs - physicalOf(safePoint)
+    const ageMs = safePoint === 0n ? monotonicMs() - this.#sinceMs : tsoMs() - physicalOf(safePoint)
     return gcLifeTimeMs === 0 ? 0 : Math.max(0, ageMs - gcLifeTimeMs)
   }
 
-  raise(safePoint: Ts, isForeign: boolean, done: Done): void {
-    if (this.#isAhead(safePoint)) return done(err(ahead))
-    this.#propose({ kind: 'gcSafePoint', nowMs: this.#nowMs, safePoint, foreignMs: isForeign ? foreignMs : 0 }, done)
+  /** The longest time that an unlimited barrier has not moved; 0 when there is none. */
+  get unmovedMs(): number { return Math.max(0, ...this.#barriers().map(barrier => barrier.unmovedMs ?? 0)) }
+
+  problems(): readonly HealthProblem[] {
+    return this.#barriers().flatMap(({ owner, unmovedMs = 0 }) => unmovedMs < unmovedMsMax ? [] : {
+      kind: 'gc-hold-stale', subject: 0,
+      text: `GC is held by ${owner}, which has no time limit and has not moved for ${Math.floor(unmovedMs / 3_600_000)} h. `
+        + `If its owner is gone, run: karst ctl gc drop ${owner}`,
+    })
   }
+
+  /** The safe point for stores, which can follow the published one after a delay. */
+  enforced(): Ts { return this.#delay.enforced(this.#ports.state().gc.safePoint, this.#ports.monotonicMs()) }
+
+  /** Why `ts` cannot be a safe point or a barrier. */
+  refusal(ts: Ts): ServerError | undefined { return this.#isAhead(ts) ? ahead : this.#isOn ? undefined : off }
+
+  /** The caller has resolved the locks up to `safePoint` in all keyspaces. */
+  raise(safePoint: Ts, isForeign: boolean, done: Done): void {
+    const pauseMs = isForeign ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs)) : 0
+    this.#propose(safePoint, { kind: 'gcSafePoint', nowMs: this.#nowMs, safePoint, foreignMs: pauseMs }, done)
+  }
+
+  /** An external raise renews the collector's barrier. It must not shorten one that was set for longer. */
+  #foreignMsAfter(wanted: Ts): number {
+    const barriers = this.#barriers()
+    const own = barriers.find(({ owner }) => owner === foreignCollector)
+    if (own?.unmovedMs === undefined) return Math.max(foreignMs, own?.leftMs ?? 0)
+    const isMoved = wanted > own.ts && barriers.every(other => other === own || other.ts > own.ts)
+    return isMoved ? this.#unlimitedLeftMs : own.leftMs
+  }
+
+  get #unlimitedLeftMs(): number { return Math.floor(this.#ports.tsoMs()) + unlimitedMs - this.#nowMs }
 
   setBarrier({ owner, ts, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
-    if (this.#isAhead(ts)) return done(err(ahead))
+    const known = this.#barriers().find(barrier => barrier.owner === owner)
+    const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(ts, this.#ports.state().gc.safePoint)
+    const proposed = { leftMs: !isUnlimited(ttlMs) ? Math.ceil(ttlMs) : isRenewal ? known.leftMs : this.#unlimitedLeftMs }
     const nowMs = this.#nowMs
-    const leftMs = Math.min(owner === foreignCollector ? foreignMs : barrierMsMax, Math.ceil(ttlMs))
-    this.#propose({ kind: 'gcBarrier', nowMs, barrier: { owner, ts, reason, untilMs: ttlMs === 0 ? 0 : nowMs + leftMs } }, done)
+    const barrier = { owner, ts, reason, untilMs: ttlMs === 0 ? 0 : nowMs + proposed.leftMs }
+    if (owner === foreignCollector) this.#proposed.add(proposed)
+    this.#propose(ts, { kind: 'gcBarrier', nowMs, barrier }, result => {
+      this.#proposed.delete(proposed)
+      done(result)
+    })
   }
 
-  #propose(command: PdCommand, done: Done): void {
-    if (!this.#isOn) return done(err(off))
+  #propose(ts: Ts, command: PdCommand, done: Done): void {
+    const refusal = this.refusal(ts)
+    if (refusal !== undefined) return done(err(refusal))
     this.#ports.propose(command, result => {
+      // Starts the delay of a new safe point now, and not at the next store heartbeat.
+      this.enforced()
       if (result === undefined) done(err(this.#ports.notLeader()))
       else done(result.ok ? ok(this.status()) : result)
     })
   }
 
-  status(): GcStatus {
-    const { config: { gcLifeTimeMs }, state } = this.#ports
-    const [nowMs, { gc }] = [this.#nowMs, state()]
-    const now = composeTs(Math.floor(this.#ports.tsoMs()), 0)
-    const barriers = gc.barriers(nowMs)
-    return { safePoint: gc.safePoint, lifeTimeMs: gcLifeTimeMs, now, barriers, heldBy: this.#heldBy(nowMs) }
+  /** @param isPoll  the caller checks its own reads against the safe point */
+  status(isPoll = false): GcStatus {
+    const { config: { gcLifeTimeMs }, state, tsoMs, monotonicMs } = this.#ports
+    if (isPoll) this.#delay.polled(monotonicMs())
+    const [now, barriers] = [composeTs(Math.floor(tsoMs()), 0), this.#barriers()]
+    return { safePoint: state().gc.safePoint, lifeTimeMs: gcLifeTimeMs, now, barriers, heldBy: this.#heldBy(barriers) }
   }
 
-  #heldBy(nowMs: number): string {
-    const { config: { gcLifeTimeMs }, state } = this.#ports
-    const { gc } = state()
+  #barriers(): readonly GcBarrier[] {
+    const [nowMs, tsoMs] = [this.#nowMs, Math.floor(this.#ports.tsoMs())]
+    return this.#ports.state().gc.barriers(nowMs).map(barrier =>
+      isUnlimited(barrier.leftMs) ? { ...barrier, unmovedMs: Math.max(0, tsoMs + unlimitedMs - nowMs - barrier.leftMs) } : barrier)
+  }
+
+  #heldBy(barriers: readonly GcBarrier[]): string {
+    const { config: { gcLifeTimeMs }, tsoMs } = this.#ports
     if (!this.#isOn) return 'some node of the cluster does not know safe points yet'
-    if (gc.isForeign(nowMs)) return `${foreignCollector}: another collector than ours sets the safe point`
+    if (barriers.some(({ owner }) => owner === foreignCollector)) {
+      return `${foreignCollector}: another collector than ours sets the safe point${this.obstacle && `; ${this.obstacle}`}`
+    }
     if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected'
-    const [lowest] = gc.barriers(nowMs)
-    if (lowest !== undefined && physicalOf(lowest.ts) < nowMs - gcLifeTimeMs) return `${lowest.owner}: ${lowest.reason}`
-    return this.obstacle
+    const [[lowest], expiredMs] = [barriers, this.#expiredMs]
+    if (lowest !== undefined && physicalOf(lowest.ts) < expiredMs) return `${lowest.owner}: ${lowest.reason}`
+    const jumpMs = tsoMs() - gcLifeTimeMs - expiredMs
+    if (this.obstacle !== '' || jumpMs <= Math.max(gcLifeTimeMs, jumpMsMin)) return this.obstacle
+    return `PD's clock is ${Math.round(jumpMs / 1_000)} s ahead of the time that GC has counted, after a downtime or a clock jump. `
+      + 'GC catches up once this PD leader has run for gc.life-time'
   }
 }

@@ -25,6 +25,7 @@ export interface HealthPort {
   readonly nowMs: () => number
   readonly circumstances: () => string
   readonly isSlow: (store: StoreId) => boolean
+  readonly gcProblems: () => readonly HealthProblem[]
 }
 
 /** Regions counted in one go: some milliseconds. */
@@ -111,11 +112,11 @@ export class Health {
   /** With the regions as they were counted last: for who asks often. */
   asCounted(): ClusterHealth {
     const stores = this.stores()
-    const ofStores = this.#storeProblems(stores)
+    const first = [...this.#storeProblems(stores), ...this.#port.gcProblems()]
     const { counts, problems } = this.#census
     return {
       ...counts, countedMsAgo: this.countedMsAgo, stores,
-      problems: [...ofStores, ...problems].slice(0, problemsMax), problemCount: ofStores.length + this.#census.problemCount,
+      problems: [...first, ...problems].slice(0, problemsMax), problemCount: first.length + this.#census.problemCount,
     }
   }
 

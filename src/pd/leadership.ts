@@ -30,6 +30,7 @@ import { OperatorDispatch } from './operator-dispatch.js'
 import { PlacementKeeper } from './placement-keeper.js'
 import { RegionMerger } from './region-merger.js'
 import { ReplicaScheduler } from './replica-scheduler.js'
+import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './routes.js'
 import { SilentRegions } from './silent-regions.js'
 import { WaitQueue } from './wait-queue.js'
@@ -77,6 +78,7 @@ export class Leadership {
   readonly health: Health
   readonly features: FeatureSurvey
   readonly gc: GcKeeper
+  readonly guard: RestoreGuard
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
   readonly #port: LeadershipPort
@@ -95,6 +97,7 @@ export class Leadership {
     this.#port = port
     const nowMs = this.#nowMs
     const { env, state, notLeader, propose } = port
+    this.guard = new RestoreGuard({ env, state, propose }, port.sinceHeardMs === undefined)
     this.placement = new PlacementKeeper({ config: port.config, state, notLeader, propose })
     const config = this.config = this.placement.config
     this.liveness = new StoreLiveness(config, nowMs)
@@ -114,6 +117,7 @@ export class Leadership {
     this.health = new Health({
       config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs,
       circumstances: this.#circumstances, isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
+      gcProblems: () => this.gc.problems(),
     })
     this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
@@ -160,12 +164,14 @@ export class Leadership {
   end(): void {
     this.#isOver = true
     this.#tso.end()
+    this.guard.end()
     const failure = err(this.#port.notLeader())
     for (let one = this.#waitingTso.shift(); one; one = this.#waitingTso.shift()) one.done(failure)
     for (let one = this.#waitingIds.shift(); one; one = this.#waitingIds.shift()) one.done(failure)
   }
 
   onTick(): void {
+    this.guard.onTick()
     this.#saveTsoWindow()
     this.#warnOfJump()
     this.#serveTso()
@@ -179,7 +185,7 @@ export class Leadership {
     this.coordinator.onTick()
     this.dispatch.onTick(nowMs)
     this.#enableFeatures()
-    if (nowMs < this.#patrolAtMs) return
+    if (nowMs < this.#patrolAtMs || !this.guard.isOpen) return
     this.#patrolAtMs = nowMs + this.config.patrolMs
     this.scheduler.patrol(nowMs)
     this.merger.patrol(nowMs, this.#port.state().scheduling.isPaused)

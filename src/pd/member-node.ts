@@ -26,5 +26,5 @@ export interface MemberNode {
   members(): readonly Member[]
   notLeader(): ServerError
   propose(command: PdCommand, done: (result: Proposed) => void): void
-  isOutdated(storeId: number, boundMs: number): void
+  isOutdated(storeId: number, missing: string): void
 }

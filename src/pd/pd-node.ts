@@ -1,6 +1,7 @@
 import type { Env } from '../common/env.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
+import type { StoreId } from '../common/ids.js'
 import type { RaftLog } from '../engine/api.js'
 import type { RaftLinks, RpcChannel } from '../transport/api.js'
 import { describeFeatures, ownFeatures } from '../wire/features.js'
@@ -167,15 +168,16 @@ export class PdNode implements MemberNode {
   }
 
   /**
-   * Who leads with a lease knows the bound of all timestamps that were ever issued. A store that was told a higher one was told by a
-   * PD that went on from this very state: this one was copied, or put back from a backup, and would give ids and timestamps twice.
+   * Stops this member, whose data is an old copy: it would hand out ids and timestamps a second time.
+   * @param missing  what the store has seen that this data lacks
    */
-  isOutdated(storeId: number, boundMs: number): void {
+  isOutdated(storeId: number, missing: string): void {
     this.#close()
-    const behindMs = boundMs - this.#state.tsoBoundMs
     const { name } = this.#deps
-    this.#deps.onFatal(new OutdatedPdError(`store ${storeId} has heard of timestamps ${behindMs} ms above all that ${name} knows: its data `
-      + 'is an older copy. Start PD on its newest data; if that is gone, `karst ctl recover-pd` makes it anew from what the stores know'))
+    const address = this.#state.stores.get(storeId as StoreId)?.address ?? 'HOST:PORT'
+    this.#deps.onFatal(new OutdatedPdError(`store ${storeId} has heard of ${missing}: the data of ${name} is an older copy, and would `
+      + 'hand out ids and timestamps twice. Start PD on its newest data. If that is gone, stop all PD members, move their data '
+      + `folders away and run \`karst ctl recover-pd --stores ${address}\`, which rebuilds PD from the stores`))
   }
 
   #close(): void {

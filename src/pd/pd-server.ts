@@ -3,6 +3,7 @@ import { limits } from '../common/limits.js'
 import { err, ok } from '../common/result.js'
 import type { StoreId } from '../common/ids.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../transport/api.js'
+import { hasFeature } from '../wire/features.js'
 import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta } from '../wire/messages.js'
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/region-record.js'
@@ -31,6 +32,15 @@ const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', re
 /** A wish of a later version is not guessed at. */
 const unknownState: RequestError = { kind: 'Unimplemented', what: 'this state of a store' }
 const unknownOperator: RequestError = { kind: 'Unimplemented', what: 'this kind of operator' }
+
+const unverified: ServerError = {
+  kind: 'ServerIsBusy', reason: 'PD has restarted and waits for the stores to confirm that its data is current; start the stores',
+  backoffMs: 50,
+}
+
+type LeaderHandler<N extends RpcName> = (leadership: Leadership, ...rest: Parameters<RpcHandler<N>>) => void
+/** What a store has seen of PD's state. */
+type Seen = Partial<Pick<Requests['StoreHeartbeat'], 'tsoBoundMs' | 'position'>>
 
 const nowhere: RouteAnswer = { route: undefined, heardStoreId: 0, heardMsAgo: 0 }
 
@@ -64,10 +74,7 @@ export class PdServer {
   }
 
   /** For requests that are answered from what the leader knows. */
-  #asLeader<N extends RpcName>(
-    handle: (leadership: Leadership, request: Parameters<RpcHandler<N>>[0],
-      respond: Parameters<RpcHandler<N>>[1], context: RpcHandlerContext) => void,
-  ): RpcHandler<N> {
+  #asLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
     return (request, respond, context) => {
       const { leadership } = this.#node
       // Without a cluster id nobody could have a claim on any answer yet.
@@ -78,6 +85,37 @@ export class PdServer {
         handle(leadership, request, respond, context)
       }
     }
+  }
+
+  /** For requests that hand out ids, timestamps or operators, which a PD restored from an old copy must not do. */
+  #asVerifiedLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
+    return this.#asLeader<N>((leadership, request, respond, context) => {
+      const { guard } = leadership
+      const store = context.role === 'store' && context.nodeId !== 0 ? context.nodeId as StoreId : undefined
+      // A store of an older version has no position to report.
+      if (!guard.isOpen && store !== undefined && !hasFeature(context.features, 'pdEpochs')) guard.confirm(store)
+      if (guard.isOpen) handle(leadership, request, respond, context)
+      // NotLeader makes a store look for the leader and send it a heartbeat.
+      else respond(err(store === undefined || guard.isConfirmedBy(store) ? unverified : this.#node.notLeader()))
+    })
+  }
+
+  /** Checks PD's state against what a store has seen, and stops this member if it is an old copy. Otherwise calls `next`. */
+  #verify({ guard }: Leadership, store: StoreId, seen: Seen, fail: (error: ServerError) => void, next: () => void): void {
+    // The epoch is committed first, so that the member that leads after this one also waits for the stores.
+    guard.when(false, isLeading => {
+      if (!isLeading) return fail(this.#node.notLeader())
+      const { state } = this.#node
+      const aheadMs = (seen.tsoBoundMs ?? 0) - state.tsoBoundMs
+      const missing = aheadMs > 0 ? `timestamps ${aheadMs} ms above all that PD knows` : seen.position && state.missing(seen.position)
+      if (missing !== undefined) {
+        fail(this.#node.notLeader())
+        return this.#node.isOutdated(store, missing)
+      }
+      guard.confirm(store)
+      // Another store may still expose this PD. A store that had registered with it or taken its position would not fit the real one.
+      guard.when(true, isOpen => { if (isOpen) next(); else fail(this.#node.notLeader()) })
+    })
   }
 
   #propose(command: PdCommand, done: (value: number) => void, fail: (error: ServerError) => void): void {
@@ -129,12 +167,12 @@ export class PdServer {
           respond(ok({ bootstrapped: value === 1 }))
         }, error => { respond(err(error)) })
       }),
-      AllocId: this.#asLeader<'AllocId'>((leadership, { count }, respond) => {
+      AllocId: this.#asVerifiedLeader<'AllocId'>((leadership, { count }, respond) => {
         const refusal = outside(count, 'idsPerRequestMax', idsPerRequestMax)
         if (refusal !== undefined) respond(err(refusal))
         else leadership.allocIds(count, result => { respond(result.ok ? ok({ first: result.value }) : result) })
       }),
-      Tso: this.#asLeader<'Tso'>((leadership, { count }, respond) => {
+      Tso: this.#asVerifiedLeader<'Tso'>((leadership, { count }, respond) => {
         const refusal = outside(count, 'tsoCountMax', logicalMax)
         if (refusal !== undefined) {
           respond(err(refusal))
@@ -150,48 +188,49 @@ export class PdServer {
   #storeHandlers(): RpcHandlers {
     return {
       PutStore: this.#asLeader<'PutStore'>((leadership, request, respond, context) => {
-        const { store, force, incarnation, previous } = request
-        const refusal = this.#storeRefusal(leadership, request, context)
-        if (refusal !== undefined) {
-          respond(err(refusal))
-          return
-        }
-        // By force: an operator takes an offline store back. Without: the store says that it is there.
-        const command: PdCommand = store.state === 'up' && force
-          ? { kind: 'setStoreState', storeId: store.storeId, state: 'up' }
-          : incarnation !== 0 && store.state === 'up' ? { kind: 'registerStore', store, incarnation, previous }
-            : { kind: 'putStore', store }
-        const isThere = leadership.features.registers()
-        this.#node.propose(command, result => {
-          isThere()
-          respond(result === undefined ? err(this.#node.notLeader()) : result.ok ? ok(empty) : result)
-        })
+        const put = (): void => { this.#putStore(leadership, request, respond, context) }
+        if (request.incarnation === 0 || context.role !== 'store') put()
+        else this.#verify(leadership, request.store.storeId, request, error => { respond(err(error)) }, put)
       }),
       GetStores: this.#asLeader<'GetStores'>((_leadership, _request, respond) => {
         respond(ok({ stores: [...this.#node.state.stores.values()] }))
       }),
-      StoreHeartbeat: this.#asLeader<'StoreHeartbeat'>((leadership, { stats, incarnation, tsoBoundMs }, respond, { features }) => {
-        if (tsoBoundMs > this.#node.state.tsoBoundMs) {
-          respond(err(this.#node.notLeader()))
-          this.#node.isOutdated(stats.storeId, tsoBoundMs)
-          return
-        }
-        const refusal = leadership.storeHeartbeat(stats, incarnation)
-        if (refusal === undefined) leadership.features.heard(stats.storeId, features)
-        respond(refusal === undefined ? ok(this.#storeAnswer(leadership)) : err(refusal))
+      StoreHeartbeat: this.#asLeader<'StoreHeartbeat'>((leadership, request, respond, { features }) => {
+        const { stats, incarnation } = request
+        this.#verify(leadership, stats.storeId, request, error => { respond(err(error)) }, () => {
+          const refusal = leadership.storeHeartbeat(stats, incarnation)
+          if (refusal === undefined) leadership.features.heard(stats.storeId, features)
+          respond(refusal === undefined ? ok(this.#storeAnswer(leadership)) : err(refusal))
+        })
       }),
     }
+  }
+
+  readonly #putStore: LeaderHandler<'PutStore'> = (leadership, request, respond, context) => {
+    const { store, force, incarnation, previous } = request
+    const refusal = this.#storeRefusal(leadership, request, context)
+    if (refusal !== undefined) return respond(err(refusal))
+    // With force, an operator takes an offline store back. Without it, the store registers.
+    const command: PdCommand = store.state === 'up' && force
+      ? { kind: 'setStoreState', storeId: store.storeId, state: 'up' }
+      : incarnation !== 0 && store.state === 'up' ? { kind: 'registerStore', store, incarnation, previous }
+        : { kind: 'putStore', store }
+    const isThere = leadership.features.registers()
+    this.#node.propose(command, result => {
+      isThere()
+      respond(result === undefined ? err(this.#node.notLeader()) : result.ok ? ok(empty) : result)
+    })
   }
 
   #regionHandlers(): RpcHandlers {
     const { config } = this.#node
     return {
-      RegionHeartbeat: this.#asLeader<'RegionHeartbeat'>((leadership, asked, respond) => {
+      RegionHeartbeat: this.#asVerifiedLeader<'RegionHeartbeat'>((leadership, asked, respond) => {
         const answer = leadership.regionHeartbeat(asked)
         const isInherited = asked.led !== undefined && leadership.routes.onDigest(asked.led, answer.knowsAll)
         respond(ok({ operators: answer.operators, knowsAll: answer.knowsAll || isInherited }))
       }),
-      AskSplit: this.#asLeader<'AskSplit'>((leadership, { region, count }, respond) => {
+      AskSplit: this.#asVerifiedLeader<'AskSplit'>((leadership, { region, count }, respond) => {
         const refusal = outside(count, 'splitCountMax', config.splitCountMax)
           ?? (region.peers.length === 0 ? invalid('a region without peers cannot be split') : undefined)
         if (refusal !== undefined) respond(err(refusal))
@@ -227,7 +266,7 @@ export class PdServer {
         }
         respond(ok({ routes, heardStoreIds, heardMsAgo }))
       }),
-      AddOperator: this.#asLeader<'AddOperator'>((leadership, { operator }, respond) => {
+      AddOperator: this.#asVerifiedLeader<'AddOperator'>((leadership, { operator }, respond) => {
         const refusal = operator.kind === 'splitRegion' && outside(Math.max(1, operator.keys.length), 'splitCountMax', config.splitCountMax)
         if (operator.kind === 'other') respond(err(unknownOperator))
         else if (refusal) respond(err(refusal))
@@ -237,11 +276,11 @@ export class PdServer {
     }
   }
 
+  /** RaiseSafePoint has to reach the stores, so server/gc-requests.ts serves it. */
   #gcHandlers(): RpcHandlers {
     return {
-      GetGcStatus: this.#asLeader<'GetGcStatus'>(({ gc }, _request, respond) => { respond(ok(gc.status())) }),
+      GetGcStatus: this.#asLeader<'GetGcStatus'>(({ gc }, { isPoll }, respond) => { respond(ok(gc.status(isPoll))) }),
       SetGcBarrier: this.#asLeader<'SetGcBarrier'>(({ gc }, request, respond) => { gc.setBarrier(request, respond) }),
-      RaiseSafePoint: this.#asLeader<'RaiseSafePoint'>(({ gc }, { safePoint }, respond) => { gc.raise(safePoint, true, respond) }),
     }
   }
 
@@ -256,10 +295,13 @@ export class PdServer {
 
   get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
 
-  #storeAnswer({ liveness, dispatch }: Leadership): Responses['StoreHeartbeat'] {
+  #storeAnswer({ liveness, dispatch, gc }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
-    const { features, tsoBoundMs, gc: { safePoint } } = this.#node.state
-    return { stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, safePoint, pollMs: dispatch.pollMs }
+    const { features, tsoBoundMs, position } = this.#node.state
+    return {
+      stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, position, safePoint: gc.enforced(),
+      pollMs: dispatch.pollMs,
+    }
   }
 
   /** What the state machine cannot know: who asks, what it understands, and which replicas a burial would cost. */

@@ -1,5 +1,6 @@
 import type { Env, Timer } from '../common/env.js'
 import { physicalOf } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
 import { keyText } from '../client/errors.js'
 import { userKey } from '../client/txn/errors.js'
 import type { LockCleaner } from '../client/txn/lock-cleaner.js'
@@ -59,25 +60,36 @@ export class GcWorker {
     if (node.leadership === undefined) this.#rest()
     if (target === undefined) return
     this.#cleaner ??= openCleaner()
-    let obstacle = ''
-    try {
-      const lock = await this.#cleaner.clear(target, clearMsMax)
-      if (lock !== undefined) {
-        const seconds = Math.round((physicalOf(target) - physicalOf(lock.lockVersion)) / 1_000)
-        const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))
-        obstacle = `transaction ${lock.lockVersion} lives, which began ${seconds} s before ${target} and has locked ${key} `
-          + `(primary ${primary})`
-      }
-      const safePoint = lock === undefined || lock.lockVersion > target ? target : lock.lockVersion
-      await new Promise<void>(resolve => {
-        const gc = node.leadership?.gc
-        if (gc === undefined) resolve()
-        else gc.raise(safePoint, false, () => { resolve() })
-      })
-    } catch (error) {
-      obstacle = `locks below ${target} cannot be seen to: ${error instanceof Error ? error.message : String(error)}`
-      env.log('warn', 'pd.gc-waits', { reason: obstacle })
+    const { safePoint, obstacle } = await clearLocks(this.#cleaner, target)
+    if (safePoint === undefined) env.log('warn', 'pd.gc-waits', { reason: obstacle })
+    const gc = node.leadership?.gc
+    if (gc === undefined) return
+    if (safePoint !== undefined) await new Promise(resolve => { gc.raise(safePoint, false, resolve) })
+    gc.obstacle = obstacle
+  }
+}
+
+export interface Cleared {
+  /** How far the safe point may move; undefined when the locks could not be checked. */
+  readonly safePoint: Ts | undefined
+  /** Why that is less than the target; empty when it is not. */
+  readonly obstacle: string
+}
+
+/** Resolves the locks of all keyspaces up to `target`. Every move of the safe point comes after this. Never rejects. */
+export async function clearLocks(cleaner: LockCleaner, target: Ts): Promise<Cleared> {
+  try {
+    const lock = await cleaner.clear(target, clearMsMax)
+    if (lock === undefined) return { safePoint: target, obstacle: '' }
+    const seconds = Math.round((physicalOf(target) - physicalOf(lock.lockVersion)) / 1_000)
+    const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))
+    return {
+      safePoint: lock.lockVersion > target ? target : lock.lockVersion,
+      obstacle: `transaction ${lock.lockVersion} lives, which began ${seconds} s before ${target} and has locked ${key} `
+        + `(primary ${primary})`,
     }
-    if (node.leadership !== undefined) node.leadership.gc.obstacle = obstacle
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error)
+    return { safePoint: undefined, obstacle: `locks below ${target} cannot be resolved: ${reason}` }
   }
 }

@@ -1,8 +1,10 @@
+import { createPdClient } from '../client/pd-client.js'
+import { LockCleaner } from '../client/txn/lock-cleaner.js'
 import type { Env } from '../common/env.js'
 import { mergeFigures } from '../common/figures.js'
 import { createPdNode } from '../pd/pd-node.js'
 import type { PdNode } from '../pd/pd-node.js'
-import type { RaftLinks, RpcHandlers } from '../transport/api.js'
+import type { RaftLinks, RpcChannel, RpcHandlers } from '../transport/api.js'
 import { Bearers } from '../transport/bearers.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import type { ServerBudgets } from '../transport/limits.js'
@@ -14,6 +16,7 @@ import { ownFeatures, spoken } from '../wire/features.js'
 import type { Hello } from '../wire/messages.js'
 import { Closers } from './closers.js'
 import { withoutScheme } from './config/fields.js'
+import { GcRequests } from './gc-requests.js'
 import { RequestTimings } from './request-timings.js'
 import { memberRequests, pdRequests, RpcDoor } from './rpc-door.js'
 
@@ -107,7 +110,18 @@ export class PdAssembly {
 
   serve(more: RpcHandlers = {}): void {
     this.node!.start()
-    for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, ...more })
+    const gc = new GcRequests(this.node!, this.openLockCleaner)
+    this.#closers.add(() => { gc.close() })
+    for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, RaiseSafePoint: gc.raise, ...more })
+  }
+
+  /** A client of this cluster that resolves locks. The caller closes it. */
+  readonly openLockCleaner = (): LockCleaner => {
+    const { env } = this.#place
+    const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'client', nodeId: 0 })
+    const open = (address: string): RpcChannel => openChannel({ env, address, hello })
+    const addresses = this.node!.directory.describe(this.memberId).clientUrls
+    return new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses, channelFor: open }) })
   }
 
   metrics(): Record<string, number> { return mergeFigures([this.#links?.metrics(), this.timings.metrics()]) }

@@ -1,21 +1,18 @@
 import type { Socket } from 'node:net'
 import { ignore } from '../common/assert.js'
 import type { Env, LogLevel } from '../common/env.js'
-import { createPdClient } from '../client/pd-client.js'
-import { LockCleaner } from '../client/txn/lock-cleaner.js'
 import type { Playground } from '../dashboard/api.js'
 import { parseInitialCluster } from '../pd/config.js'
 import type { PdMember } from '../pd/config.js'
 import { OutdatedPdError, RemovedMemberError } from '../pd/pd-node.js'
 import type { PdNode } from '../pd/pd-node.js'
-import type { RpcChannel, RpcHandler, RpcHandlers } from '../transport/api.js'
+import type { RpcHandler, RpcHandlers } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import { whoAnswers } from '../transport/knock.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import type { RpcServer } from '../transport/rpc-server.js'
 import { socketLibraryStatus } from '../transport/ws-network-library.js'
 import type { SocketLibraryStatus } from '../transport/ws-network-library.js'
-import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { hostOf, portOf } from './advertise.js'
 import { Closers } from './closers.js'
@@ -243,13 +240,7 @@ export class PdProcess implements PdFace {
   }
 
   #collectVersions(node: PdNode): void {
-    const { env, clientAddresses: pdAddresses } = this
-    const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
-    const open = (address: string): RpcChannel => openChannel({ env, address, hello })
-    const worker = new GcWorker({
-      env, node, openCleaner: () =>
-        new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses: pdAddresses, channelFor: open }) }),
-    })
+    const worker = new GcWorker({ env: this.env, node, openCleaner: this.#assembly.openLockCleaner })
     this.#closers.add(() => { worker.close() })
   }
 

@@ -3,11 +3,13 @@ import { emptyBytes } from '../common/bytes.js'
 import { peerId, regionId, storeId } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
+import type { RaftLog } from '../engine/api.js'
 import { apiLabel } from '../gateway/door-label.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import type { Hello, StoreMeta } from '../wire/messages.js'
 import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from './identity.js'
+import { loadPdPosition } from './pd-position.js'
 import { StartupError } from './startup-error.js'
 
 export interface JoinOptions {
@@ -15,6 +17,7 @@ export interface JoinOptions {
   readonly pd: PdClient
   readonly pdAddresses: readonly string[]
   readonly keeper: IdentityKeeper
+  readonly raftLog: RaftLog
   readonly metaOf: (storeId: StoreId) => StoreMeta
   /** Ends the wait for PD. */
   readonly signal: AbortSignal
@@ -130,9 +133,9 @@ class Join {
 
   /** Where it lives, which may have changed, and which of its lives this is. Nothing is served before. */
   async #register(identity: StoreIdentity): Promise<number> {
-    const { env, pd, metaOf, keeper } = this.#options
+    const { env, pd, metaOf, keeper, raftLog } = this.#options
     checkApi(metaOf(identity.storeId), await this.#ask(() => pd.getStores()))
-    const bearer = await keeper.beginLife(env.random)
+    const bearer = { ...await keeper.beginLife(env.random), position: loadPdPosition(raftLog) }
     await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, bearer))
     await keeper.lifeIsKnown(bearer.incarnation)
     return bearer.incarnation

@@ -4,10 +4,12 @@ import type { Env } from '../common/env.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { LedSummary } from '../common/led-regions.js'
 import type { Region } from '../common/region.js'
+import type { RaftLog } from '../engine/api.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import type { BeatsDone, StorePd } from '../store/api.js'
 import type { RegionBeat, RegionRoute, SplitIds, StoreMeta, StoreStats } from '../wire/messages.js'
+import { loadPdPosition, savePdPosition } from './pd-position.js'
 
 /**
  * A cluster that starts comes together store by store: for so long after its own start a store asks often who else is there,
@@ -45,6 +47,8 @@ export interface StorePdOptions {
   readonly storeId: StoreId
   /** As it registered with; 0: not told. */
   readonly incarnation?: number
+  /** Where the store keeps its position in PD's history. Absent: it reports none. */
+  readonly raftLog?: RaftLog
 }
 
 /**
@@ -151,6 +155,11 @@ export class StorePdAdapter implements StorePd {
     })
   }
 
+  /** A PD that has just started serves only after store heartbeats have confirmed its state, so one is sent at once. */
+  onLeaderFound(): void {
+    if (this.#lastStats !== undefined) this.storeHeartbeat(this.#lastStats)
+  }
+
   storeHeartbeat(stats: StoreStats): void {
     this.#stats = this.#lastStats = stats
     if (this.#bornAtMs === undefined) {
@@ -161,9 +170,12 @@ export class StorePdAdapter implements StorePd {
     this.#isReporting = true
     this.#stats = undefined
     const told = { ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.() }
-    this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(told, this.#options.incarnation ?? 0, this.#tsoBound?.boundMs ?? 0), answer => {
+    const { incarnation = 0, raftLog } = this.#options
+    const position = raftLog && loadPdPosition(raftLog)
+    this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(told, incarnation, this.#tsoBound?.boundMs ?? 0, position), answer => {
       this.#isReporting = false
       if (answer !== undefined) {
+        if (raftLog !== undefined && answer.position !== undefined) savePdPosition(raftLog, answer.position)
         this.#tsoBound = { boundMs: Math.max(answer.tsoBoundMs, this.#tsoBound?.boundMs ?? 0), atMs: this.#options.env.clock.monotonicMs() }
         this.#learn(answer.stores)
         this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)

@@ -7,10 +7,12 @@ import { err, ok } from '../common/result.js'
 import { Cf, LogStateKind } from '../engine/api.js'
 import type { Engine, RaftLog } from '../engine/api.js'
 import type { PdClient } from '../pd/api.js'
+import { SafePoint } from '../store/safe-point.js'
 import { decodeLogRecord, decodeRaftKey, decodeRegion, raftKeysEnd, raftKeysStart, regionKey } from '../store/state-records.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { loadPdPosition } from './pd-position.js'
 
 /** What a store can say of itself, whether it serves or still waits for PD. */
 export interface SurveyedStore {
@@ -47,10 +49,12 @@ export const surveyHandler = (look: () => SurveyedStore | undefined): RpcHandler
       pd.obey(request.generation)
     }
     const { regions, more } = regionsAfter(store.engine, request.afterRegionId)
+    const { idBound = 0, tsoBoundMs = 0 } = loadPdPosition(store.raftLog) ?? {}
     respond(ok({
       clusterId: identity.clusterId, store: store.meta, incarnation: store.incarnation, generation: keeper.pdGeneration, pdAnswers,
-      knownStores: store.knownStores, timestampMs: Math.ceil(store.timestampMs), regions, more, features: store.features,
-      idMax: Math.max(identity.storeId, highestOf(regions), request.afterRegionId === 0 ? highestInLog(store.raftLog) : 0),
+      knownStores: store.knownStores, timestampMs: Math.max(Math.ceil(store.timestampMs), tsoBoundMs), regions, more,
+      features: store.features, safePoint: new SafePoint(store.raftLog).ts,
+      idMax: Math.max(identity.storeId, idBound, highestOf(regions), request.afterRegionId === 0 ? highestInLog(store.raftLog) : 0),
     }))
   }
   answer().catch((error: unknown) => {

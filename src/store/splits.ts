@@ -1,9 +1,11 @@
 import { compareBytes, emptyBytes, toHex } from '../common/bytes.js'
 import type { ServerError } from '../common/errors.js'
+import type { RegionId } from '../common/ids.js'
 import { regionContains, sameEpoch } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import { LogStateKind } from '../engine/api.js'
 import type { RequestContext, SplitIds } from '../wire/messages.js'
 import { encodeSplit } from './entry.js'
 import type { Peer } from './peer.js'
@@ -15,6 +17,10 @@ import type { Turn } from './turn.js'
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
 export const noIds: ServerError = { kind: 'ServerIsBusy', reason: 'PD gives no ids for the new regions', backoffMs: 200 }
+const usedId = {
+  kind: 'InvalidArgument',
+  reason: 'PD handed out a region id that is in use, so its data is an old copy; see `karst ctl recover-pd --help`',
+} as const
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
 /** Cuts regions that this store leads, with ids from PD. */
@@ -41,6 +47,7 @@ export class Splits {
     this.#shared.deps.pd.askSplit(region, keys.length, ids => {
       this.#shared.guarded(() => {
         if (ids?.length !== keys.length) done(err(noIds))
+        else if (ids.some(({ regionId }) => this.#isUsed(regionId))) done(err(usedId))
         else this.#shared.observers.before('split', peer, () => { this.#proposeSplit(peer, region, keys, ids, done) })
       })
     })
@@ -49,6 +56,14 @@ export class Splits {
   /** For this store's own parts: nothing is cut if the region is no longer as they saw it. */
   splitSeen({ peerId }: Peer, { regionId, epoch }: Region, keys: readonly Uint8Array[], done: SplitDone): void {
     this.split({ regionId, epoch, peerId, timeoutMs: 0 }, keys, done)
+  }
+
+  /** A split into an id that exists could never be applied, and would stop every replica of the region. */
+  #isUsed(id: RegionId): boolean {
+    const { peers, log, env } = this.#shared
+    const isUsed = peers.has(id) || log.state(id, LogStateKind.Region) !== undefined
+    if (isUsed) env.log('error', 'region.id-reused', { region: id, reason: usedId.reason })
+    return isUsed
   }
 
   /** Whoever asks, PD or an operator: a boundary is for ever. */

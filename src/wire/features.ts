@@ -27,6 +27,8 @@ export const features = {
   scheduling: 1n << 12n,
   /** PD keeps settings, weights of stores and ends of pauses that were set at run time. */
   tuning: 1n << 16n,
+  /** PD records its leaderships, and stores remember the last one that they saw. This exposes a PD restored from an old copy. */
+  pdEpochs: 1n << 17n,
   /** Regions become part of their neighbours. */
   merge: 1n << 6n,
   /** Members are added to PD and removed from it; before, one could only take the place of another. */

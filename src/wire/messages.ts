@@ -14,12 +14,13 @@ import type { PackedRows } from '../common/rows.js'
 import type { Traffic } from '../common/traffic.js'
 import type { Explainable, RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
+import type { GcBarrier, GcStatus, PdPosition } from './pd-state-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { UpkeepRequests, UpkeepResponses } from './upkeep-messages.js'
 import type { StoreVitals } from './vitals-messages.js'
 
-export type { LockQueue, Member, RequestContext, RequestExtras }
+export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext, RequestExtras }
 
 export interface Empty { readonly kind?: undefined }
 
@@ -192,28 +193,6 @@ export interface ClusterHealth {
   readonly problemCount: number
 }
 
-/** Whoever needs old versions keeps them: what can be read at `ts` and above stays. */
-export interface GcBarrier {
-  readonly owner: string
-  readonly ts: Ts
-  readonly reason: string
-  /** It ends by itself after so long, unless it is set again. */
-  readonly leftMs: number
-}
-
-export interface GcStatus {
-  /** Versions that nobody needs who reads at this timestamp or above may go. Never goes back. */
-  readonly safePoint: Ts
-  /** How long versions can be read at least; 0: PD collects nothing by itself. */
-  readonly lifeTimeMs: number
-  /** Of PD. */
-  readonly now: Ts
-  /** The lowest first. */
-  readonly barriers: readonly GcBarrier[]
-  /** What keeps the safe point from where the life time would have it, in words; '': nothing. */
-  readonly heldBy: string
-}
-
 /** What is not as the placement rules want it. */
 export interface PlacementReport {
   readonly regions: number
@@ -261,6 +240,8 @@ export interface StoreSurvey {
   readonly idMax: number
   /** No timestamp that it knows of is above this, by milliseconds. */
   readonly timestampMs: number
+  /** The GC safe point that it enforces. */
+  readonly safePoint: Ts
   readonly regions: readonly Region[]
   readonly more: boolean
   /** Those that are on in the cluster, as PD told last. */
@@ -300,10 +281,13 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   /** force: a burial that loses replicas is refused without it; with `up`, an operator takes an offline store back. */
   PutStore: {
     readonly store: StoreMeta; readonly force: boolean; readonly incarnation: number; readonly previous: readonly number[]
+    readonly position?: PdPosition | undefined
   }
   GetStores: Empty
-  /** tsoBoundMs: the highest that it was told; a PD that knows less has come back older than it was. */
-  StoreHeartbeat: { readonly stats: StoreStats; readonly incarnation: number; readonly tsoBoundMs: number }
+  /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
+  StoreHeartbeat: {
+    readonly stats: StoreStats; readonly incarnation: number; readonly tsoBoundMs: number; readonly position?: PdPosition | undefined
+  }
   /** led: of a store that has told of all regions it leads, with these beats; without: it has more to tell. */
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
   PollOperators: Empty
@@ -317,7 +301,8 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   AddOperator: { readonly operator: ReceivedOperator }
   GetHealth: Empty
   SyncRegions: SyncPosition
-  GetGcStatus: Empty
+  /** isPoll: the caller checks its own reads against the safe point, so stores enforce a new one later. */
+  GetGcStatus: { readonly isPoll?: boolean }
   /** ttlMs 0: the owner's barrier goes. */
   SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
   RaiseSafePoint: { readonly safePoint: Ts }
@@ -384,6 +369,7 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
     readonly safePoint: Ts
     /** Regions are being moved: the store shall poll for operators after so long. 0: no need. */
     readonly pollMs: number
+    readonly position?: PdPosition | undefined
   }
   PollOperators: { readonly operators: readonly ReceivedOperator[]; readonly pollMs: number }
   /** knowsAll: regions that have not changed may be silent. A PD that knows no digests never says so. */

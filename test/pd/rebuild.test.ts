@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Region } from '../../src/common/region.js'
+import { tsZero } from '../../src/common/ts-codec.js'
 import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.js'
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
@@ -11,7 +12,7 @@ const nowMs = 1_800_000_000_000
 
 const survey = (id: number, regions: readonly Region[], more: Partial<StoreSurvey> = {}): StoreSurvey => ({
   clusterId: 9n, store: store(id), incarnation: id * 100, generation: 0, pdAnswers: [], knownStores: [], idMax: 50, timestampMs: nowMs,
-  regions, more: false, features: 0n, ...more,
+  regions, more: false, features: 0n, safePoint: tsZero, ...more,
 })
 const rebuild = (...surveys: StoreSurvey[]): Rebuild => rebuildPd(surveys, { wallMs: nowMs, generation: 5 })
 

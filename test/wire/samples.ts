@@ -10,6 +10,8 @@ import { load, scheduleRequests, scheduleResponses } from './schedule-samples.js
 import { txnRequests, txnResponses } from './txn-samples.js'
 import type { RaftEnvelope, ReceivedOperator, RequestContext, Requests, Responses, RpcName, StoreMeta } from '../../src/wire/messages.js'
 
+const position = { generation: 3, epoch: 9, token: 2 ** 52, idBound: 4_000, tsoBoundMs: 1_790_000_000_123 }
+
 export const top = Number.MAX_SAFE_INTEGER
 
 export const context: RequestContext = { regionId: regionId(2), epoch: { confVer: 3, version: top }, peerId: peerId(5), timeoutMs: 4_000,
@@ -138,13 +140,13 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   Bootstrap: [{ store, region }, { store: bareStore, region: wholeRegion }],
   AllocId: [{ count: 1_000 }],
   PutStore: [
-    { store, force: false, incarnation: 77, previous: [1, 2 ** 52] },
-    { store: { ...store, state: 'offline' }, force: true, incarnation: 0, previous: [] },
+    { store, force: false, incarnation: 77, previous: [1, 2 ** 52], position },
+    { store: { ...store, state: 'offline' }, force: true, incarnation: 0, previous: [], position: undefined },
   ],
   GetStores: [{}],
   ...scheduleRequests,
   PollOperators: [{}],
-  StoreHeartbeat: [{ stats, incarnation: 77, tsoBoundMs: 1_790_000_000_123 }],
+  StoreHeartbeat: [{ stats, incarnation: 77, tsoBoundMs: 1_790_000_000_123, position }],
   RegionHeartbeat: [{ beats: [
     { region, leader: peer, term: 9, downPeers: [{ peer: learner, downSeconds: 61 }], pendingPeers: [learner, peer],
       approximateBytes: 1, approximateKeys: 2, pendingProgress: 2 ** 40, unknownOperator: true, requestsPerSecond: 3_000 },
@@ -174,7 +176,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   ForwardHttp: [{ method: 'POST', path: '/a', search: '?b=%FF', body: '{}', trust: 'loopback', cursor: 'c' }],
   GreetMember: [{ peerUrls: ['http://a:1'], searchingStoreIds: [storeId(7)] }],
   ReplaceMember: [{ name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] }, { name: 'x', peerUrls: [] }],
-  GetGcStatus: [{}],
+  GetGcStatus: [{ isPoll: true }, { isPoll: false }],
   SetGcBarrier: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', ttlMs: 60_000 }, { owner: 'x', ts: ts(0n), reason: '', ttlMs: 0 }],
   RaiseSafePoint: [{ safePoint: ts(2n ** 60n) }],
   GetPlacement: [{}],
@@ -188,7 +190,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
 
 const gcStatus = {
   safePoint: ts(2n ** 60n), lifeTimeMs: 600_000, now: ts(2n ** 60n + 9n), heldBy: 'backup-7: a backup',
-  barriers: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', leftMs: 1_000 }],
+  barriers: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', leftMs: 1_000, unmovedMs: 5 }],
 }
 const route = { region, leader: peer }
 const routes = [route, { region: wholeRegion, leader: undefined }]
@@ -224,7 +226,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   GetStores: [{ stores: [store, bareStore] }],
   StoreHeartbeat: [{
     stores: [], fullStoreIds: [storeId(2)], lowStoreIds: [storeId(2), storeId(3)], features: 2n ** 63n + 1n, tsoBoundMs: 1_790_000_000_123,
-    safePoint: ts(2n ** 60n), pollMs: 100,
+    safePoint: ts(2n ** 60n), pollMs: 100, position,
   }],
   PollOperators: [{ operators, pollMs: 100 }],
   ...scheduleResponses,
@@ -279,9 +281,9 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SetStoreLabels: [{}],
   SurveyStore: [
     { clusterId: 2n ** 63n, store, incarnation: 2 ** 52, generation: 7, pdAnswers: ['a:1'], knownStores: [store, bareStore], idMax: top,
-      timestampMs: 1_790_000_000_123, regions: [region, wholeRegion], more: true, features: 2n ** 63n },
+      timestampMs: 1_790_000_000_123, regions: [region, wholeRegion], more: true, features: 2n ** 63n, safePoint: ts(2n ** 60n) },
     { clusterId: 1n, store: bareStore, incarnation: 0, generation: 0, pdAnswers: [], knownStores: [], idMax: 0, timestampMs: 0, regions: [],
-      more: false, features: 0n },
+      more: false, features: 0n, safePoint: ts(0n) },
   ],
   Ping: [{ sentAtMs: 0 }],
   ...txnResponses,

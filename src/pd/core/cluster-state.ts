@@ -2,14 +2,15 @@ import { unreachable } from '../../common/assert.js'
 import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
 import { noStoreText } from '../../common/error-text.js'
 import type { RequestError } from '../../common/errors.js'
-import { storeId } from '../../common/ids.js'
-import type { StoreId } from '../../common/ids.js'
+import { physicalOf, storeId } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
 import { readRegion, writeRegion } from '../../common/region-codec.js'
 import type { Region } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import type { StoreMeta } from '../../wire/messages.js'
+import type { PdPosition, StoreMeta } from '../../wire/messages.js'
 import type { PdCommand } from './commands.js'
+import { EpochHistory } from './epoch-history.js'
 import { GcState } from './gc-state.js'
 import { readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
@@ -22,9 +23,11 @@ export type CommandResult = Result<number, RequestError>
 
 /**
  * 2: members that were replaced, lives of stores; 3: features; 4: PD was made anew; 5: safe point and barriers; 6: placement rules, and
- * labels that people gave; 7: schedulers; 8: tuning. States without any are written as before, and older versions are read.
+ * labels that people gave; 7: schedulers; 8: tuning; 9: epochs. A state is written in the lowest version that holds it.
  */
-const stateVersions = { first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8 } as const
+const stateVersions = {
+  first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9,
+} as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
 
@@ -44,6 +47,7 @@ export interface RebuiltParts {
   readonly generation: number
   readonly idBound: number
   readonly tsoBoundMs: number
+  readonly safePoint: Ts
   readonly bootstrap: { readonly storeId: StoreId; readonly region: Region } | undefined
   readonly stores: readonly StoreMeta[]
   readonly incarnations: ReadonlyMap<StoreId, number>
@@ -82,6 +86,7 @@ export class ClusterState {
   /** Stores up to here that were not known then were empty, or buried. */
   #rebuiltIdBound = 0
   readonly gc = new GcState()
+  readonly epochs = new EpochHistory()
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
@@ -96,6 +101,7 @@ export class ClusterState {
     state.#generation = parts.generation
     state.#idBound = state.#rebuiltIdBound = parts.idBound
     state.#tsoBoundMs = parts.tsoBoundMs
+    if (parts.safePoint > 0n) state.gc.raise(parts.safePoint, physicalOf(parts.safePoint) + 1, 0)
     state.#bootstrap = parts.bootstrap
     state.#features = parts.features
     for (const store of parts.stores) state.#stores.set(store.storeId, store)
@@ -131,6 +137,18 @@ export class ClusterState {
   get changes(): number { return this.#changes }
   get retiredMembers(): ReadonlySet<number> { return this.#retired }
 
+  /** What stores remember of this state; undefined before the first epoch. */
+  get position(): PdPosition | undefined {
+    const { count: epoch, token } = this.epochs
+    return epoch === 0 ? undefined : { generation: this.#generation, epoch, token, idBound: this.#idBound, tsoBoundMs: this.#tsoBoundMs }
+  }
+
+  /** @returns what a store has seen at `seen` that this state lacks. A rebuilt PD starts above all of earlier generations. */
+  missing(seen: PdPosition): string | undefined {
+    if (seen.generation === this.#generation) return this.epochs.missing(seen, this)
+    return seen.generation < this.#generation ? undefined : 'a PD that was rebuilt after this data was written'
+  }
+
   apply(command: PdCommand): CommandResult {
     if (!['tsoWindow', 'gcSafePoint', 'gcBarrier'].includes(command.kind)) this.#changes++
     switch (command.kind) {
@@ -147,6 +165,9 @@ export class ClusterState {
       case 'putStore': return this.#applyPutStore(command.store)
       case 'registerStore': return this.#applyRegister(command.store, command.incarnation, command.previous)
       case 'setStoreState': return this.#applyStoreState(command.storeId, command.state)
+      case 'recordEpoch':
+        this.epochs.record(command.token, command.isVerified, this)
+        return ok(0)
       case 'tsoRelease':
         this.#tsoReleasedMs = command.fromMs
         return ok(0)
@@ -297,7 +318,8 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
+    const version = this.epochs.count > 0 ? stateVersions.epochs
+      : !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
       : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
       : this.#features !== 0n ? stateVersions.features
@@ -334,6 +356,7 @@ export class ClusterState {
     }
     if (version >= stateVersions.scheduling) this.scheduling.write(writer)
     if (version >= stateVersions.tuning) this.scheduling.tuning.write(writer)
+    if (version >= stateVersions.epochs) this.epochs.write(writer)
     return writer.finish()
   }
 
@@ -341,7 +364,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.tuning)
+    const version = reader.version(stateVersions.epochs)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -377,6 +400,7 @@ export class ClusterState {
     }
     if (version >= stateVersions.scheduling) state.scheduling.read(reader)
     if (version >= stateVersions.tuning) state.scheduling.tuning.read(reader)
+    if (version >= stateVersions.epochs) state.epochs.read(reader)
     reader.end()
     return state
   }

@@ -57,12 +57,14 @@ export type PdCommand =
   | { readonly kind: 'tsoRelease'; readonly fromMs: number }
   /** Which schedulers run, and how fast (core/schedule/scheduling-state.ts). Of feature `scheduling`. */
   | { readonly kind: 'changeScheduling'; readonly change: SchedulingChange }
+  /** A leadership begins, or the stores have confirmed its state (core/epoch-history.ts). Of feature `pdEpochs`. */
+  | { readonly kind: 'recordEpoch'; readonly token: number; readonly isVerified: boolean }
 
 const commandVersion = 1
 const kinds: readonly PdCommand['kind'][] =
   ['initCluster', 'bootstrap', 'allocIds', 'putStore', 'setStoreState', 'tsoWindow', 'putMember', 'replaceMember',
     'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
-    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling']
+    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch']
 
 export const tooOld = 'the others of this cluster run a newer version of karst; start this member with that one'
 
@@ -91,6 +93,7 @@ export function encodeProposal(id: ProposalId, command: PdCommand): Uint8Array {
       break
     case 'setStoreState': writer.uint(command.storeId).u8(storeStateCode(command.state)); break
     case 'tsoWindow': writer.uint(command.boundMs); break
+    case 'recordEpoch': writer.uint(command.token).u8(Number(command.isVerified)); break
     case 'tsoRelease': writer.uint(command.fromMs); break
     case 'removeMember': writer.uint(command.memberId); break
     case 'addMember':
@@ -146,6 +149,7 @@ function readCommand(reader: ByteReader, kind: PdCommand['kind']): PdCommand {
     }
     case 'setStoreState': return { kind, storeId: storeId(reader.uint()), state: readStoreState(reader) }
     case 'tsoWindow': return { kind, boundMs: reader.uint() }
+    case 'recordEpoch': return { kind, token: reader.uint(), isVerified: reader.u8() === 1 }
     case 'tsoRelease': return { kind, fromMs: reader.uint() }
     case 'removeMember': return { kind, memberId: reader.uint() }
     case 'addMember':

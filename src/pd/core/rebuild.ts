@@ -3,6 +3,7 @@ import { storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { epochIsStale, sameEpoch, sameRange } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
+import { laterTs, tsZero } from '../../common/ts-codec.js'
 import type { StoreMeta, StoreSurvey } from '../../wire/messages.js'
 import type { RebuiltParts } from './cluster-state.js'
 import { idsPerCommandMax } from './cluster-state.js'
@@ -46,6 +47,7 @@ export function rebuildPd(surveys: readonly StoreSurvey[], clock: { readonly wal
     parts: {
       clusterId: surveys[0]!.clusterId, generation: clock.generation, idBound: idMax + idMargin,
       tsoBoundMs: Math.ceil(Math.max(clock.wallMs, ...surveys.map(survey => survey.timestampMs))) + tsoMarginMs,
+      safePoint: surveys.reduce((highest, survey) => laterTs(highest, survey.safePoint), tsZero),
       bootstrap: region && { storeId: first.store.storeId, region }, stores: storesOf(surveys, newest.values(), doubts),
       features: surveys.reduce((bits, survey) => bits | survey.features, 0n),
       incarnations: new Map(surveys.filter(one => one.incarnation !== 0).map(one => [one.store.storeId, one.incarnation])),

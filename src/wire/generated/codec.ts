@@ -1137,12 +1137,35 @@ export function readAllocIdResponse(r: BodyReader, t: number): Responses['AllocI
   }
 }
 
+export function writePdPosition(w: FrameWriter, v: NonNullable<Requests['PutStore']['position']>): number {
+  const t = w.table(layouts.pdPositionLayout)
+  w.setU64(t + 4, v.generation)
+  w.setU64(t + 12, v.epoch)
+  w.setU64(t + 20, v.token)
+  w.setU64(t + 28, v.idBound)
+  w.setU64(t + 36, v.tsoBoundMs)
+  return t
+}
+
+export function readPdPosition(r: BodyReader, t: number): NonNullable<Requests['PutStore']['position']> {
+  const vt = r.vtable(t)
+  return {
+    generation: r.fieldU64(t, vt, 4) as never,
+    epoch: r.fieldU64(t, vt, 6) as never,
+    token: r.fieldU64(t, vt, 8) as never,
+    idBound: r.fieldU64(t, vt, 10) as never,
+    tsoBoundMs: r.fieldU64(t, vt, 12) as never,
+  }
+}
+
 export function writePutStoreRequest(w: FrameWriter, v: Requests['PutStore']): number {
   const t = w.table(layouts.putStoreRequestLayout)
   w.link(t + 12, writeStoreMeta(w, v.store))
-  w.setU8(t + 20, v.force ? 1 : 0)
+  w.setU8(t + 24, v.force ? 1 : 0)
   w.setU64(t + 4, v.incarnation)
   w.u64s(t + 16, v.previous)
+  if (v.position === undefined) w.absent(t, 12)
+  else w.link(t + 20, writePdPosition(w, v.position))
   return t
 }
 
@@ -1153,6 +1176,7 @@ export function readPutStoreRequest(r: BodyReader, t: number): Requests['PutStor
     force: r.fieldU8(t, vt, 6) !== 0,
     incarnation: r.fieldU64(t, vt, 8) as never,
     previous: r.u64s(t, vt, 10) as never,
+    position: r.tableOrNone(t, vt, 12, readPdPosition),
   }
 }
 
@@ -1186,6 +1210,8 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU64(t + 12, v.tsoBoundMs)
   w.setBig(t + 20, v.safePoint)
   w.setU32(t + 44, v.pollMs)
+  if (v.position === undefined) w.absent(t, 20)
+  else w.link(t + 48, writePdPosition(w, v.position))
   return t
 }
 
@@ -1199,6 +1225,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     tsoBoundMs: r.fieldU64(t, vt, 14) as never,
     safePoint: r.fieldBig(t, vt, 16) as never,
     pollMs: r.fieldU32(t, vt, 18),
+    position: r.tableOrNone(t, vt, 20, readPdPosition),
   }
 }
 
@@ -1226,6 +1253,8 @@ export function writeStoreHeartbeatRequest(w: FrameWriter, v: Requests['StoreHea
   w.link(t + 20, writeStoreStats(w, v.stats))
   w.setU64(t + 4, v.incarnation)
   w.setU64(t + 12, v.tsoBoundMs)
+  if (v.position === undefined) w.absent(t, 10)
+  else w.link(t + 24, writePdPosition(w, v.position))
   return t
 }
 
@@ -1235,6 +1264,7 @@ export function readStoreHeartbeatRequest(r: BodyReader, t: number): Requests['S
     stats: readStoreStats(r, r.target(t, vt, 4)),
     incarnation: r.fieldU64(t, vt, 6) as never,
     tsoBoundMs: r.fieldU64(t, vt, 8) as never,
+    position: r.tableOrNone(t, vt, 10, readPdPosition),
   }
 }
 
@@ -1625,10 +1655,12 @@ export function readReplaceMemberResponse(r: BodyReader, t: number): Responses['
 
 export function writeGcBarrier(w: FrameWriter, v: GcBarrier): number {
   const t = w.table(layouts.gcBarrierLayout)
-  w.string(t + 20, v.owner)
+  w.string(t + 28, v.owner)
   w.setBig(t + 4, v.ts)
-  w.string(t + 24, v.reason)
+  w.string(t + 32, v.reason)
   w.setU64(t + 12, v.leftMs)
+  if (v.unmovedMs === undefined) w.absent(t, 12)
+  else w.setU64(t + 20, v.unmovedMs)
   return t
 }
 
@@ -1639,6 +1671,20 @@ export function readGcBarrier(r: BodyReader, t: number): GcBarrier {
     ts: r.fieldBig(t, vt, 6) as never,
     reason: r.string(t, vt, 8),
     leftMs: r.fieldU64(t, vt, 10) as never,
+    unmovedMs: r.fieldU64OrNone(t, vt, 12) as never,
+  }
+}
+
+export function writeGetGcStatusRequest(w: FrameWriter, v: Requests['GetGcStatus']): number {
+  const t = w.table(layouts.getGcStatusRequestLayout)
+  w.setU8(t + 4, v.isPoll ? 1 : 0)
+  return t
+}
+
+export function readGetGcStatusRequest(r: BodyReader, t: number): Requests['GetGcStatus'] {
+  const vt = r.vtable(t)
+  return {
+    isPoll: r.fieldU8(t, vt, 4) !== 0,
   }
 }
 
@@ -2372,19 +2418,20 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   const t = w.table(layouts.surveyStoreResponseLayout)
   w.absent(t, 4)
   w.setBig(t + 4, v.clusterId)
-  w.link(t + 56, writeStoreMeta(w, v.store))
+  w.link(t + 64, writeStoreMeta(w, v.store))
   w.setU64(t + 12, v.incarnation)
   w.setU64(t + 20, v.generation)
-  w.strings(t + 60, v.pdAnswers)
+  w.strings(t + 68, v.pdAnswers)
   {
-    const list = w.offsetVector(t + 64, v.knownStores.length)
+    const list = w.offsetVector(t + 72, v.knownStores.length)
     for (let i = 0; i < v.knownStores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.knownStores[i]!))
   }
   w.setU64(t + 28, v.idMax)
   w.setU64(t + 36, v.timestampMs)
-  blocks.writeRegions(w, t + 68, v.regions)
-  w.setU8(t + 72, v.more ? 1 : 0)
+  blocks.writeRegions(w, t + 76, v.regions)
+  w.setU8(t + 80, v.more ? 1 : 0)
   w.setBig(t + 44, v.features)
+  w.setBig(t + 52, v.safePoint)
   return t
 }
 
@@ -2402,6 +2449,7 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     regions: blocks.readRegions(r, r.target(t, vt, 22))!,
     more: r.fieldU8(t, vt, 24) !== 0,
     features: r.fieldBig(t, vt, 26) as never,
+    safePoint: r.fieldBig(t, vt, 28) as never,
   }
 }
 
@@ -4192,8 +4240,8 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
   },
   GetGcStatus: {
     name: 'GetGcStatus', kind: 88,
-    requestLayout: layouts.emptyLayout, responseLayout: layouts.gcStatusResponseLayout,
-    writeRequest: writeEmpty, readRequest: readEmpty,
+    requestLayout: layouts.getGcStatusRequestLayout, responseLayout: layouts.gcStatusResponseLayout,
+    writeRequest: writeGetGcStatusRequest, readRequest: readGetGcStatusRequest,
     writeResponse: writeGcStatusResponse, readResponse: readGcStatusResponse,
   },
   SetGcBarrier: {

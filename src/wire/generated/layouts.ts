@@ -732,13 +732,25 @@ export const allocIdResponseLayout: Layout = {
   ],
 }
 
+export const pdPositionLayout: Layout = {
+  name: 'PdPosition', isResponse: false, tableBytes: 44, vtable: [14, 44, 4, 12, 20, 28, 36],
+  fields: [
+    { path: 'generation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'epoch', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'token', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'idBound', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tsoBoundMs', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const putStoreRequestLayout: Layout = {
-  name: 'PutStoreRequest', isResponse: false, tableBytes: 24, vtable: [12, 24, 12, 20, 4, 16],
+  name: 'PutStoreRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 24, 4, 16, 20],
   fields: [
     { path: 'store', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => storeMetaLayout },
     { path: 'force', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'incarnation', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'previous', slot: 10, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'position', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
   ],
 }
 
@@ -751,7 +763,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 48, vtable: [20, 48, 28, 32, 36, 40, 4, 12, 20, 44],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 52, vtable: [22, 52, 28, 32, 36, 40, 4, 12, 20, 44, 48],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -761,6 +773,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'tsoBoundMs', slot: 14, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'safePoint', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'pollMs', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'position', slot: 20, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
   ],
 }
 
@@ -774,11 +787,12 @@ export const pollOperatorsResponseLayout: Layout = {
 }
 
 export const storeHeartbeatRequestLayout: Layout = {
-  name: 'StoreHeartbeatRequest', isResponse: false, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
+  name: 'StoreHeartbeatRequest', isResponse: false, tableBytes: 28, vtable: [12, 28, 20, 4, 12, 24],
   fields: [
     { path: 'stats', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => storeStatsLayout },
     { path: 'incarnation', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoBoundMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'position', slot: 10, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
   ],
 }
 
@@ -980,12 +994,20 @@ export const replaceMemberResponseLayout: Layout = {
 }
 
 export const gcBarrierLayout: Layout = {
-  name: 'GcBarrier', isResponse: false, tableBytes: 28, vtable: [12, 28, 20, 4, 24, 12],
+  name: 'GcBarrier', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 4, 32, 12, 20],
   fields: [
     { path: 'owner', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'ts', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'reason', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'leftMs', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'unmovedMs', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getGcStatusRequestLayout: Layout = {
+  name: 'GetGcStatusRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'isPoll', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1358,7 +1380,7 @@ export const surveyStoreRequestLayout: Layout = {
 }
 
 export const surveyStoreResponseLayout: Layout = {
-  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 76, vtable: [28, 76, 52, 4, 56, 12, 20, 60, 64, 28, 36, 68, 72, 44],
+  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 84, vtable: [30, 84, 60, 4, 64, 12, 20, 68, 72, 28, 36, 76, 80, 44, 52],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1372,6 +1394,7 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'regions', slot: 22, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'more', slot: 24, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'features', slot: 26, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'safePoint', slot: 28, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

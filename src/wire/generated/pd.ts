@@ -1799,6 +1799,97 @@ static deserialize(buffer: Uint8Array):AllocIdResponse {
 }
 }
 
+export class PdPosition {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):PdPosition {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsPdPosition(bb:flatbuffers.ByteBuffer, obj?:PdPosition):PdPosition {
+  return (obj || new PdPosition()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsPdPosition(bb:flatbuffers.ByteBuffer, obj?:PdPosition):PdPosition {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new PdPosition()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+generation():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+epoch():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+token():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+idBound():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+tsoBoundMs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startPdPosition(builder:flatbuffers.Builder) {
+  builder.startObject(5);
+}
+
+static addGeneration(builder:flatbuffers.Builder, generation:bigint) {
+  builder.addFieldInt64(0, generation, BigInt('0'));
+}
+
+static addEpoch(builder:flatbuffers.Builder, epoch:bigint) {
+  builder.addFieldInt64(1, epoch, BigInt('0'));
+}
+
+static addToken(builder:flatbuffers.Builder, token:bigint) {
+  builder.addFieldInt64(2, token, BigInt('0'));
+}
+
+static addIdBound(builder:flatbuffers.Builder, idBound:bigint) {
+  builder.addFieldInt64(3, idBound, BigInt('0'));
+}
+
+static addTsoBoundMs(builder:flatbuffers.Builder, tsoBoundMs:bigint) {
+  builder.addFieldInt64(4, tsoBoundMs, BigInt('0'));
+}
+
+static endPdPosition(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createPdPosition(builder:flatbuffers.Builder, generation:bigint, epoch:bigint, token:bigint, idBound:bigint, tsoBoundMs:bigint):flatbuffers.Offset {
+  PdPosition.startPdPosition(builder);
+  PdPosition.addGeneration(builder, generation);
+  PdPosition.addEpoch(builder, epoch);
+  PdPosition.addToken(builder, token);
+  PdPosition.addIdBound(builder, idBound);
+  PdPosition.addTsoBoundMs(builder, tsoBoundMs);
+  return PdPosition.endPdPosition(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):PdPosition {
+  return PdPosition.getRootAsPdPosition(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class PutStoreRequest {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -1842,8 +1933,13 @@ previousLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+position(obj?:PdPosition):PdPosition|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? (obj || new PdPosition()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startPutStoreRequest(builder:flatbuffers.Builder) {
-  builder.startObject(4);
+  builder.startObject(5);
 }
 
 static addStore(builder:flatbuffers.Builder, storeOffset:flatbuffers.Offset) {
@@ -1874,19 +1970,14 @@ static startPreviousVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(8, numElems, 8);
 }
 
+static addPosition(builder:flatbuffers.Builder, positionOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, positionOffset, 0);
+}
+
 static endPutStoreRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // store
   return offset;
-}
-
-static createPutStoreRequest(builder:flatbuffers.Builder, storeOffset:flatbuffers.Offset, force:boolean, incarnation:bigint, previousOffset:flatbuffers.Offset):flatbuffers.Offset {
-  PutStoreRequest.startPutStoreRequest(builder);
-  PutStoreRequest.addStore(builder, storeOffset);
-  PutStoreRequest.addForce(builder, force);
-  PutStoreRequest.addIncarnation(builder, incarnation);
-  PutStoreRequest.addPrevious(builder, previousOffset);
-  return PutStoreRequest.endPutStoreRequest(builder);
 }
 
 serialize():Uint8Array {
@@ -2049,8 +2140,13 @@ pollMs():number {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
 }
 
+position(obj?:PdPosition):PdPosition|null {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? (obj || new PdPosition()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startStoreHeartbeatResponse(builder:flatbuffers.Builder) {
-  builder.startObject(8);
+  builder.startObject(9);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -2121,22 +2217,13 @@ static addPollMs(builder:flatbuffers.Builder, pollMs:number) {
   builder.addFieldInt32(7, pollMs, 0);
 }
 
+static addPosition(builder:flatbuffers.Builder, positionOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(8, positionOffset, 0);
+}
+
 static endStoreHeartbeatResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
-}
-
-static createStoreHeartbeatResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, storesOffset:flatbuffers.Offset, fullStoreIdsOffset:flatbuffers.Offset, lowStoreIdsOffset:flatbuffers.Offset, features:bigint, tsoBoundMs:bigint, safePoint:bigint, pollMs:number):flatbuffers.Offset {
-  StoreHeartbeatResponse.startStoreHeartbeatResponse(builder);
-  StoreHeartbeatResponse.addError(builder, errorOffset);
-  StoreHeartbeatResponse.addStores(builder, storesOffset);
-  StoreHeartbeatResponse.addFullStoreIds(builder, fullStoreIdsOffset);
-  StoreHeartbeatResponse.addLowStoreIds(builder, lowStoreIdsOffset);
-  StoreHeartbeatResponse.addFeatures(builder, features);
-  StoreHeartbeatResponse.addTsoBoundMs(builder, tsoBoundMs);
-  StoreHeartbeatResponse.addSafePoint(builder, safePoint);
-  StoreHeartbeatResponse.addPollMs(builder, pollMs);
-  return StoreHeartbeatResponse.endStoreHeartbeatResponse(builder);
 }
 
 serialize():Uint8Array {
@@ -2269,8 +2356,13 @@ tsoBoundMs():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+position(obj?:PdPosition):PdPosition|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? (obj || new PdPosition()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startStoreHeartbeatRequest(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(4);
 }
 
 static addStats(builder:flatbuffers.Builder, statsOffset:flatbuffers.Offset) {
@@ -2285,18 +2377,14 @@ static addTsoBoundMs(builder:flatbuffers.Builder, tsoBoundMs:bigint) {
   builder.addFieldInt64(2, tsoBoundMs, BigInt('0'));
 }
 
+static addPosition(builder:flatbuffers.Builder, positionOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, positionOffset, 0);
+}
+
 static endStoreHeartbeatRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // stats
   return offset;
-}
-
-static createStoreHeartbeatRequest(builder:flatbuffers.Builder, statsOffset:flatbuffers.Offset, incarnation:bigint, tsoBoundMs:bigint):flatbuffers.Offset {
-  StoreHeartbeatRequest.startStoreHeartbeatRequest(builder);
-  StoreHeartbeatRequest.addStats(builder, statsOffset);
-  StoreHeartbeatRequest.addIncarnation(builder, incarnation);
-  StoreHeartbeatRequest.addTsoBoundMs(builder, tsoBoundMs);
-  return StoreHeartbeatRequest.endStoreHeartbeatRequest(builder);
 }
 
 serialize():Uint8Array {
@@ -4296,8 +4384,13 @@ leftMs():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+unmovedMs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startGcBarrier(builder:flatbuffers.Builder) {
-  builder.startObject(4);
+  builder.startObject(5);
 }
 
 static addOwner(builder:flatbuffers.Builder, ownerOffset:flatbuffers.Offset) {
@@ -4316,6 +4409,10 @@ static addLeftMs(builder:flatbuffers.Builder, leftMs:bigint) {
   builder.addFieldInt64(3, leftMs, BigInt('0'));
 }
 
+static addUnmovedMs(builder:flatbuffers.Builder, unmovedMs:bigint) {
+  builder.addFieldInt64(4, unmovedMs, BigInt(0));
+}
+
 static endGcBarrier(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // owner
@@ -4323,12 +4420,14 @@ static endGcBarrier(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createGcBarrier(builder:flatbuffers.Builder, ownerOffset:flatbuffers.Offset, ts:bigint, reasonOffset:flatbuffers.Offset, leftMs:bigint):flatbuffers.Offset {
+static createGcBarrier(builder:flatbuffers.Builder, ownerOffset:flatbuffers.Offset, ts:bigint, reasonOffset:flatbuffers.Offset, leftMs:bigint, unmovedMs:bigint|null):flatbuffers.Offset {
   GcBarrier.startGcBarrier(builder);
   GcBarrier.addOwner(builder, ownerOffset);
   GcBarrier.addTs(builder, ts);
   GcBarrier.addReason(builder, reasonOffset);
   GcBarrier.addLeftMs(builder, leftMs);
+  if (unmovedMs !== null)
+    GcBarrier.addUnmovedMs(builder, unmovedMs);
   return GcBarrier.endGcBarrier(builder);
 }
 
@@ -4338,6 +4437,57 @@ serialize():Uint8Array {
 
 static deserialize(buffer: Uint8Array):GcBarrier {
   return GcBarrier.getRootAsGcBarrier(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class GetGcStatusRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):GetGcStatusRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsGetGcStatusRequest(bb:flatbuffers.ByteBuffer, obj?:GetGcStatusRequest):GetGcStatusRequest {
+  return (obj || new GetGcStatusRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsGetGcStatusRequest(bb:flatbuffers.ByteBuffer, obj?:GetGcStatusRequest):GetGcStatusRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new GetGcStatusRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+isPoll():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+static startGetGcStatusRequest(builder:flatbuffers.Builder) {
+  builder.startObject(1);
+}
+
+static addIsPoll(builder:flatbuffers.Builder, isPoll:boolean) {
+  builder.addFieldInt8(0, +isPoll, +false);
+}
+
+static endGetGcStatusRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createGetGcStatusRequest(builder:flatbuffers.Builder, isPoll:boolean):flatbuffers.Offset {
+  GetGcStatusRequest.startGetGcStatusRequest(builder);
+  GetGcStatusRequest.addIsPoll(builder, isPoll);
+  return GetGcStatusRequest.endGetGcStatusRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):GetGcStatusRequest {
+  return GetGcStatusRequest.getRootAsGetGcStatusRequest(new flatbuffers.ByteBuffer(buffer))
 }
 }
 

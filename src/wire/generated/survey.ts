@@ -166,8 +166,13 @@ features():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+safePoint():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 28);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
 static startSurveyStoreResponse(builder:flatbuffers.Builder) {
-  builder.startObject(12);
+  builder.startObject(13);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -252,6 +257,10 @@ static addMore(builder:flatbuffers.Builder, more:boolean) {
 
 static addFeatures(builder:flatbuffers.Builder, features:bigint) {
   builder.addFieldInt64(11, features, BigInt('0'));
+}
+
+static addSafePoint(builder:flatbuffers.Builder, safePoint:bigint) {
+  builder.addFieldInt64(12, safePoint, BigInt('0'));
 }
 
 static endSurveyStoreResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
