@@ -17,6 +17,7 @@ const sentences: Readonly<Record<string, string>> = {
   txn_errors_total: 'Answers that told a transaction of a lock, a conflict or a deadlock, by the kind of their first error.',
   txn_lock_waiters: 'Requests that wait for the lock of another transaction.',
   txn_oldest_blocker_seconds: 'Age of the oldest transaction for whose lock another one waits here.',
+  pd_gc_hold_unmoved_seconds: 'The longest time that a GC hold without a time limit has not moved; 0 when there is none.',
   pd_gc_lag_seconds: 'How much longer than gc.life-time old versions are being kept.',
   pd_operator_seconds: 'How long changes of leaders and replicas took that were carried out.',
   pd_scheduler_round_seconds: 'How long one round of all schedulers kept the event loop of PD.',

@@ -73,6 +73,8 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'reg
 
 /** A call to PD gives up after this; heartbeats come again by themselves. */
 const pdDeadlineMs = 3_000
+/** A restarted PD serves only after the stores have reported, so idle stores have to notice the restart soon. */
+const pdReconnectMs = 500
 
 /** One store, put together: its sockets, its place in the cluster, and the regions behind them. Production and simulator use this one. */
 export class StoreAssembly {
@@ -176,12 +178,15 @@ export class StoreAssembly {
   #openPd(hello: () => Hello): PdClient {
     const { env, secret, keeper, pdAddresses } = this.#place
     const pd = this.pd = createPdClient({
-      env, addresses: pdAddresses, deadlineMs: pdDeadlineMs, generation: keeper.pdGeneration,
+      env, addresses: pdAddresses, deadlineMs: pdDeadlineMs, reconnectMs: pdReconnectMs, generation: keeper.pdGeneration,
       onGeneration: generation => { void keeper.obeyPd(generation) },
       remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
       onMembers: addresses => { if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one))) },
       channelFor: address => openChannel({ env, address, hello, secret }),
-      onLeaderFound: () => { this.store?.onPdForgot() },
+      onLeaderFound: () => {
+        this.adapter?.onLeaderFound()
+        this.store?.onPdForgot()
+      },
     })
     this.#closers.add(() => { pd.close() })
     return pd
@@ -190,7 +195,7 @@ export class StoreAssembly {
   #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory): StoreApi {
     const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
     const adapter = this.adapter = new StorePdAdapter({
-      env, pd, storeId, incarnation, onNewStore: () => { this.store?.onPdForgot() },
+      env, pd, storeId, incarnation, raftLog, onNewStore: () => { this.store?.onPdForgot() },
       onStores: stores => {
         this.pdHeardAtMs = env.clock.monotonicMs()
         directory.learn(stores)
