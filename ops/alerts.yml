@@ -102,3 +102,11 @@ groups:
         annotations:
           summary: 'Old versions are kept {{ $value | humanizeDuration }} longer than gc.life-time'
           runbook: 'karst ctl gc names the barrier, transaction or store that holds the safe point. End it before disks fill and scans slow down.'
+
+      - alert: KarstGcHoldStale
+        expr: max(karst_pd_gc_hold_unmoved_seconds) > 86400
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A GC hold without a time limit has not moved for {{ $value | humanizeDuration }}'
+          runbook: 'karst ctl gc lists the holds. If the owner, such as gc_worker, is gone, remove its hold with karst ctl gc drop OWNER.'

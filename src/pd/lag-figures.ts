@@ -3,7 +3,7 @@ import type { Leadership } from './leadership.js'
 /** What PD's leader knows of who and what is late, for /metrics. */
 export function lagFigures({ health, coordinator, gc }: Leadership): Record<string, number> {
   const figures: Record<string, number> = {
-    pd_gc_lag_seconds: gc.lagMs / 1_000,
+    pd_gc_lag_seconds: gc.lagMs / 1_000, pd_gc_hold_unmoved_seconds: gc.unmovedMs / 1_000,
     ...coordinator.roundTimes.figures('pd_scheduler_round_seconds'), ...coordinator.operatorTimes.figures('pd_operator_seconds'),
   }
   for (const store of health.stores()) {

@@ -166,6 +166,22 @@ t.test('a barrier holds the safe point for forty minutes', t => watch(t, { store
   await c.sleep(3 * minute)
 }))
 
+t.test('an unlimited GC hold has not moved for a day', t => watch(t, {}, async (c, expect) => {
+  await c.pd.setGcBarrier({ owner: 'gc_worker', ts: await c.pd.tso(1), ttlMs: Number.MAX_SAFE_INTEGER, reason: 'a service safe point' })
+  await c.sleep(2 * minute)
+  expect()
+  const names = ['pd-1', ...c.stores.keys()]
+  for (const name of names) c.kill(name)
+  for (const name of names) c.machine(name).node.clock.jumpWall(25 * 60 * minute)
+  const node = await c.startMember('pd-1')
+  void new GcWorker({ env: node.env, node, openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }) })
+  for (const name of names.slice(1)) await c.startStore(name)
+  await c.sleep(2 * minute)
+  expect('GcHoldStale')
+  await c.pd.dropGcBarrier('gc_worker')
+  await c.sleep(13 * minute)
+}))
+
 t.test('a replica has lost a row', t => watch(t, {}, async (c, expect) => {
   await c.client().raw.put('k', 'v')
   await c.sleep(1_000)
@@ -191,8 +207,8 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
   t.match(scraper.verdict(), /got:.*KarstPdWithoutLeader/)
 })
 
-t.test('these were all twelve, and each says what to do', async t => {
+t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 12)
+  t.equal(named.length, 13)
   t.same(named.sort(), [...fired].sort())
 })
