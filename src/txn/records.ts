@@ -3,12 +3,13 @@ import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { limits } from '../common/limits.js'
+import { PackedKeys } from '../common/packed-keys.js'
 import type { RequestTrace } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/rows.js'
 import { wholeValue } from '../engine/api.js'
-import type { Cf, EngineReader, Hot, PendingRead, ReadDone, ScanOptions, ScanPage } from '../engine/api.js'
+import type { Cf, EngineReader, Hot, PendingRead, ScanOptions, ScanPage, ValuesPage } from '../engine/api.js'
 import type { PackedRead } from '../mvcc/packed-read.js'
 import type { RecordSource } from '../mvcc/source.js'
 import { readFailure } from '../store/api.js'
@@ -21,9 +22,12 @@ const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', a
 type Answer = Uint8Array | undefined | ScanPage
 const crowded = { kind: 'ServerIsBusy', reason: 'too many reads wait for the disk', backoffMs: 20 } as const satisfies ServerError
 
-/** What was asked for is in no cache. */
+/** Like ReadDone. `crowded`: the read pool was full when the read had to continue. */
+type Fetched<T> = (result: Result<T, StorageError> | typeof crowded, blocksRead?: number) => void
+
+/** The data is in no cache. */
 class Cold extends Error {
-  constructor(readonly question: string, readonly fetch: (done: ReadDone<Answer>) => PendingRead | undefined) { super('cold') }
+  constructor(readonly question: string, readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined) { super('cold') }
 }
 
 /**
@@ -52,14 +56,14 @@ class HotRecords implements RecordSource {
   }
 }
 
-/** A page may end among deleted rows without having found any. */
-function scanOn(reader: EngineReader, options: ScanOptions, done: ReadDone<ScanPage>, blocksBefore = 0): PendingRead | undefined {
+/** A page may end among deleted rows without having found any. Callers take an empty page for the end, so this one continues. */
+function scanOn(reader: EngineReader, options: ScanOptions, done: Fetched<ScanPage>, blocksBefore = 0): PendingRead | undefined {
   return reader.scanLater(options, (result, blocksRead = 0) => {
     const blocks = blocksBefore + blocksRead
     const resume = result.ok && result.value.rows.length === 0 ? result.value.resume : undefined
     if (resume === undefined) return done(result, blocks)
     const rest = scanOn(reader, options.reverse === true ? { ...options, end: resume } : { ...options, start: resume }, done, blocks)
-    if (rest === undefined) done(result, blocks)
+    if (rest === undefined) done(crowded, blocks)
   })
 }
 
@@ -107,6 +111,18 @@ export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (resu
   if (pending === undefined) done(err(crowded))
 }
 
+/** The values of a prefix of the keys, as many as fit into `bytesMax` and at least one, in one read of the engine. */
+export function readValues(
+  view: RegionView, cf: Cf, keys: readonly Uint8Array[], bytesMax: number, done: (result: Result<ValuesPage, ServerError>) => void,
+): void {
+  const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (answer, blocks) => {
+    view.trace?.addBlocks(blocks)
+    const ended = view.ended()
+    done(ended !== undefined ? err(ended) : settle(view, answer.ok ? answer : { thrown: answer.error }))
+  })
+  if (pending === undefined) done(err(crowded))
+}
+
 /** readPacked for rows that a client gets. */
 export function serveRows<T extends { readonly rows: PackedRows }>(
   view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void,
@@ -150,6 +166,7 @@ function readOn<T>(
   if (!(found instanceof Cold)) return done(found)
   const pending = found.fetch((answer, blocks) => {
     trace?.addBlocks(blocks)
+    if ('reason' in answer) return done(answer)
     if (!answer.ok) return done({ thrown: answer.error })
     fetched.set(found.question, answer.value)
     readOn(pin, trace, fetched, read, done)

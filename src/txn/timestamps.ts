@@ -2,15 +2,19 @@ import type { Env } from '../common/env.js'
 import { ts } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
-import { tsMax } from '../common/ts-codec.js'
+import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { RegionObserver } from '../store/api.js'
 
 /** A fresh timestamp of PD; undefined: PD is not there. */
 export type AskTimestamp = (done: (ts: Ts | undefined) => void) => void
 
-/** What a client may be ahead of what we know of PD's time: its timestamps may stem from a leader of PD whose clock runs before others'. */
-const aheadMsMax = 60_000
+/** A timestamp drops the fraction of its millisecond, so PD's clock may be this far ahead of the estimate. */
+const roundingMs = 1
+/** The least delayed sample gives the best estimate, until it is this old: clocks drift, and PD's leader changes. */
+const sampleKeptMs = 1_000
+/** A timestamp that is at most this far ahead is also accepted when the estimate reaches it, in case PD does not respond. */
+const driftMsMax = 2_000
 const askAgainMs = 10_000
 const moveAgainMs = 1_000
 const physicalBits = 18n
@@ -21,12 +25,17 @@ interface Leadership {
   isInStep: boolean
 }
 
-/** Is told whether PD answered. */
+/** @param isKnown  false: PD did not respond */
 type Waiter = (isKnown: boolean) => void
 
 /**
- * Whether this store may calculate commit timestamps for a region. A new leader knows nothing of what the leaders before it have read; a
- * timestamp of PD that was asked for after their leases were over is above all of it. So it is with the children of a split, too.
+ * The store's view of PD's time. It decides two things:
+ *
+ * - Whether a request's timestamp can be one that PD has issued. A later one would push max_ts, and with it calculated commit timestamps,
+ *   into the future, where no reader sees them. The limit is PD's last timestamp plus the time since it arrived. A client's timestamp
+ *   has travelled at least as far, so it is normally within the limit; otherwise the store requests a new one and compares again.
+ * - Whether the store may calculate commit timestamps for a region. A new leader does not know what earlier leaders have read; a timestamp
+ *   requested after their leases ended is above all of it. The same holds for the children of a split.
  */
 export class Timestamps implements RegionObserver {
   readonly #env: Env
@@ -38,8 +47,10 @@ export class Timestamps implements RegionObserver {
   #isFetching = false
   #isAsking = false
   #askedAtMs = Number.NEGATIVE_INFINITY
-  /** What PD said last, and when we asked. */
+  /** The sample that PD's time is estimated from, and when it arrived. */
   #known: { readonly ts: Ts; readonly atMs: number } | undefined
+  /** The latest timestamp that has passed. The limit never drops below it: its request is checked again after its reads. */
+  #accepted = tsZero
   #movedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(env: Env, ask: AskTimestamp, concurrency: ConcurrencyManager) {
@@ -69,26 +80,43 @@ export class Timestamps implements RegionObserver {
   }
 
   /**
-   * Calls back at once, unless `latest` is further ahead than PD can be as far as we know. Then PD is asked first: its leader may be
-   * another by now, whose clock runs before the last one's. To be called before each request, with the latest timestamp in it.
+   * Brings the limit of the concurrency manager up to date for `latest`, the latest timestamp of a request. Calls back at once if it is
+   * within the limit; otherwise after PD has responded, because PD's clock may have jumped. The caller still has to compare.
    */
   confirm(latest: Ts, then: Waiter): void {
     this.#keepUp()
-    if (latest === tsMax || !this.#concurrency.isAhead(latest)) then(true)
-    else this.#learnAnew(then)
+    if (latest === tsMax || this.#accepts(latest)) return then(true)
+    let isDone = false
+    const finish = (isKnown: boolean): void => {
+      if (isDone) return
+      isDone = true
+      timer?.cancel()
+      then(this.#accepts(latest) || isKnown)
+    }
+    const aheadMs = this.#known === undefined ? Infinity : -this.ageMs(latest)
+    const timer = aheadMs > driftMsMax ? undefined : this.#env.setTimer(Math.max(0, aheadMs), () => { if (this.#accepts(latest)) finish(true) })
+    this.#learnAnew(finish)
+  }
+
+  #accepts(latest: Ts): boolean {
+    if (latest <= this.#accepted) return true
+    if (this.#known === undefined) return false
+    if (this.#concurrency.isAhead(latest)) this.#move(this.#env.clock.monotonicMs())
+    if (this.#concurrency.isAhead(latest)) return false
+    this.#accepted = latest
+    return true
   }
 
   /** About how long ago PD gave this one out. */
   ageMs(ts: Ts): number {
     if (this.#known === undefined) return 0
-    return Number((this.#known.ts - ts) >> physicalBits) + this.#env.clock.monotonicMs() - this.#known.atMs
+    return Number((this.#known.ts >> physicalBits) - (ts >> physicalBits)) + this.#env.clock.monotonicMs() - this.#known.atMs
   }
 
   /** One of PD that is asked for now. Whatever commits at a calculated timestamp from then on does so above it. */
   fresh(done: (now: Ts | undefined) => void): void {
-    const askedAtMs = this.#env.clock.monotonicMs()
     this.#ask(now => {
-      if (now !== undefined) this.#learn(now, askedAtMs)
+      if (now !== undefined) this.#learn(now)
       done(now)
     })
   }
@@ -104,16 +132,15 @@ export class Timestamps implements RegionObserver {
     this.#isFetching = true
     const due = this.#due
     this.#due = []
-    const askedAtMs = this.#env.clock.monotonicMs()
     this.#ask(now => {
       this.#isFetching = false
-      if (now !== undefined) this.#learn(now, askedAtMs)
+      if (now !== undefined) this.#learn(now)
       for (const then of due) then(now !== undefined)
       this.#fetch()
     })
   }
 
-  /** Moves the bound on above which a timestamp is none of PD's: with time, and with what PD says. */
+  /** Advances the limit with time, and refreshes the sample now and then. */
   #keepUp(): void {
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs - this.#movedAtMs >= moveAgainMs) this.#move(nowMs)
@@ -122,20 +149,24 @@ export class Timestamps implements RegionObserver {
     this.#askedAtMs = nowMs
     this.#ask(now => {
       this.#isAsking = false
-      if (now !== undefined) this.#learn(now, nowMs)
+      if (now !== undefined) this.#learn(now)
     })
   }
 
-  #learn(now: Ts, askedAtMs: number): void {
-    if (this.#known === undefined || now > this.#known.ts) this.#known = { ts: now, atMs: askedAtMs }
-    this.#move(this.#env.clock.monotonicMs())
+  #learn(now: Ts): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    const known = this.#known
+    const isBetter = known === undefined || this.ageMs(now) <= 0 || (now > known.ts && nowMs - known.atMs > sampleKeptMs)
+    if (isBetter) this.#known = { ts: now, atMs: nowMs }
+    this.#accepted = laterTs(this.#accepted, now)
+    this.#move(nowMs)
     this.#concurrency.raiseMaxTs(now)
   }
 
   #move(nowMs: number): void {
     this.#movedAtMs = nowMs
     if (this.#known === undefined) return
-    const aheadMs = Math.ceil(nowMs - this.#known.atMs) + aheadMsMax
-    this.#concurrency.limitMaxTs(ts(this.#known.ts + (BigInt(aheadMs) << physicalBits)))
+    const limitMs = (this.#known.ts >> physicalBits) + BigInt(Math.floor(nowMs - this.#known.atMs) + roundingMs)
+    this.#concurrency.limitMaxTs(laterTs(this.#accepted, ts(((limitMs + 1n) << physicalBits) - 1n)))
   }
 }

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../common/bytes.js'
+import { compareBytes, emptyBytes } from '../common/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import type { KeyError } from '../common/key-error.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../common/key-range.js'
@@ -132,15 +132,19 @@ export class TxnReads {
   scanLock({ context, start, end, maxTs, locksMax }: Requests['KvScanLock'], respond: Respond<'KvScanLock'>): void {
     const refusal = checkBounds(start, end) ?? checkRows(locksMax)
     if (refusal !== undefined) return respond(err(refusal))
-    // Whoever asks will read below: async commits that come now are above, those that are under way are told.
+    // Async commits that start from now on commit above maxTs. One that is in flight is reported as an error.
     const at: ReadAt = { ts: maxTs, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: true, needCommitTs: false }
     const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
-    if (blocked.length > 0) return respond(ok({ errors: blocked, locks: [], resume: undefined }))
+    const [error] = blocked
+    if (error !== undefined && error.kind !== 'Locked') return respond(ok({ errors: blocked, locks: [], resume: undefined }))
     const scan = { start, end, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax }
     this.locks(context, scan, found => {
       if (!found.ok) return respond(found)
       const locks = found.value.locks.map(({ key, lock }) => lockInfo(key, lock))
-      respond(ok({ errors: [], locks, resume: found.value.resume }))
+      // The page comes with the error: an empty one would look like the end of the region.
+      const { resume } = found.value
+      const isInPage = error !== undefined && (resume === undefined || compareBytes(encodeBytes(error.lock.key), resume) < 0)
+      respond(ok({ errors: isInPage ? blocked : [], locks, resume }))
     })
   }
 

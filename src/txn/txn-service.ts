@@ -318,8 +318,8 @@ class TxnService {
 
 type LockFound = Parameters<typeof resolvedLocks>[0][number]
 
-/** What is committed is nobody's to guard. */
-const latestOf = ({ isolation, ts }: ReadAt): Ts => isolation === 'RC' ? tsZero : ts
+/** Read committed and a read of the latest version do not raise max_ts. */
+const latestOf = ({ isolation, ts }: ReadAt): Ts => isolation === 'RC' || ts === tsMax ? tsZero : ts
 
 const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
   laterTs(latestTs(request), readTs?.(request) ?? tsZero)

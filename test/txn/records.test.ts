@@ -5,6 +5,7 @@ import type { ServerError, StorageError } from '../../src/common/errors.js'
 import { logIndex, regionId, term, ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Result } from '../../src/common/result.js'
+import { PackedRows } from '../../src/common/rows.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Engine, RecordReader } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
@@ -18,7 +19,7 @@ import { parseRead } from '../../src/mvcc/read-text.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { RegionView } from '../../src/store/api.js'
 import { Pins } from '../../src/store/pins.js'
-import { readPacked } from '../../src/txn/records.js'
+import { readPacked, readRecords } from '../../src/txn/records.js'
 import { temporaryFolder } from '../engine/helpers.js'
 import { FakeEnv } from '../rawkv/fake-store.js'
 
@@ -93,4 +94,19 @@ t.test('an engine in memory is read by the reference', async t => {
   const engine = new MemEngine({ defer: run => { setImmediate(run) } })
   engine.write(put(record))
   t.match(await ask(viewOf(engine).view, get), ['at once', found])
+})
+
+t.test('a scan that cannot continue because the read pool is full fails, and is not taken for the end of the range', async t => {
+  const { view } = viewOf(new MemEngine({ defer: run => { setImmediate(run) } }))
+  let slots = 1
+  const scanLater: Engine['scanLater'] = (_options, done) => {
+    if (slots-- === 0) return undefined
+    setImmediate(() => { done({ ok: true, value: { rows: [], packed: PackedRows.of([]), more: true, resume: engineKey } }) })
+    return { cancel: () => {} }
+  }
+  const pin = { tryScan: () => 'cold', scanLater, release: () => {} }
+  const cold = { ...view, pin: () => ({ ok: true, value: pin }) } as unknown as RegionView
+  const scan = { cf: Cf.Lock, start: emptyBytes, end: emptyBytes, rowsMax: 1, bytesMax: 1 }
+  const result = await new Promise(resolve => { readRecords(cold, true, source => source.scan(scan), resolve) })
+  t.match(result, { ok: false, error: { kind: 'ServerIsBusy' } })
 })

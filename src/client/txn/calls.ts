@@ -39,6 +39,7 @@ export interface TxnParts {
 
 /** A command waits for raft: a leader that is silent for longer is asked no more. All of them may be repeated. */
 const attemptMs = 3_000
+const recentMs = 1_000
 /** Only these may be the one that decides: of the others nobody needs to know whether they happened. */
 const deciding: ReadonlySet<TxnRpc> = new Set<TxnRpc>(['KvPrewrite', 'KvCommit'])
 const kindOf = (name: TxnRpc): CallKind => deciding.has(name) ? 'idempotentWrite' : 'read'
@@ -60,8 +61,13 @@ export class TxnCalls {
   get nowMs(): number { return this.router.nowMs }
   get aborts(): AbortWatch { return this.#parts.aborts }
 
-  /** About what PD would say now: good enough to tell whether it is worth asking somebody. */
+  /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
   get about(): Ts { return this.#last + (BigInt(Math.floor(this.nowMs - this.#lastAtMs)) << tsLogicalBits) as Ts }
+
+  /** `about`, from a timestamp that is at most a second old. */
+  async recent(deadline: Deadline): Promise<Ts> {
+    return this.#last !== tsZero && this.nowMs - this.#lastAtMs <= recentMs ? this.about : await this.timestamp(deadline)
+  }
 
   deadline(timeoutMs: number, signal?: AbortSignal, latestMs = Infinity, priority?: Priority): Deadline {
     return { atMs: Math.min(this.nowMs + timeoutMs, latestMs), timeoutMs, signal, priority }

@@ -47,12 +47,13 @@ export class LockCleaner {
   }
 
   /**
-   * From now on nobody commits at `maxTs` or below, and no lock is left of a transaction that began there, but of those that live.
-   * @returns the oldest of these @throws KarstError, PdUnavailableError: somebody did not answer
+   * Afterwards no transaction commits at or below `maxTs`, and of those that started there only live ones still have locks.
+   * @returns a lock of the oldest of these @throws KarstError, PdUnavailableError: a store or PD did not respond
    */
   async clear(maxTs: Ts, timeoutMs: number): Promise<LockInfo | undefined> {
     const deadline = this.#calls.deadline(timeoutMs)
     const clean = (await this.#survey(maxTs)).sort((left, right) => compareBytes(right.start, left.start))
+    const backoff = this.#calls.backoff()
     let oldest: LockInfo | undefined
     for (let at: Uint8Array | undefined = emptyBytes; at !== undefined;) {
       const from: Uint8Array = at
@@ -60,10 +61,13 @@ export class LockCleaner {
       if (skipped !== undefined) at = skipped.end.length === 0 ? undefined : skipped.end
       else {
         const { page, next } = await this.#page(from, maxTs, deadline)
-        for (const lock of await this.#settle(page, deadline)) {
+        const inFlight = page.errors.map(inMemory)
+        for (const lock of await this.#resolver.clearAll(page.locks, deadline)) {
           if (oldest === undefined || lock.lockVersion < oldest.lockVersion) oldest = lock
         }
-        at = next
+        // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.
+        if (inFlight.length === 0) at = next
+        else await this.#calls.pause(backoff.nextMs('lock'), deadline, `transaction ${inFlight[0]!.lockVersion} is still being written`)
       }
     }
     return oldest
@@ -99,17 +103,6 @@ export class LockCleaner {
     })
   }
 
-  /** @returns those of transactions that live */
-  async #settle({ locks, errors }: Responses['KvScanLock'], deadline: Deadline): Promise<readonly LockInfo[]> {
-    const found = [...locks, ...errors.map(inMemory)]
-    const living: LockInfo[] = []
-    for (const startTs of new Set(found.map(lock => lock.lockVersion))) {
-      const lock = await this.#resolver.clearDead(found.filter(one => one.lockVersion === startTs), deadline)
-      if (lock !== undefined) living.push(lock)
-    }
-    return living
-  }
-
   close(): void {
     this.#pool.close()
     this.#parts.pd.close()
@@ -129,7 +122,7 @@ export function takeStretchAt(stretches: Stretch[], key: Uint8Array): Stretch | 
   return undefined
 }
 
-/** Of a commit that is under way just now. */
+/** The in-memory lock of a commit in flight. @throws any other error */
 function inMemory(error: KeyError): LockInfo {
   const lock = lockOf(error)
   if (lock === undefined) throw txnErrorOf(error, 0n as Ts)

@@ -1,3 +1,4 @@
+import { textKey } from '../../common/bytes.js'
 import { tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
@@ -8,17 +9,16 @@ import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { lockOf, txnErrorOf, userKey } from './errors.js'
 
-/** What is known of the transaction that a lock belongs to. */
+/** The status of the transaction that a lock belongs to. */
 type Verdict =
-  /** commitTs 0: it is rolled back. */
+  /** commitTs 0: rolled back. */
   | { readonly kind: 'ended'; readonly commitTs: Ts }
-  /** It will commit above the reader. */
-  | { readonly kind: 'pushed' }
-  | { readonly kind: 'alive' }
-  /** A pessimistic lock that protects nobody. `isAll`: nor do the transaction's others. */
+  /** `pushed`: it will commit above the reader. It cannot commit below `minCommitTs`; 0: unknown. */
+  | { readonly kind: 'pushed' | 'alive'; readonly minCommitTs: Ts }
+  /** A pessimistic lock that is no longer needed. `isAll`: nor are the transaction's other pessimistic locks. */
   | { readonly kind: 'stray'; readonly isAll: boolean }
 
-const alive: Verdict = { kind: 'alive' }
+const alive: Verdict = { kind: 'alive', minCommitTs: tsZero }
 
 /** Locks that a read goes past, for as long as its snapshot lives. */
 export interface Passes {
@@ -27,23 +27,26 @@ export interface Passes {
   committed: readonly Ts[]
 }
 
-/** Fates that are remembered; the oldest go first. */
+/** Cached outcomes; the oldest is evicted first. */
 const fatesMax = 2_048
-/** Passes of a snapshot. Older ones are asked for again. */
+/** Transactions that a snapshot remembers, unless one read meets more. Older ones are checked again. */
 const passesMax = 256
 /** A transaction with so many keys has its locks resolved by region, not by key. */
 const largeTxnSize = 16n
 
 const hasExpired = (lock: LockInfo, now: Ts): boolean => (lock.lockVersion >> tsLogicalBits) + lock.lockTtl < now >> tsLogicalBits
 
+/** An outcome holds for one primary only: at any other key, a committed transaction looks rolled back. */
+const txnOf = ({ lockVersion, primaryLock }: LockInfo): string => `${lockVersion} ${textKey(primaryLock)}`
+
 /**
- * What to do about locks of others: ask at the primary key what became of their transaction, and do on the other keys
- * what was decided there. Whoever is silent for longer than its locks live is rolled back.
+ * Resolves the locks of other transactions: checks the status at the primary key, and applies the outcome to the other keys. A
+ * transaction whose primary lock has expired is rolled back.
  */
 export class LockResolver {
   readonly #calls: TxnCalls
   readonly #background: Background
-  readonly #fates = new Map<Ts, Ts>()
+  readonly #fates = new Map<string, Ts>()
 
   constructor(calls: TxnCalls, background: Background) {
     this.#calls = calls
@@ -55,13 +58,14 @@ export class LockResolver {
     const met = locksOf(errors, passes.ts)
     if (this.#isBrief(met, backoff)) return await this.#wait(met[0]!, deadline, backoff)
     let living: LockInfo | undefined
-    for (const locks of byTxn(met)) {
+    const plus = (known: readonly Ts[], ts: Ts): Ts[] => [...known, ts].slice(-Math.max(passesMax, known.length, 2 * met.length))
+    for (const locks of groupsOf(met)) {
       const [lock] = locks as [LockInfo]
       const verdict = await this.#judge(lock, passes.ts, deadline)
       if (verdict.kind === 'alive' || verdict.kind === 'stray') living = lock
       else if (verdict.kind === 'ended' && verdict.commitTs !== tsZero && verdict.commitTs <= passes.ts) {
-        passes.committed = [...passes.committed, lock.lockVersion].slice(-passesMax)
-      } else passes.resolved = [...passes.resolved, lock.lockVersion].slice(-passesMax)
+        passes.committed = plus(passes.committed, lock.lockVersion)
+      } else passes.resolved = plus(passes.resolved, lock.lockVersion)
       if (verdict.kind !== 'ended') continue
       void this.#background.run(() => this.#finish(locks, verdict.commitTs, this.#calls.deadline(deadline.timeoutMs)))
     }
@@ -76,22 +80,43 @@ export class LockResolver {
 
   /** Most locks are of commits under way and gone in a moment: whoever asks about them at once is in their way. */
   #isBrief(locks: readonly LockInfo[], backoff: Backoff): boolean {
-    return backoff.times('lock') === 0 && locks.every(lock => !hasExpired(lock, this.#calls.about) && !this.#fates.has(lock.lockVersion))
+    return backoff.times('lock') === 0 && locks.every(lock => !hasExpired(lock, this.#calls.about) && !this.#fates.has(txnOf(lock)))
   }
 
-  /** @returns a lock whose transaction lives */
+  /** Removes the locks of finished and expired transactions. @returns a lock that remains */
   async clearDead(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo | undefined> {
     let living: LockInfo | undefined
-    for (const own of byTxn(locks)) {
-      const [lock] = own as [LockInfo]
-      // Nothing is decided about it before it expires, and all who wait would ask at the same key.
-      const isHeld = lock.lockType === 'PessimisticLock' && !hasExpired(lock, this.#calls.about)
-      const verdict = isHeld ? alive : await this.#judge(lock, tsZero, deadline)
-      if (verdict.kind === 'ended') await this.#finish(own, verdict.commitTs, deadline)
-      else if (verdict.kind === 'stray') await this.#giveBack(own, verdict.isAll, deadline)
-      else living = lock
+    for (const group of groupsOf(locks)) {
+      const [lock] = group as [LockInfo]
+      // All waiters would check the same primary, and before the lock expires they would hardly ever learn anything.
+      const isHeld = lock.lockType === 'PessimisticLock' && !hasExpired(lock, await this.#calls.recent(deadline))
+      if (isHeld || !await this.#remove(group, deadline)) living = lock
     }
     return living
+  }
+
+  /** For GC: checks every transaction, whether or not its locks have expired. @returns a lock of each that still has any */
+  async clearAll(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo[]> {
+    const remaining: LockInfo[] = []
+    for (const group of groupsOf(locks)) if (!await this.#remove(group, deadline)) remaining.push(group[0]!)
+    return remaining
+  }
+
+  /** @returns whether the locks are gone */
+  async #remove(group: readonly LockInfo[], deadline: Deadline): Promise<boolean> {
+    const verdict = await this.#judge(group[0]!, tsZero, deadline)
+    if (verdict.kind === 'ended') return await this.#finish(group, verdict.commitTs, deadline)
+    if (verdict.kind === 'stray') await this.#giveBack(group, verdict.isAll, deadline)
+    return verdict.kind === 'stray'
+  }
+
+  /**
+   * For watches: the outcome of a prewritten lock's transaction (`commitTs` 0: rolled back), or else the lowest timestamp at which it
+   * can still commit (0: unknown). That one is pushed above `readTs` where the transaction allows it.
+   */
+  async status(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<{ readonly commitTs: Ts } | { readonly minCommitTs: Ts }> {
+    const verdict = await this.#judge(lock, readTs, deadline)
+    return verdict.kind === 'stray' ? { minCommitTs: tsZero } : verdict
   }
 
   /** Decides it, if nobody has. @returns the commit ts, 0: it is rolled back and nothing of it will ever be seen */
@@ -111,10 +136,10 @@ export class LockResolver {
     return this.#calls.pause(backoff.nextMs('lock'), deadline, `transaction ${lock.lockVersion} has ${keyText(userKey(lock.key))} locked`)
   }
 
-  /** @param readTs  0: who asks wants to write */
+  /** @param readTs  0: the caller is a writer */
   async #judge(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<Verdict> {
     const { lockVersion: lockTs, primaryLock: primary } = lock
-    const known = this.#fates.get(lockTs)
+    const known = this.#fates.get(txnOf(lock))
     const resolvingPessimisticLock = lock.lockType === 'PessimisticLock'
     if (known !== undefined) return resolvingPessimisticLock ? { kind: 'stray', isAll: true } : { kind: 'ended', commitTs: known }
     const currentTs = lock.lockTtl === 0n ? tsMax : await this.#calls.timestamp(deadline)
@@ -133,23 +158,25 @@ export class LockResolver {
         // A primary is locked first: when it is not and its time is over, the others of this region are as dead as this one.
         const isOver = status.action !== 'LockNotExistDoNothing' || hasExpired(lock, currentTs)
         if (resolvingPessimisticLock) return { kind: 'stray', isAll: isOver }
-        return this.#learn(lockTs, status.commitTs)
+        return this.#learn(lock, status.commitTs)
       } else if (!status.lock.useAsyncCommit || forceSyncCommit) {
-        return { kind: status.action === 'MinCommitTSPushed' ? 'pushed' : 'alive' }
+        // A pessimistic lock may exist only in its leader's memory, and its minCommitTs may be lost with it.
+        const minCommitTs = status.lock.lockType === 'PessimisticLock' ? tsZero : status.lock.minCommitTs
+        return { kind: status.action === 'MinCommitTSPushed' ? 'pushed' : 'alive', minCommitTs }
       } else if (!hasExpired(status.lock, currentTs)) return alive
       else {
         const commitTs = await this.#endOfAsyncCommit(status.lock, deadline)
         if (commitTs === undefined) forceSyncCommit = true
         else {
           await this.#finish([status.lock, ...status.lock.secondaries.map(key => ({ ...lock, key, txnSize: 1n }))], commitTs, deadline)
-          return this.#learn(lockTs, commitTs)
+          return this.#learn(lock, commitTs)
         }
       }
     }
   }
 
-  #learn(startTs: Ts, commitTs: Ts): Verdict {
-    this.#fates.set(startTs, commitTs)
+  #learn(lock: LockInfo, commitTs: Ts): Verdict {
+    this.#fates.set(txnOf(lock), commitTs)
     if (this.#fates.size > fatesMax) this.#fates.delete(this.#fates.keys().next().value!)
     return { kind: 'ended', commitTs }
   }
@@ -175,12 +202,21 @@ export class LockResolver {
     return ended ?? (isAsync ? commitTs : undefined)
   }
 
-  /** Locks of one transaction. What a store says against it, the next visitor hears again. */
-  #finish(locks: readonly LockInfo[], commitTs: Ts, deadline: Deadline): Promise<void> {
+  /** Commits or rolls back locks of one transaction. @returns false: a store has refused, and some of them may remain */
+  async #finish(locks: readonly LockInfo[], commitTs: Ts, deadline: Deadline): Promise<boolean> {
     const fates = [{ startTs: locks[0]!.lockVersion, commitTs }]
     const isLarge = locks.some(lock => lock.txnSize >= largeTxnSize && !lock.useAsyncCommit)
-    return this.#calls.each('KvResolveLock', locks.map(lock => lock.key), (context, keys) =>
-      ({ context, fates, keys: isLarge ? [] : keys }), deadline)
+    const keys = locks.map(lock => lock.key)
+    let isDone = true
+    await this.#calls.batch({
+      name: 'KvResolveLock', keys, valueBytes: () => 0,
+      request: (context, part) => ({ context, fates, keys: isLarge ? [] : part.map(at => keys[at]!) }),
+      take: (part, { errors }) => {
+        isDone &&= errors.length === 0
+        return part.length
+      },
+    }, deadline)
+    return isDone
   }
 
   #giveBack(locks: readonly LockInfo[], isAll: boolean, deadline: Deadline): Promise<void> {
@@ -199,12 +235,17 @@ function locksOf(errors: readonly KeyError[], startTs: Ts): LockInfo[] {
   })
 }
 
-function byTxn(locks: readonly LockInfo[]): Iterable<readonly LockInfo[]> {
+/**
+ * Locks that one status check decides. Pessimistic locks of a transaction are separate from its prewritten ones: they are released
+ * whatever the outcome is, and they may name an earlier primary.
+ */
+function groupsOf(locks: readonly LockInfo[]): Iterable<readonly LockInfo[]> {
   if (locks.length === 1) return [locks]
-  const groups = new Map<Ts, LockInfo[]>()
+  const groups = new Map<string, LockInfo[]>()
   for (const lock of locks) {
-    const group = groups.get(lock.lockVersion)
-    if (group === undefined) groups.set(lock.lockVersion, [lock])
+    const name = `${lock.lockType === 'PessimisticLock'} ${txnOf(lock)}`
+    const group = groups.get(name)
+    if (group === undefined) groups.set(name, [lock])
     else group.push(lock)
   }
   return groups.values()

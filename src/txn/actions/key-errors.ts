@@ -14,4 +14,4 @@ export const writeConflict = (who: Who, view: KeyView, { write, commitTs }: Vers
 })
 
 export const isAhead = (ts: Ts, key: Uint8Array): KeyError =>
-  abort('InvalidMaxTsUpdate', ts, key, `${ts} is far ahead of the time of PD`)
+  abort('InvalidMaxTsUpdate', ts, key, `${ts} is ahead of PD's time; use a timestamp that PD has issued`)

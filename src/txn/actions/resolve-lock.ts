@@ -4,6 +4,7 @@ import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
 import type { KeyView } from '../../mvcc/key-view.js'
+import { LockType } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
 import { rollbackKey } from './cleanup.js'
 import { commitKey } from './commit.js'
@@ -44,6 +45,11 @@ export const resolveLock: Action<ResolveLockRequest, undefined> = {
 
 function resolveKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Changes): KeyError | undefined {
   if (commitTs === tsZero) return rollbackKey(view, { startTs, currentTs: tsZero, isProtected: false }, changes)
+  // A leftover pessimistic lock has no data. Its minCommitTs may be above the commit, which must not fail the other keys.
+  if (view.lock?.startTs === startTs && view.lock.type === LockType.Pessimistic) {
+    changes.unlock(view, startTs, tsZero)
+    return undefined
+  }
   return commitKey(view, startTs, commitTs, changes)
 }
 
