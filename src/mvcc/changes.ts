@@ -14,9 +14,11 @@ export interface Change {
   readonly commitTs: Ts
   /** Of the transaction: a long value stands under it in CF default. */
   readonly startTs: Ts
-  /** undefined: of a Put, it is long and was not read yet. Deletes have none. */
+  /** undefined: a put whose value has not been read yet. Empty for a delete. */
   readonly value: Uint8Array | undefined
   readonly isDelete: boolean
+  /** The value that has not been read is in the commit record, and has this length. Absent: it is in CF default. */
+  readonly shortValueBytes?: number
 }
 
 /** All changes up to there are known, in the order of timestamps, then of keys. An empty key: all of that timestamp. */
@@ -73,6 +75,16 @@ export interface Part {
   readonly next: Cursor
 }
 
+/** As many of the changes as fit into one response. @param end  the cursor after all of them */
+export function firstPart(changes: readonly Change[], end: Cursor, bytesMax: number): Part {
+  let bytes = 0
+  for (const [at, change] of changes.entries()) {
+    bytes += changeBytes(change)
+    if (bytes >= bytesMax) return { changes: changes.slice(0, at + 1), next: { ts: change.commitTs, key: change.engineKey } }
+  }
+  return { changes, next: end }
+}
+
 /**
  * The latest changes of a region, for those who watch it: committed ones wait until nothing can be committed before them any more. What is
  * older than `floor` is not here. Bounded: the oldest go first.
@@ -124,8 +136,8 @@ export class ChangeLog {
     this.#waitingBytes += changeBytes(own)
   }
 
-  /** Nothing is committed at `ts` or below any more. */
-  resolve(ts: Ts): void {
+  /** No transaction can still commit at or below `ts`. @returns the changes that this makes final, in order */
+  resolve(ts: Ts): readonly Change[] {
     const due: Change[] = []
     for (const [name, change] of this.#waiting) {
       if (change.commitTs > ts) continue
@@ -140,10 +152,11 @@ export class ChangeLog {
     if (ts > this.#mark) this.#mark = ts
     let gone = 0
     while (this.#finalBytes > this.#bytesMax && gone < this.#final.length) this.#finalBytes -= changeBytes(this.#final[gone++]!)
-    if (gone === 0) return
+    if (gone === 0) return due
     const { commitTs, engineKey } = this.#final[gone - 1]!
     if (this.#floor !== undefined && isAfter({ commitTs, engineKey }, this.#floor)) this.#floor = { ts: commitTs, key: engineKey }
     this.#final = this.#final.slice(gone)
+    return due
   }
 
   /** Can who has come so far go on from here? */

@@ -24,6 +24,8 @@ export interface OpenTxn {
   isLarge: boolean
   /** Counts those that were written since. */
   more: number
+  /** It commits above this: its start, or later if a watcher has pushed its primary lock. */
+  commitsAbove: Ts
 }
 
 /**
@@ -42,6 +44,8 @@ export class LockIndex {
   /** Those from before are not all here yet. */
   get isComplete(): boolean { return this.#newer === undefined }
   get oldest(): OpenTxn | undefined { return this.#open[0] }
+  /** Oldest first. */
+  get open(): readonly OpenTxn[] { return this.#open }
   get size(): number { return this.#byKey.size }
   get large(): readonly OpenTxn[] { return this.#open.filter(({ isLarge }) => isLarge) }
 
@@ -127,7 +131,10 @@ export class LockIndex {
     while (at > 0 && this.#open[at - 1]!.startTs > startTs) at--
     const known = this.#open[at - 1]
     if (known?.startTs === startTs) return known
-    const txn = { startTs, sampleKey: copyBytes(engineKey), sampleLock: copyBytes(record), locks: 0, isLarge: false, more: 0 }
+    const txn = {
+      startTs, sampleKey: copyBytes(engineKey), sampleLock: copyBytes(record), locks: 0, isLarge: false, more: 0,
+      commitsAbove: startTs,
+    }
     this.#open.splice(at, 0, txn)
     return txn
   }

@@ -1,19 +1,114 @@
-import { compareBytes } from '../common/bytes.js'
+import { textKey } from '../common/bytes.js'
 import { afterKey } from '../common/key-range.js'
 import type { Ts } from '../common/ids.js'
+import { readU64, tsBytes, writeU64 } from '../common/ts-codec.js'
 import { Cf } from '../engine/api.js'
-import { afterAll, changeBytes, changeOf, compareChanges, isAfter } from './changes.js'
+import { afterAll, changeBytes, changeOf, isAfter } from './changes.js'
 import type { Change, Cursor, Part } from './changes.js'
 import type { RecordSource } from './source.js'
 
-/** Records looked at before others have their turn. */
+/** Records read in one event-loop iteration. */
 const pageRows = 4_096
 const pageBytes = 1 << 20
+/** Memory of a string and its array slot, without the characters. */
+const entryOverheadBytes = 32
+/** After the key: the start timestamp, and the length of the value in the commit record or one of these two. */
+const tailBytes = tsBytes + 2
+const deleted = 0xffff
+const longValue = 0xfffe
 
 /**
- * Finds changes that are too old for anybody's memory among the versions of a range: the first ones behind a cursor, in order, as many as
- * fit. Versions stand by key, so all of the range is looked at; but for the rest of a transaction that is larger than one answer, which is
- * found from its last key on.
+ * A change without its value, one character per byte: commit timestamp, engine key, tail. Entries sort like changes, because no engine
+ * key is a prefix of another, and take far less memory than objects.
+ */
+type Entry = string
+
+function entryOf({ commitTs, engineKey, startTs, value, isDelete }: Change): Entry {
+  const bytes = new Uint8Array(tsBytes + engineKey.length + tailBytes)
+  bytes.set(engineKey, writeU64(bytes, 0, commitTs))
+  const at = writeU64(bytes, tsBytes + engineKey.length, startTs)
+  const size = isDelete ? deleted : value?.length ?? longValue
+  bytes[at] = size >>> 8
+  bytes[at + 1] = size & 0xff
+  return textKey(bytes)
+}
+
+function changeAt(entry: Entry): Change {
+  const bytes = new Uint8Array(entry.length)
+  for (let at = 0; at < entry.length; at++) bytes[at] = entry.charCodeAt(at)
+  const size = (bytes.at(-2)! << 8) | bytes.at(-1)!
+  return {
+    commitTs: readU64(bytes, 0) as Ts, engineKey: bytes.subarray(tsBytes, -tailBytes),
+    startTs: readU64(bytes, bytes.length - tailBytes) as Ts, isDelete: size === deleted,
+    value: size === deleted ? bytes.subarray(0, 0) : undefined, ...(size < longValue && { shortValueBytes: size }),
+  }
+}
+
+const cursorAt = ({ commitTs, engineKey }: Change): Cursor => ({ ts: commitTs, key: engineKey })
+const bytesOf = (entries: readonly Entry[]): number => entries.reduce((sum, entry) => sum + entryOverheadBytes + entry.length, 0)
+
+/** The first entries that fit, and at least one. */
+function firstOf(entries: Entry[], bytesMax: number): Entry[] {
+  let count = 0
+  for (let bytes = 0; count < entries.length && (count === 0 || bytes < bytesMax); count++) {
+    bytes += entryOverheadBytes + entries[count]!.length
+  }
+  return count === entries.length ? entries : entries.slice(0, count)
+}
+
+/** The changes of a key range between two cursors, in commit order and without values. One scan builds it, many responses use it. */
+export class Backlog {
+  readonly #from: Cursor
+  #to: Cursor
+  #entries: Entry[]
+  #bytes: number
+
+  constructor(from: Cursor, to: Cursor, entries: Entry[]) {
+    this.#from = from
+    this.#to = to
+    this.#entries = entries
+    this.#bytes = bytesOf(entries)
+  }
+
+  get bytes(): number { return this.#bytes }
+
+  /** Whether `after` can advance this cursor. */
+  covers(cursor: Cursor): boolean { return !isLater(this.#from, cursor) && isLater(this.#to, cursor) }
+
+  /** Drops the later half. */
+  halve(): void {
+    const kept = firstOf(this.#entries, this.#bytes / 2)
+    if (kept === this.#entries) return
+    this.#entries = kept
+    this.#bytes = bytesOf(kept)
+    this.#to = cursorAt(changeAt(kept.at(-1)!))
+  }
+
+  /** The next changes after a cursor that it covers. The values of puts remain to be read. */
+  after(cursor: Cursor, bytesMax: number): Part {
+    const entries = this.#entries
+    let at = 0
+    for (let high = entries.length; at < high;) {
+      const middle = (at + high) >>> 1
+      if (isAfter(changeAt(entries[middle]!), cursor)) high = middle
+      else at = middle + 1
+    }
+    const changes: Change[] = []
+    for (let bytes = 0; at < entries.length && bytes < bytesMax; at++) {
+      const change = changeAt(entries[at]!)
+      changes.push(change)
+      bytes += changeBytes(change) + (change.shortValueBytes ?? 0)
+    }
+    return { changes, next: at === entries.length ? this.#to : cursorAt(changes.at(-1)!) }
+  }
+}
+
+const isLater = (left: Cursor, right: Cursor): boolean =>
+  left.ts === right.ts && left.key.length === 0 ? right.key.length > 0 : isAfter({ commitTs: left.ts, engineKey: left.key }, right)
+
+/**
+ * Builds a Backlog from the stored versions of a range. They are ordered by key, so the whole range is read. If its changes exceed
+ * `bytesMax`, the earliest are kept.
  */
 export class PastChanges {
   readonly #cursor: Cursor
@@ -21,69 +116,54 @@ export class PastChanges {
   readonly #end: Uint8Array
   readonly #bytesMax: number
   #start: Uint8Array | undefined
-  #kept: Change[] = []
-  #bytes = 0
-  /** Nothing behind it is wanted any more. */
-  #last: Change | undefined
+  /** Sorted, and each at most half as long as the one before: no single step sorts everything. */
+  readonly #runs: Entry[][] = []
+  /** Entries after it have been dropped. */
+  #last: Entry | undefined
 
-  /** @param upTo  nothing is committed there or below any more */
+  /** @param upTo  no transaction can still commit at or below it */
   constructor(cursor: Cursor, upTo: Ts, start: Uint8Array, end: Uint8Array, bytesMax: number) {
     this.#cursor = cursor
     this.#upTo = upTo
-    // Versions of a key stand behind it.
-    this.#start = cursor.key.length > 0 && compareBytes(cursor.key, start) > 0 ? cursor.key : start
+    this.#start = start
     this.#end = end
     this.#bytesMax = bytesMax
   }
 
   get isDone(): boolean { return this.#start === undefined }
-  /** Of a timestamp that is told in parts: the rest comes in the order of keys. */
-  get #isRest(): boolean { return this.#cursor.key.length > 0 }
-  get #latest(): Ts { return this.#isRest ? this.#cursor.ts : this.#upTo }
 
-  /** Looks at some more. May run again on the same source: what it finds is taken by `take`. */
-  look(source: RecordSource): { readonly found: readonly Change[]; readonly next: Uint8Array | undefined } {
+  /** Reads the next page. Changes nothing, so it may run again on the same source; `take` gets the result. */
+  look(source: RecordSource): { readonly found: readonly Entry[]; readonly next: Uint8Array | undefined } {
     const start = this.#start!
     const page = source.scan({ cf: Cf.Write, start, end: this.#end, rowsMax: pageRows, bytesMax: pageBytes })
-    const found: Change[] = []
+    const found: Entry[] = []
     for (const { key, value } of page.rows) {
       const change = changeOf(key, value)
-      if (change !== undefined && change.commitTs <= this.#latest && isAfter(change, this.#cursor)) found.push(change)
+      if (change !== undefined && change.commitTs <= this.#upTo && isAfter(change, this.#cursor)) found.push(entryOf(change))
     }
-    const last = page.rows.at(-1)
-    return { found, next: page.more && last !== undefined ? afterKey(last.key) : undefined }
+    return { found, next: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
   }
 
   take({ found, next }: ReturnType<PastChanges['look']>): void {
-    for (const change of found) {
-      if (this.#last !== undefined && compareChanges(change, this.#last) > 0) continue
-      this.#kept.push(change)
-      this.#bytes += changeBytes(change)
-      if (this.#isRest && this.#bytes >= this.#bytesMax) {
-        this.#last = change
-        this.#start = undefined
-        return
-      }
-      if (this.#bytes > 2 * this.#bytesMax) this.#cut()
-    }
     this.#start = next
-    if (next === undefined) this.#cut()
+    let run = this.#bounded(found.toSorted())
+    while (this.#runs.length > 0 && (this.isDone || this.#runs.at(-1)!.length < 2 * run.length)) {
+      // V8's sort merges two sorted runs in linear time.
+      run = this.#bounded(this.#runs.pop()!.concat(run).sort())
+    }
+    if (run.length > 0) this.#runs.push(run)
   }
 
-  #cut(): void {
-    this.#kept.sort(compareChanges)
-    let bytes = 0
-    let count = 0
-    while (count < this.#kept.length && (count === 0 || bytes < this.#bytesMax)) bytes += changeBytes(this.#kept[count++]!)
-    if (count === this.#kept.length) return
-    this.#kept.length = count
-    this.#bytes = bytes
-    this.#last = this.#kept[count - 1]
-  }
-
-  /** When it is done. */
-  get result(): Part {
+  #bounded(sorted: Entry[]): Entry[] {
     const last = this.#last
-    return { changes: this.#kept, next: last === undefined ? afterAll(this.#latest) : { ts: last.commitTs, key: last.engineKey } }
+    const wanted = last === undefined ? sorted : sorted.filter(entry => entry <= last)
+    const kept = firstOf(wanted, this.#bytesMax)
+    if (kept !== wanted) this.#last = kept.at(-1)
+    return kept
+  }
+
+  /** Valid when it is done. */
+  get result(): Backlog {
+    return new Backlog(this.#cursor, this.#last === undefined ? afterAll(this.#upTo) : cursorAt(changeAt(this.#last)), this.#runs[0] ?? [])
   }
 }

@@ -127,10 +127,24 @@ export class ResolvedTs implements RegionObserver {
    * @param now  a timestamp of PD at or below which nothing commits any more at a calculated timestamp (`Timestamps.fresh`)
    * @returns up to where all commits are in the log, at `led.index`; undefined: not known yet
    */
-  upTo({ region: { startKey, endKey }, locks }: LedRegion, now: Ts): Ts | undefined {
+  upTo(led: LedRegion, now: Ts): Ts | undefined {
+    const oldest = led.locks.oldest
+    return this.#below(led, oldest !== undefined && oldest.startTs < now ? oldest.startTs : now)
+  }
+
+  /** Like `upTo`, but passes the start of transactions that watchers have pushed. */
+  upToForWatches(led: LedRegion, now: Ts): Ts | undefined {
+    let ts = now
+    for (const { startTs, commitsAbove } of led.locks.open) {
+      if (startTs >= ts) break
+      if (commitsAbove < ts) ts = commitsAbove
+    }
+    return this.#below(led, ts)
+  }
+
+  /** `ts`, or less while an async commit is in flight. */
+  #below({ region: { startKey, endKey }, locks }: LedRegion, ts: Ts): Ts | undefined {
     if (!locks.isComplete) return undefined
-    const oldest = locks.oldest
-    const ts = oldest !== undefined && oldest.startTs < now ? oldest.startTs : now
     const earliest = this.#concurrency.earliestCommitTs(startKey, endKey)
     return earliest !== undefined && earliest <= ts ? tsPrevious(earliest) : ts
   }
@@ -208,6 +222,5 @@ export class ResolvedTs implements RegionObserver {
 /** The next locks of a range, as they are stored. */
 function lockRows(source: RecordSource, start: Uint8Array, end: Uint8Array): LockRows {
   const page = source.scan({ cf: Cf.Lock, start, end, rowsMax: pageRows, bytesMax: pageBytes })
-  const last = page.rows.at(-1)
-  return { rows: page.rows, resume: page.more && last !== undefined ? afterKey(last.key) : undefined }
+  return { rows: page.rows, resume: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
 }

@@ -94,7 +94,8 @@ export class Timestamps implements RegionObserver {
       then(this.#accepts(latest) || isKnown)
     }
     const aheadMs = this.#known === undefined ? Infinity : -this.ageMs(latest)
-    const timer = aheadMs > driftMsMax ? undefined : this.#env.setTimer(Math.max(0, aheadMs), () => { if (this.#accepts(latest)) finish(true) })
+    const timer = aheadMs > driftMsMax ? undefined
+      : this.#env.setTimer(Math.max(0, aheadMs), () => { if (this.#accepts(latest)) finish(true) })
     this.#learnAnew(finish)
   }
 

@@ -1,5 +1,5 @@
 import type { Env } from '../common/env.js'
-import { emptyBytes, textKey } from '../common/bytes.js'
+import { textKey } from '../common/bytes.js'
 import { peerId } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/key-error.js'
@@ -9,15 +9,16 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { ServerError } from '../common/errors.js'
 import { Cf } from '../engine/api.js'
-import { changeBytes, neededTs, packChanges } from '../mvcc/changes.js'
+import { changeBytes, changeOf, neededTs, packChanges } from '../mvcc/changes.js'
 import type { Change, Cursor, Part } from '../mvcc/changes.js'
 import { versionKey } from '../mvcc/keys.js'
 import { PastChanges } from '../mvcc/past-changes.js'
-import type { RecordSource } from '../mvcc/source.js'
-import type { RegionStore } from '../store/api.js'
+import type { Backlog } from '../mvcc/past-changes.js'
+import type { RegionStore, RegionView } from '../store/api.js'
 import type { Responses, RpcResult } from '../wire/messages.js'
-import { readRecords } from './records.js'
+import { readRecords, readValues } from './records.js'
 import type { LedRegion } from './resolved-ts.js'
+import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
 
 /** Of one answer, without values that are longer than the rest. */
 export const answerBytesMax = 1 << 20
@@ -28,6 +29,8 @@ const recentMs = 100
 const fewChanges = 8
 /** Searches among old versions at a time; others wait. */
 const searchesMax = 4
+/** Values requested from the engine for one response. */
+const valuesMax = 4_096
 const timeoutMs = 10_000
 
 export type WatchAnswer = RpcResult<'KvWatch'>
@@ -50,9 +53,14 @@ interface Search {
   readonly done: AnswerWatch
 }
 
-export const watchAnswer = ({ changes, next }: Part, heldBy?: LockInfo): WatchAnswer => ok<Responses['KvWatch']>({
-  changes: packChanges(changes), next: next.ts, nextKey: next.key, heldBy,
+/** @param blockers  a lock of each transaction that holds the watch back */
+export const watchAnswer = ({ changes, next }: Part, blockers: readonly LockInfo[] = []): WatchAnswer => ok<Responses['KvWatch']>({
+  changes: packChanges(changes), next: next.ts, nextKey: next.key, heldBy: blockers[0], alsoHeldBy: blockers.slice(1),
 })
+
+const rangeOf = ({ led, start, end }: Watched): string => `${led.region.regionId}/${start.length}/${textKey(start)}${textKey(end)}`
+const isUnread = ({ value }: Change): boolean => value === undefined
+const isLong = (change: Change): boolean => isUnread(change) && change.shortValueBytes === undefined
 
 /**
  * Answers to watchers, each put together once: all who have come as far on the same range are sent the same bytes, also those who ask
@@ -66,28 +74,38 @@ export class WatchAnswers {
   #recentBytes = 0
   readonly #searches: Search[] = []
   #searching = 0
+  readonly backlogs: WatchBacklogs
 
   constructor(env: Env, store: RegionStore) {
     this.#env = env
     this.#store = store
+    this.backlogs = new WatchBacklogs(env)
   }
 
   /** Changes that are known but for their long values. */
   tell(watched: Watched, part: Part, done: AnswerWatch): void {
-    if (part.changes.length < fewChanges && part.changes.every(({ value }) => value !== undefined)) return done(watchAnswer(part))
+    if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchAnswer(part))
     this.#once(watched, done, all => { this.#withValues(watched, part, all) })
   }
 
-  /** Changes that nobody remembers, up to a timestamp at or below which nothing is committed any more. */
+  /** Changes that are older than the region's change log. @param upTo  the resolved timestamp */
   search(watched: Watched, upTo: Ts, done: AnswerWatch): void {
     this.#once(watched, done, all => {
+      if (this.#fromBacklog(watched, all)) return
       this.#searches.push({ watched, upTo, done: all })
       this.#searchNext()
     })
   }
 
-  #once({ led, start, end, cursor }: Watched, done: AnswerWatch, read: (done: AnswerWatch) => void): void {
-    const name = `${led.region.regionId}/${cursor.ts}/${textKey(cursor.key)}/${textKey(start)}/${textKey(end)}`
+  #fromBacklog(watched: Watched, done: AnswerWatch): boolean {
+    const backlog = this.backlogs.find(rangeOf(watched), watched.cursor)
+    if (backlog !== undefined) this.#withValues(watched, backlog.after(watched.cursor, answerBytesMax), done)
+    return backlog !== undefined
+  }
+
+  #once(watched: Watched, done: AnswerWatch, read: (done: AnswerWatch) => void): void {
+    const { ts, key } = watched.cursor
+    const name = `${ts}/${key.length}/${textKey(key)}${rangeOf(watched)}`
     const recent = this.#recent.get(name)
     if (recent !== undefined) return done(recent)
     const waiting = this.#reading.get(name)
@@ -124,13 +142,22 @@ export class WatchAnswers {
     const search = this.#searches.shift()
     if (search === undefined) return
     this.#searching++
-    const { watched: { start, end, cursor }, upTo, done } = search
-    this.#look(search.watched, new PastChanges(cursor, upTo, start, end, answerBytesMax), found => {
+    const { watched, upTo, done } = search
+    const { start, end, cursor } = watched
+    const finish = (): void => {
       this.#searching--
-      // In a turn of its own: thousands may wait, and each may end at once.
+      // Deferred: thousands may wait, and each may finish at once.
       if (this.#searches.length > 0) this.#env.defer(() => { this.#searchNext() })
-      if (!found.ok) done(found)
-      else this.#withValues(search.watched, found.value.result, done)
+    }
+    if (this.#fromBacklog(watched, done)) return finish()
+    this.#scan(watched, new PastChanges(cursor, upTo, start, end, backlogBytesMax), found => {
+      finish()
+      if (!found.ok) return done(found)
+      const backlog = found.value
+      const part = backlog.after(cursor, answerBytesMax)
+      const mayTakeMorePolls = backlog.covers(part.next) || part.changes.length > valuesMax || part.changes.some(isLong)
+      if (mayTakeMorePolls) this.backlogs.add(rangeOf(watched), backlog)
+      this.#withValues(watched, part, done)
     })
   }
 
@@ -140,38 +167,60 @@ export class WatchAnswers {
     return neededTs(cursor) < safePoint ? err({ kind: 'BelowSafePoint', safeTs: safePoint }) : undefined
   }
 
-  #look(watched: Watched, past: PastChanges, done: (found: Result<PastChanges, ServerError>) => void): void {
-    this.#see(watched, source => past.look(source), found => {
-      if (!found.ok) return done(found)
-      past.take(found.value)
-      if (past.isDone) done(ok(past))
-      else this.#env.defer(() => { this.#look(watched, past, done) })
+  #scan(watched: Watched, past: PastChanges, done: (found: Result<Backlog, ServerError>) => void): void {
+    this.#view(watched, done, view => {
+      readRecords(view, true, source => past.look(source), found => {
+        if (!found.ok) return done(found)
+        past.take(found.value)
+        if (past.isDone) done(ok(past.result))
+        else this.#env.defer(() => { this.#scan(watched, past, done) })
+      })
     })
   }
 
-  /** As many as fit: a value may be as large as an answer. */
+  /** Responds with as many of the changes as fit once their values are read. */
   #withValues(watched: Watched, part: Part, done: AnswerWatch): void {
-    const { cursor } = watched
-    if (part.changes.every(({ value }) => value !== undefined)) return done(this.tooOld(cursor) ?? watchAnswer(part))
-    this.#see(watched, source => {
-      const changes: Change[] = []
-      let bytes = 0
-      for (const change of part.changes) {
-        const value = change.value ?? source.get(Cf.Default, versionKey(change.engineKey, change.startTs)) ?? emptyBytes
-        changes.push({ ...change, value })
-        bytes += changeBytes(change) + value.length
-        if (bytes >= answerBytesMax) break
-      }
-      const last = changes.at(-1)!
-      return changes.length === part.changes.length ? { ...part, changes } : { changes, next: { ts: last.commitTs, key: last.engineKey } }
-    }, found => { done(found.ok ? this.tooOld(cursor) ?? watchAnswer(found.value) : found) })
+    const respond = (read: Part): void => { done(this.tooOld(watched.cursor) ?? watchAnswer(read)) }
+    this.#fill(watched, part, Cf.Write, done, withShort => { this.#fill(watched, withShort, Cf.Default, done, respond) })
   }
 
-  #see<T>({ led, epoch }: Watched, read: (source: RecordSource) => T, done: (found: Result<T, ServerError>) => void): void {
+  /** Reads the values that are in one column family. The part ends before the first that was not read. */
+  #fill(watched: Watched, part: Part, cf: Cf, fail: AnswerWatch, done: (part: Part) => void): void {
+    const isWanted = (change: Change): boolean => isUnread(change) && isLong(change) === (cf === Cf.Default)
+    const keys = part.changes.filter(isWanted).slice(0, valuesMax)
+      .map(({ engineKey, startTs, commitTs }) => versionKey(engineKey, cf === Cf.Default ? startTs : commitTs))
+    if (keys.length === 0) return done(part)
+    this.#view(watched, fail, view => {
+      readValues(view, cf, keys, answerBytesMax, found => {
+        if (!found.ok) return fail(found)
+        const { values } = found.value
+        const changes: Change[] = []
+        let [taken, read, bytes] = [0, 0, 0]
+        for (const change of part.changes) {
+          if (bytes >= answerBytesMax || (isWanted(change) && read === values.length)) break
+          taken++
+          let { value } = change
+          if (isWanted(change)) {
+            const stored = values[read]
+            value = stored && cf === Cf.Write ? changeOf(keys[read]!, stored)?.value : stored
+            read++
+            // Its range has been destroyed since. The watcher must not get an empty value instead.
+            if (value === undefined) continue
+          }
+          changes.push({ ...change, value })
+          bytes += changeBytes(changes.at(-1)!)
+        }
+        const last = part.changes[taken - 1]!
+        done({ changes, next: taken === part.changes.length ? part.next : { ts: last.commitTs, key: last.engineKey } })
+      })
+    })
+  }
+
+  #view({ led, epoch }: Watched, fail: (error: Result<never, ServerError>) => void, then: (view: RegionView) => void): void {
     const { region: { regionId }, index } = led
     this.#store.readReplica({ regionId, epoch, peerId: peerId(0), timeoutMs }, wholeRegion, index, viewed => {
-      if (viewed.ok) readRecords(viewed.value, true, read, done)
-      else done(err(viewed.error))
+      if (viewed.ok) then(viewed.value)
+      else fail(err(viewed.error))
     })
   }
 }

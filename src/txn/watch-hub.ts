@@ -1,13 +1,15 @@
 import type { Env, Timer } from '../common/env.js'
-import { emptyBytes } from '../common/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { peerId } from '../common/ids.js'
 import type { LogIndex, RegionId, Ts } from '../common/ids.js'
+import type { LockInfo } from '../common/key-error.js'
 import { singleKey, wholeRegion } from '../common/key-range.js'
 import { endWithin } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import { err } from '../common/result.js'
-import { ChangeLog } from '../mvcc/changes.js'
+import { laterTs, tsPrevious } from '../common/ts-codec.js'
+import { afterAll, ChangeLog, firstPart } from '../mvcc/changes.js'
+import type { Part } from '../mvcc/changes.js'
 import { sampleOf } from '../mvcc/lock-index.js'
 import { lockInfo } from '../mvcc/lock.js'
 import type { RegionObserver, RegionStore } from '../store/api.js'
@@ -17,7 +19,9 @@ import type { LedRegion, ResolvedTs } from './resolved-ts.js'
 import type { SafeTs } from './safe-ts.js'
 import type { Timestamps } from './timestamps.js'
 import { answerBytesMax, watchAnswer, WatchAnswers } from './watch-answers.js'
-import type { AnswerWatch, Watched } from './watch-answers.js'
+import type { AnswerWatch } from './watch-answers.js'
+import { WatchPolls } from './watch-polls.js'
+import type { Poll } from './watch-polls.js'
 
 /** Of one region's latest changes, and of all together. */
 const regionBytesMax = 8 << 20
@@ -33,9 +37,14 @@ const againMs = 50
 const sweepMs = 100
 const idleMs = 10_000
 const waitMsMax = 30_000
-/** A lock that stands in the way for longer is shown to watchers: its transaction may have nobody left who ends it. */
+/** Watchers are shown the locks of transactions older than this, to resolve or push them: their clients may be gone. */
 const heldMsMin = 1_500
-/** Questions stay when whoever asked has left, so the limits of connections do not bound them. */
+/** Of the locks in one response. */
+const blockersMax = 1_024
+const blockerBytesMax = 1 << 20
+/** So many polls of a region get all those locks in one sweep. The rest get one, because one client is enough to resolve them. */
+const resolversMax = 2
+/** Polls outlive their connection, so its limits do not bound them. */
 const openMax = 65_536
 const rawMode = 0x72
 
@@ -52,18 +61,10 @@ export interface WatchPorts {
   readonly safe: SafeTs
 }
 
-interface Poll extends Watched {
-  readonly wanted: Ts
-  readonly untilMs: number
-  readonly respond: AnswerWatch
-}
-
 interface WatchedRegion {
   readonly led: LedRegion
   log: ChangeLog
-  readonly polls: Set<Poll>
-  /** How many of them wait for the mark to reach a timestamp. */
-  wanting: number
+  readonly polls: WatchPolls
   usedAtMs: number
 }
 
@@ -94,7 +95,7 @@ export class WatchHub implements RegionObserver {
 
   get #nowMs(): number { return this.#ports.env.clock.monotonicMs() }
 
-  watch({ context, start, end, after, afterKey, wanted, waitMs }: Requests['KvWatch'], respond: AnswerWatch): void {
+  watch({ context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'], respond: AnswerWatch): void {
     const refusal = checkBounds(start, end, afterKey)
     if (refusal !== undefined) return respond(err(refusal))
     if (start[0] === rawMode) return respond(noVersions)
@@ -118,35 +119,45 @@ export class WatchHub implements RegionObserver {
       },
     }
     region.usedAtMs = this.#nowMs
-    if (this.#serve(region, poll)) return
-    region.polls.add(poll)
-    if (wanted > 0n) region.wanting++
-    if (isNeedy(region)) this.#soon()
     this.#sweepSoon()
+    if (bounds.length > 0) push(led, bounds)
+    region.polls.add(poll)
+    if (!this.#serve(region, poll) && isNeedy(region)) this.#soon()
   }
 
   #regionOf(led: LedRegion): WatchedRegion {
     const { regionId } = led.region
     const known = this.#regions.get(regionId)
     if (known?.led === led) return known
-    const region = { led, log: new ChangeLog(regionBytesMax), polls: new Set<Poll>(), wanting: 0, usedAtMs: 0 }
+    const region = { led, log: new ChangeLog(regionBytesMax), polls: new WatchPolls(), usedAtMs: 0 }
     this.#regions.set(regionId, region)
     return region
   }
 
-  /** @returns false: there is nothing to tell yet */
-  #serve({ log }: WatchedRegion, poll: Poll): boolean {
+  /** Responds to an active poll, or parks it if it can. @returns false: there is nothing to send yet */
+  #serve(region: WatchedRegion, poll: Poll): boolean {
+    const { log, polls } = region
     const { cursor, start, end, wanted, respond } = poll
     if (!log.reaches(cursor)) {
       if (cursor.ts > log.mark || (cursor.ts === log.mark && cursor.key.length === 0)) return false
+      polls.delete(poll, log.mark)
       this.#answers.search(poll, log.mark, respond)
       return true
     }
     const part = log.after(cursor, start, end, answerBytesMax)
-    if (part.changes.length === 0 && (wanted === 0n || part.next.ts < wanted)) return false
-    this.#told += part.changes.length
-    this.#answers.tell(poll, part, respond)
+    if (part.changes.length === 0 && (wanted === 0n || part.next.ts < wanted)) {
+      poll.cursor = part.next
+      if (wanted === 0n && part.next.ts === log.mark && part.next.key.length === 0) polls.park(poll)
+      return false
+    }
+    polls.delete(poll, log.mark)
+    this.#send(poll, part)
     return true
+  }
+
+  #send(poll: Poll, part: Part): void {
+    this.#told += part.changes.length
+    this.#answers.tell(poll, part, poll.respond)
   }
 
   // —— what happens to regions
@@ -157,7 +168,7 @@ export class WatchHub implements RegionObserver {
     const region = this.#regions.get(regionId)
     if (region === undefined) return
     region.log.apply(records)
-    if (region.log.isOverfull) region.log = new ChangeLog(regionBytesMax)
+    if (region.log.isOverfull) restartLog(region)
     if (isNeedy(region)) this.#soon()
   }
 
@@ -173,9 +184,8 @@ export class WatchHub implements RegionObserver {
 
   #refuse(region: WatchedRegion | undefined, error: ServerError): void {
     if (region === undefined || region.polls.size === 0) return
-    const polls = [...region.polls]
-    region.polls.clear()
-    region.wanting = 0
+    const polls = region.polls.all
+    for (const poll of polls) region.polls.delete(poll, region.log.mark)
     this.#ports.env.defer(() => { for (const { respond } of polls) respond(err(error)) })
   }
 
@@ -221,7 +231,7 @@ export class WatchHub implements RegionObserver {
       if (!resolved.isLed(led)) return
       if (viewed.ok && region.log === log) {
         log.begin(now)
-        this.#resolve(region, resolved.upTo(led, now) ?? log.mark)
+        this.#resolve(region, resolved.upToForWatches(led, now) ?? log.mark)
       }
       // A transaction that is open holds it back: it is looked at again when that ends, and now and then.
       if (isNeedy(region)) this.#again()
@@ -230,13 +240,17 @@ export class WatchHub implements RegionObserver {
 
   #resolve(region: WatchedRegion, ts: Ts): void {
     const { log, polls } = region
-    if (ts <= log.mark) return
-    log.resolve(ts)
-    for (const poll of polls) {
-      if (!this.#serve(region, poll)) continue
-      forget(region, poll)
-      this.#answered++
+    const before = log.mark
+    if (ts <= before) return
+    for (const [{ items }, changes] of polls.affectedBy(log.resolve(ts))) {
+      const part = firstPart(changes, afterAll(ts), answerBytesMax)
+      for (const poll of [...items]) {
+        polls.delete(poll, before)
+        this.#send(poll, part)
+        this.#answered++
+      }
     }
+    for (const poll of [...polls.active]) if (this.#serve(region, poll)) this.#answered++
     if (this.#answered > 0) this.#answeredAtMs = this.#nowMs
   }
 
@@ -259,9 +273,9 @@ export class WatchHub implements RegionObserver {
         continue
       }
       this.#followSafeTs(region)
-      for (const poll of region.polls) if (poll.untilMs <= nowMs) this.#expire(region, poll)
+      this.#expire(region, region.polls.all.filter(({ untilMs }) => untilMs <= nowMs))
       bytes += region.log.bytes
-      if (bytes > storeBytesMax) region.log = new ChangeLog(regionBytesMax)
+      if (bytes > storeBytesMax) restartLog(region)
     }
   }
 
@@ -276,19 +290,33 @@ export class WatchHub implements RegionObserver {
     })
   }
 
-  #expire(region: WatchedRegion, poll: Poll): void {
-    forget(region, poll)
-    const { led, log } = region
-    const { cursor, respond } = poll
-    const next = log.reaches(cursor) && log.mark > cursor.ts ? { ts: log.mark, key: emptyBytes } : cursor
-    const oldest = led.locks.oldest
-    const isOld = oldest !== undefined && this.#ports.timestamps.ageMs(oldest.startTs) > heldMsMin
-    const sample = isOld ? sampleOf(oldest) : undefined
-    respond(watchAnswer({ changes: [], next }, sample && lockInfo(sample.key, sample.lock)))
+  #expire({ led, log, polls }: WatchedRegion, expired: readonly Poll[]): void {
+    if (expired.length === 0) return
+    const blockers = this.#blockers(led)
+    for (const [at, poll] of expired.entries()) {
+      polls.delete(poll, log.mark)
+      // The latest, because the client of an earlier poll may have left.
+      const isResolver = at >= expired.length - resolversMax
+      poll.respond(watchAnswer({ changes: [], next: poll.cursor }, isResolver ? blockers : blockers.slice(0, 1)))
+    }
+  }
+
+  /** A lock of each old transaction, starting with the one that holds watches back the furthest. */
+  #blockers({ locks }: LedRegion): LockInfo[] {
+    const old = locks.open.filter(({ startTs }) => this.#ports.timestamps.ageMs(startTs) > heldMsMin)
+    const blockers: LockInfo[] = []
+    let bytes = 0
+    for (const txn of old.sort((left, right) => Number(left.commitsAbove - right.commitsAbove))) {
+      const { key, lock } = sampleOf(txn)
+      bytes += key.length + lock.primary.length
+      if (blockers.length === blockersMax || bytes > blockerBytesMax) break
+      blockers.push({ ...lockInfo(key, lock), secondaries: [] })
+    }
+    return blockers
   }
 
   metrics(): Readonly<Record<string, number>> {
-    let [watchers, bytes] = [0, 0]
+    let [watchers, bytes] = [0, this.#answers.backlogs.bytes]
     for (const { polls, log } of this.#regions.values()) {
       watchers += polls.size
       bytes += log.bytes
@@ -297,10 +325,19 @@ export class WatchHub implements RegionObserver {
   }
 }
 
-function forget(region: WatchedRegion, poll: Poll): void {
-  if (region.polls.delete(poll) && poll.wanted > 0n) region.wanting--
+/** Drops the region's changes. Its watchers continue from the stored versions. */
+function restartLog(region: WatchedRegion): void {
+  region.polls.activateAll(region.log.mark)
+  region.log = new ChangeLog(regionBytesMax)
+}
+
+/** Records what a watcher has found at the primary keys of open transactions. */
+function push({ locks }: LedRegion, bounds: readonly Ts[]): void {
+  const byStart = new Map<Ts, Ts>()
+  for (let at = 0; at + 1 < bounds.length; at += 2) byStart.set(bounds[at]!, bounds[at + 1]!)
+  for (const txn of locks.open) txn.commitsAbove = laterTs(txn.commitsAbove, tsPrevious(byStart.get(txn.startTs) ?? txn.startTs))
 }
 
 const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({ regionId, epoch, peerId: peerId(0), timeoutMs: 1_000 })
 
-const isNeedy = ({ log, polls, wanting }: WatchedRegion): boolean => wanting > 0 || (polls.size > 0 && log.isPending)
+const isNeedy = ({ log, polls }: WatchedRegion): boolean => polls.wanting > 0 || (polls.size > 0 && log.isPending)

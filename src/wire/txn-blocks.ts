@@ -20,7 +20,9 @@ export function writeTimestamps(w: FrameWriter, slot: number, list: readonly Ts[
   w.endBytes(block)
 }
 
+/** @param vector  0: an optional field is absent */
 export function readTimestamps(r: BodyReader, vector: number): Ts[] {
+  if (vector === 0) return []
   const end = vector + 4 + r.u32(vector)
   const count = readCount(r, vector + 4, end, 8, 'timestamps')
   checkEnd(vector + 8 + count * 8, end, 'timestamps')

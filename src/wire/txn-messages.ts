@@ -95,6 +95,8 @@ export interface TxnRequests {
   KvWatch: InRegion & {
     readonly start: Uint8Array; readonly end: Uint8Array; readonly after: Ts; readonly afterKey: Uint8Array
     readonly wanted: Ts; readonly waitMs: number
+    /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
+    readonly bounds?: readonly Ts[] | undefined
   }
   /** [start, end) in engine keys; empty end: no bound. */
   GetSafeTs: { readonly start: Uint8Array; readonly end: Uint8Array }
@@ -145,7 +147,7 @@ export interface TxnResponses {
   /** `next`: the cursor to go on from. */
   KvWatch: {
     readonly changes: PackedRows; readonly next: Ts; readonly nextKey: Uint8Array
-    readonly heldBy: LockInfo | undefined
+    readonly heldBy: LockInfo | undefined; readonly alsoHeldBy?: readonly LockInfo[] | undefined
   }
   /** Up to there all replicas of the store with a key in the range answer stale reads; 0: not all do. */
   GetSafeTs: { readonly safeTs: Ts }

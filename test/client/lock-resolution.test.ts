@@ -19,9 +19,10 @@ const cleaner = (): LockCleaner => {
   const { pd, channel } = cluster.connection(env)
   return new LockCleaner({ env, pd, openChannel: channel })
 }
-const lockedKeys = async (prefix: string): Promise<string[]> => {
+const lockedKeys = async (prefix: string, withPessimistic = true): Promise<string[]> => {
   const scan = { start: engineKey(prefix), end: engineKey(`${prefix}~`), maxTs: tsMax, locksMax: 256 }
-  return (await wire.ask('KvScanLock', key(prefix), scan)).locks.map(lock => fromUtf8(lock.key.subarray(4)))
+  return (await wire.ask('KvScanLock', key(prefix), scan)).locks
+    .filter(lock => withPessimistic || lock.lockType !== 'PessimisticLock').map(lock => fromUtf8(lock.key.subarray(4)))
 }
 const commit = async (name: string, startTs: Ts): Promise<void> => {
   await wire.ask('KvCommit', key(name), { keys: [key(name)], startTs, commitTs: await wire.now() })
@@ -89,15 +90,15 @@ const orphans: Readonly<Record<string, Orphan>> = {
   },
 }
 
-/** Meets the locks from a fresh client. @returns the keys that must be unlocked afterwards */
+/** Meets the locks from a fresh client. @returns the keys that must be unlocked afterwards; `st`: a reader, which passes pessimistic locks */
 type Resolver = (prefix: string, startTs: Ts) => Promise<string>
 
 const writeAround = (isPessimistic: boolean): Resolver => async prefix => {
   await world.client().transact(async txn => {
     for (const name of 'apstz') {
-      const value = isPessimistic ? await txn.getForUpdate(prefix + name) : undefined
-      if (value !== undefined) txn.put(prefix + name, value)
-      else if (!isPessimistic) await txn.lock([prefix + name])
+      const value = await (isPessimistic ? txn.getForUpdate(prefix + name) : txn.get(prefix + name))
+      if (value === undefined) txn.delete(prefix + name)
+      else txn.put(prefix + name, value)
     }
   }, { pessimistic: isPessimistic })
   return 'apstz'
@@ -135,7 +136,8 @@ for (const [resolverName, resolve] of Object.entries(resolvers)) {
       const freed = await resolve(prefix, startTs)
       await pause(200)
       t.match(freed, /^[apstz]+$/, name)
-      t.same((await lockedKeys(prefix)).filter(locked => freed.includes(locked.at(-1)!)), [], `${name}: no lock remains`)
+      const left = await lockedKeys(prefix, freed !== 'st')
+      t.same(left.filter(locked => freed.includes(locked.at(-1)!)), [], `${name}: no lock remains`)
       const values = await world.client().snapshot().batchGet([`${prefix}s`, `${prefix}t`])
       t.same(values.map(value => value && fromUtf8(value)), isCommitted ? ['orphan', 'orphan'] : [undefined, undefined], name)
     }

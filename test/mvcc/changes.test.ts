@@ -7,7 +7,7 @@ import { readU64 } from '../../src/common/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { afterAll, changeHeaderBytes, ChangeLog, packChanges } from '../../src/mvcc/changes.js'
+import { afterAll, changeHeaderBytes, ChangeLog, changeOf, packChanges } from '../../src/mvcc/changes.js'
 import type { Change, Cursor } from '../../src/mvcc/changes.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
@@ -90,8 +90,13 @@ t.test('old changes are found among versions, in the same order and with the sam
     for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0;) {
       const past = new PastChanges(cursor, tsAt(59), engineKey('a'), engineKey('e'), bytesMax)
       while (!past.isDone) past.take(past.look(engine))
-      told.push(...textsOf(past.result.changes))
-      cursor = past.result.next
+      for (const backlog = past.result; backlog.covers(cursor);) {
+        const { changes, next } = backlog.after(cursor, 200)
+        const keyOf = (change: Change): Uint8Array => versionKey(change.engineKey, change.commitTs)
+        told.push(...textsOf(changes.map(change => changeOf(keyOf(change), engine.get(Cf.Write, keyOf(change))!)!)))
+        cursor = next
+        if (bytesMax === 1e6 && told.length > 20) backlog.halve()
+      }
     }
     t.same(told, expected, `${bytesMax} bytes at a time`)
   }

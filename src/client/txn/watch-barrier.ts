@@ -1,30 +1,31 @@
 import type { Env, Timer } from '../../common/env.js'
 import { toHex } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 
 const ttlMs = 60_000
 const renewMs = 20_000
-/** Who has not taken a change for so long holds nothing back any more. */
+/** A watch whose consumer has taken nothing for this long no longer holds GC back. */
 const silentMsMax = 3_600_000
 const ownerBytes = 8
 
 interface Place {
   ts: Ts
-  /** Of the first renewal after it was heard of; undefined: that is to come. Events come too often to read the clock for each. */
+  /** The time of the first renewal after `ts` was set. Changes come too often to read the clock for each. */
   atMs: number | undefined
 }
 
-/** One barrier at PD for all watches of a client: old versions stay until the slowest has been told of them. */
+/** One GC barrier at PD for all watches of a client: old versions stay until the slowest watch has delivered them. */
 export class WatchBarrier {
   readonly #env: Env
   readonly #pd: PdClient
   readonly #owner: string
   readonly #places = new Map<object, Place>()
-  /** What PD was asked for last. */
-  #held: Ts | undefined
+  /** What was last sent to PD, and for which watch. */
+  #held: { readonly watch: object; readonly ts: Ts } | undefined
   #timer: Timer | undefined
+  #updating: Promise<void> | undefined
+  #isStale = false
 
   constructor(env: Env, pd: PdClient) {
     this.#env = env
@@ -32,7 +33,10 @@ export class WatchBarrier {
     this.#owner = `watch-${toHex(env.random.bytes(ownerBytes))}`
   }
 
-  /** @param ts  all below has been told */
+  /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
+  get updating(): Promise<void> | undefined { return this.#updating }
+
+  /** @param ts  the watch has delivered everything up to here */
   hold(watch: object, ts: Ts): void {
     const place = this.#places.get(watch)
     if (place === undefined) this.#places.set(watch, { ts, atMs: undefined })
@@ -40,33 +44,42 @@ export class WatchBarrier {
       place.ts = ts
       place.atMs = undefined
     }
-    if (this.#held === undefined || ts < this.#held) this.#renew()
+    if (this.#held === undefined || ts < this.#held.ts) this.#renew()
   }
 
-  release(watch: object): void { this.#places.delete(watch) }
-
-  /** What is held ends by itself. */
-  close(): void {
-    this.#places.clear()
-    this.#held = tsZero
-    this.#timer?.cancel()
+  release(watch: object): void {
+    this.#places.delete(watch)
+    if (this.#held?.watch === watch) this.#renew()
   }
 
+  /** One request at a time: they must not overtake each other, and many watches that start or end together cost two. */
   readonly #renew = (): void => {
+    this.#timer?.cancel()
+    this.#isStale = true
+    this.#updating ??= this.#update()
+  }
+
+  async #update(): Promise<void> {
+    while (this.#isStale) {
+      this.#isStale = false
+      const held = this.#held = this.#oldest()
+      const [owner, reason] = [this.#owner, `${this.#places.size} watching`]
+      const sent = held === undefined ? this.#pd.dropGcBarrier(owner) : this.#pd.setGcBarrier({ owner, ts: held.ts, ttlMs, reason })
+      // Watches work without a barrier as long as they keep up, and one that was not dropped expires.
+      await sent.catch(() => undefined)
+    }
+    this.#updating = undefined
+    if (this.#held !== undefined) this.#timer = this.#env.setTimer(renewMs, this.#renew)
+  }
+
+  #oldest(): { readonly watch: object; readonly ts: Ts } | undefined {
     const nowMs = this.#env.clock.monotonicMs()
-    let oldest: Ts | undefined
+    let oldest: { readonly watch: object; readonly ts: Ts } | undefined
     for (const [watch, place] of this.#places) {
-      const { ts } = place
       place.atMs ??= nowMs
       if (nowMs - place.atMs > silentMsMax) this.#places.delete(watch)
-      else if (oldest === undefined || ts < oldest) oldest = ts
+      else if (oldest === undefined || place.ts < oldest.ts) oldest = { watch, ts: place.ts }
     }
-    this.#held = oldest
-    this.#timer?.cancel()
-    this.#timer = oldest === undefined ? undefined : this.#env.setTimer(renewMs, this.#renew)
-    const [owner, reason] = [this.#owner, `${this.#places.size} watching`]
-    const asked = oldest === undefined ? this.#pd.dropGcBarrier(owner) : this.#pd.setGcBarrier({ owner, ts: oldest, ttlMs, reason })
-    // Without it watches go on as well, as long as they keep up.
-    asked.catch(() => undefined)
+    return oldest
   }
 }

@@ -1,14 +1,15 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
-import type { Ts } from '../../common/ids.js'
+import type { Timer } from '../../common/env.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/key-error.js'
-import { readU64, tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
+import { readU64, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Responses } from '../../wire/messages.js'
 import type { Backoff } from '../backoff.js'
-import { AbortedError, ClosedError, KarstError, PdUnreachableError, TimeoutError } from '../errors.js'
+import { AbortedError, ClosedError, PdUnreachableError, TimeoutError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import type { TxnCalls } from './calls.js'
-import type { LockResolver } from './lock-resolver.js'
+import type { WatchBlockers } from './watch-blockers.js'
 
 /** A version of a key. */
 export interface Change {
@@ -47,6 +48,10 @@ interface Stretch {
   bytes: number
   asking: { readonly wanted: Ts; readonly abort: AbortController } | undefined
   backoff: Backoff | undefined
+  /** Runs between a failed poll and the next. */
+  pause: Timer | undefined
+  /** To send with the next poll. */
+  bounds: readonly Ts[] | undefined
 }
 
 /** How long a store may hold a question to which it has no answer yet. */
@@ -64,7 +69,9 @@ const markOf = ({ cursor: { ts, key } }: Stretch): Ts => key.length === 0 ? ts :
  */
 export class WatchFeed {
   readonly #calls: TxnCalls
-  readonly #resolver: LockResolver
+  readonly #blockers: WatchBlockers
+  /** Aborts the work on blockers. Created when there is any. */
+  #clearing: AbortController | undefined
   /** In the order of keys. */
   #stretches: Stretch[]
   #told: Ts
@@ -73,9 +80,9 @@ export class WatchFeed {
   #wake: (() => void) | undefined
 
   /** @param range  wire keys */
-  constructor(calls: TxnCalls, resolver: LockResolver, range: { readonly start: Uint8Array; readonly end: Uint8Array }, cursor: Cursor) {
+  constructor(calls: TxnCalls, blockers: WatchBlockers, range: { readonly start: Uint8Array; readonly end: Uint8Array }, cursor: Cursor) {
     this.#calls = calls
-    this.#resolver = resolver
+    this.#blockers = blockers
     this.#told = tsZero
     this.#stretches = [newStretch(engineKeyOf(range.start), engineKeyOf(range.end), cursor)]
   }
@@ -97,7 +104,11 @@ export class WatchFeed {
 
   close(): void {
     this.#isClosed = true
-    for (const { asking } of this.#stretches) asking?.abort.abort()
+    for (const { asking, pause } of this.#stretches) {
+      asking?.abort.abort()
+      pause?.cancel()
+    }
+    this.#clearing?.abort()
     this.#awake()
   }
 
@@ -129,12 +140,13 @@ export class WatchFeed {
     // Who has nothing to tell is asked to say so for the time that others wait for.
     const wanted = this.#stretches.reduce((latest, { found }) => found.length > 0 && found[0]!.ts > latest ? found[0]!.ts : latest, tsZero)
     for (const stretch of this.#stretches) {
+      if (stretch.pause !== undefined) continue
       const isLate = markOf(stretch) < wanted
       if (stretch.asking === undefined) {
         if (stretch.bytes < aheadBytesMax || isLate) this.#ask(stretch, isLate ? wanted : tsZero)
-      } else if (isLate && stretch.asking.wanted === tsZero) {
+      } else if ((isLate && stretch.asking.wanted === tsZero) || stretch.bounds !== undefined) {
         const { abort } = stretch.asking
-        this.#ask(stretch, wanted)
+        this.#ask(stretch, isLate ? wanted : tsZero)
         abort.abort()
       }
     }
@@ -142,22 +154,23 @@ export class WatchFeed {
 
   #ask(stretch: Stretch, wanted: Ts): void {
     const asking = stretch.asking = { wanted, abort: new AbortController() }
-    const { start, end, cursor } = stretch
+    const { start, end, cursor, bounds } = stretch
+    stretch.bounds = undefined
     const isOurs = (): boolean => stretch.asking === asking && !this.#isClosed
     const settings = { kind: 'read', timeoutMs: waitMs + answerMs, attemptMs: waitMs + answerMs / 2, signal: asking.abort.signal } as const
     this.#calls.router.request('KvWatch', { key: start, isBefore: false }, (context, { region: { endKey } }) => {
       if (endKey.length > 0 && compareBytes(endKey, end) < 0) return undefined
-      return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs }
+      return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds }
     }, settings, outcome => {
       if (!isOurs()) return
       stretch.asking = undefined
-      if (outcome.kind === 'done') this.#learn(stretch, outcome.value)
+      if (outcome.kind === 'done') this.#learn(stretch, outcome.route.region.regionId, outcome.value)
       else if (outcome.kind === 'reroute') this.#cut(stretch)
       else this.#trouble(stretch, outcomeError(outcome))
     })
   }
 
-  #learn(stretch: Stretch, { changes, next, nextKey, heldBy }: Responses['KvWatch']): void {
+  #learn(stretch: Stretch, regionId: RegionId, { changes, next, nextKey, heldBy, alsoHeldBy = [] }: Responses['KvWatch']): void {
     stretch.backoff = undefined
     for (const { key, value } of changes.unpack()) {
       const ts = readU64(value, 1) as Ts
@@ -167,15 +180,17 @@ export class WatchFeed {
     }
     stretch.bytes += changes.bytes.length
     stretch.cursor = { ts: next, key: nextKey }
-    if (heldBy !== undefined) this.#release(heldBy)
+    if (heldBy !== undefined) this.#unblock(stretch, regionId, [heldBy, ...alsoHeldBy])
     this.#awake()
   }
 
-  /** Whoever left a lock behind keeps all from going on: if he is gone, it is ended. */
-  #release(lock: LockInfo): void {
-    this.#resolver.clearDead([lock], this.#calls.deadline(answerMs)).catch((error: unknown) => {
-      if (!(error instanceof KarstError)) this.#fail(error as Error)
-    })
+  #unblock(stretch: Stretch, regionId: RegionId, locks: readonly LockInfo[]): void {
+    this.#clearing ??= new AbortController()
+    this.#blockers.clear(regionId, stretch.start, locks, this.#clearing.signal).then(bounds => {
+      if (bounds.length === 0) return
+      stretch.bounds = [...stretch.bounds ?? [], ...bounds]
+      this.#awake()
+    }, (error: unknown) => { this.#fail(error as Error) })
   }
 
   /** It lies in several regions. */
@@ -192,14 +207,13 @@ export class WatchFeed {
     this.#awake()
   }
 
-  /** It goes on when the cluster does. */
+  /** Retries for as long as the cluster is unavailable. */
   #trouble(stretch: Stretch, error: Error): void {
     const isPassing = error instanceof TimeoutError || error instanceof PdUnreachableError || error instanceof AbortedError
     if (!isPassing) return this.#fail(error)
     stretch.backoff ??= this.#calls.backoff()
-    const pause = stretch.asking = { wanted: tsMax, abort: new AbortController() }
-    this.#calls.env.setTimer(stretch.backoff.nextMs('noLeader'), () => {
-      if (stretch.asking === pause) stretch.asking = undefined
+    stretch.pause = this.#calls.env.setTimer(stretch.backoff.nextMs('noLeader'), () => {
+      stretch.pause = undefined
       this.#awake()
     })
   }
@@ -211,7 +225,7 @@ export class WatchFeed {
 }
 
 const newStretch = (start: Uint8Array, end: Uint8Array, cursor: Cursor): Stretch =>
-  ({ start, end, cursor, found: [], bytes: 0, asking: undefined, backoff: undefined })
+  ({ start, end, cursor, found: [], bytes: 0, asking: undefined, backoff: undefined, pause: undefined, bounds: undefined })
 
 /** Moves what is found up to `ts` over to `due`. */
 function take(stretch: Stretch, ts: Ts, due: Found[]): void {

@@ -1,3 +1,4 @@
+import { copyBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/ts-codec.js'
 import type { Batch, Change } from './watch-feed.js'
@@ -16,37 +17,48 @@ const over: Next = { value: undefined, done: true }
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #batches: Batches
   readonly #taken: (resolvedTs: Ts) => void
+  readonly #stop: () => void
   /** Calls of `next` that wait, in their order. */
   readonly #asked: Asked[] = []
   #batch: Batch = { changes: [], resolvedTs: tsZero }
   #at = 0
   #listener: Listener | undefined
   #isFetching = false
+  #isOver = false
 
-  /** @param taken  all that was committed up to there has been handed out */
-  constructor(batches: Batches, taken: (resolvedTs: Ts) => void) {
+  /**
+   * @param taken  everything committed up to there has been delivered
+   * @param stop  releases what `batches` holds, at once: its own `return` would wait for the next batch, or do nothing before the first
+   */
+  constructor(batches: Batches, taken: (resolvedTs: Ts) => void, stop: () => void) {
     this.#batches = batches
     this.#taken = taken
+    this.#stop = stop
   }
 
   [Symbol.asyncIterator](): this { return this }
 
   next(): Promise<Next> {
     if (this.#at < this.#batch.changes.length) return Promise.resolve(this.#take())
+    if (this.#isOver) return Promise.resolve(over)
     return new Promise((resolve, reject) => {
       this.#asked.push({ resolve, reject })
       this.#serve()
     })
   }
 
-  async return(): Promise<Next> {
-    this.#listener = undefined
-    await this.#batches.return()
+  return(): Promise<Next> {
     this.#finish()
-    return over
+    return Promise.resolve(over)
   }
 
-  #take(): Next { return { value: this.#batch.changes[this.#at++]!, done: false } }
+  /** The changes of a listener are shared with other watches, so the caller gets a copy. */
+  #take(): Next {
+    const change = this.#batch.changes[this.#at++]!
+    if (this.#listener === undefined) return { value: change, done: false }
+    const { key, value, commitTs } = change
+    return { value: { key: copyBytes(key), value: value && copyBytes(value), commitTs }, done: false }
+  }
 
   readonly #serve = (): void => {
     while (this.#asked.length > 0 && !this.#isFetching) {
@@ -73,7 +85,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#isFetching = true
     try {
       const { value } = await asked
-      if (value === undefined) this.#finish()
+      if (value === undefined || this.#isOver) this.#finish()
       else if (value instanceof Listener) {
         this.#listener = value
         value.onNews = this.#serve
@@ -87,8 +99,10 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   }
 
   #finish(): void {
+    this.#isOver = true
     this.#listener = undefined
     this.#begin({ changes: [], resolvedTs: tsZero })
     for (const { resolve } of this.#asked.splice(0)) resolve(over)
+    this.#stop()
   }
 }

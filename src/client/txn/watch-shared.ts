@@ -11,12 +11,12 @@ const overheadBytes = 64
 const bytesOf = ({ changes }: Batch): number =>
   changes.reduce((sum, { key, value }) => sum + overheadBytes + key.length + (value?.length ?? 0), overheadBytes)
 
-/** One feed for all in this process who watch the same from now on. */
+/** One feed for all watches of a client that follow the same range from the present. */
 export class SharedFeed {
   readonly #listeners = new Set<Listener>()
   /** Of what was told, the latest. */
   #toldTs: Ts
-  isOver = false
+  #isOver = false
 
   constructor(readonly feed: WatchFeed, from: Ts, readonly onOver: () => void) {
     this.#toldTs = from
@@ -24,13 +24,16 @@ export class SharedFeed {
   }
 
   #end(): void {
-    this.isOver = true
+    if (this.#isOver) return
+    this.#isOver = true
     this.feed.close()
     this.onOver()
   }
 
-  join(): Listener {
-    const listener = new Listener(this.#toldTs, () => {
+  /** @returns undefined: changes after `from` may have been delivered already */
+  join(from: Ts): Listener | undefined {
+    if (from < this.#toldTs) return undefined
+    const listener = new Listener(from, () => {
       this.#listeners.delete(listener)
       if (this.#listeners.size === 0) this.#end()
     })
@@ -80,18 +83,14 @@ export class Listener {
     this.onNews?.()
   }
 
-  /** After what it has heard. */
+  /** `poll` returns the error after the batches that are waiting. The first error stays. */
   end(error: Error): void {
-    this.#error = error
+    this.#error ??= error
     this.onNews?.()
   }
 
-  /** At once. */
-  abort(error: Error): void {
-    this.#waiting = []
-    this.leave()
-    this.end(error)
-  }
+  /** Drops the batches that are waiting. */
+  clear(): void { this.#waiting = [] }
 
   /** @returns undefined: nothing yet */
   poll(): Batch | Error | 'behind' | undefined {
@@ -99,9 +98,11 @@ export class Listener {
     if (heard === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)
     this.#bytes -= heard.bytes
     const { changes, resolvedTs } = heard.batch
-    // Who joins others may hear the end of a transaction that was committed before.
-    const hasOlder = changes.length > 0 && changes[0]!.commitTs <= this.from
-    this.last = hasOlder ? { changes: changes.filter(({ commitTs }) => commitTs > this.from), resolvedTs } : heard.batch
+    // The feed may still be delivering what was committed before this watch began.
+    const { from } = this
+    const hasOlder = resolvedTs < from || (changes.length > 0 && changes[0]!.commitTs <= from)
+    this.last = !hasOlder ? heard.batch
+      : { changes: changes.filter(({ commitTs }) => commitTs > from), resolvedTs: laterTs(resolvedTs, from) }
     if (this.last.changes.length > 0) this.lastChanged = this.last
     return this.last
   }

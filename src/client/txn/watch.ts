@@ -1,21 +1,24 @@
 import { compareBytes, emptyBytes, textKey } from '../../common/bytes.js'
-import { ts as toTs } from '../../common/ids.js'
+import { physicalOf, ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal } from '../arguments.js'
 import type { TxnKeyInput } from '../arguments.js'
 import { AbortedError, ClosedError, InvalidArgumentError } from '../errors.js'
+import type { Background } from './background.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { pageRowsDefault } from './scan.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { WatchBarrier } from './watch-barrier.js'
+import { WatchBlockers } from './watch-blockers.js'
 import { WatchFeed } from './watch-feed.js'
 import type { Batch, Change, Cursor } from './watch-feed.js'
 import { ChangeIterator } from './watch-iterator.js'
 import type { Batches } from './watch-iterator.js'
-import { Listener, SharedFeed } from './watch-shared.js'
+import { SharedFeed } from './watch-shared.js'
+import type { Listener } from './watch-shared.js'
 
 export interface WatchOptions {
   /** All keys that begin with it; or from `start` to before `end`; or `key` alone. None of them: all keys. */
@@ -36,58 +39,47 @@ export interface WatchOptions {
   readonly signal?: AbortSignal
 }
 
-/** Feeds of one client. */
+/** A shared feed starts no further back: watches that join it would wait while it catches up, or fail with it. */
+const sharedAgeMsMax = 5_000
+
+/** What the watches of one client share. */
 export class WatchFeeds {
-  readonly #context: TxnContext
-  readonly #shared = new Map<string, Promise<SharedFeed>>()
-  readonly #open = new Set<{ close: () => void }>()
+  readonly context: TxnContext & { readonly background: Background }
   readonly barrier: WatchBarrier
+  readonly #blockers: WatchBlockers
+  readonly #shared = new Map<string, SharedFeed>()
+  /** Ends a watch that holds anything. */
+  readonly running = new Set<(reason: Error) => void>()
   #isClosed = false
 
-  constructor(context: TxnContext, barrier: WatchBarrier) {
-    this.#context = context
+  constructor(context: WatchFeeds['context'], barrier: WatchBarrier) {
+    this.context = context
     this.barrier = barrier
+    this.#blockers = new WatchBlockers(context.calls, context.resolver)
   }
 
-  get context(): TxnContext { return this.#context }
+  get isClosed(): boolean { return this.#isClosed }
 
-  open(range: Range, cursor: Cursor): WatchFeed {
-    if (this.#isClosed) throw new ClosedError()
-    const { calls, resolver } = this.#context
-    const feed = new WatchFeed(calls, resolver, range, cursor)
-    this.#open.add(feed)
-    return feed
-  }
+  open(range: Range, cursor: Cursor): WatchFeed { return new WatchFeed(this.context.calls, this.#blockers, range, cursor) }
 
-  close(feed: WatchFeed): void {
-    this.#open.delete(feed)
-    feed.close()
-  }
-
-  async join(range: Range): Promise<Listener> {
+  /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
+  join(range: Range, from: Ts): Listener | undefined {
     const name = `${range.start.length} ${textKey(range.start)}${textKey(range.end)}`
     let shared = this.#shared.get(name)
     if (shared === undefined) {
-      const { calls, timeoutMs } = this.#context
-      shared = calls.timestamp(calls.deadline(timeoutMs)).then(now => {
-        const feed = this.open(range, { ts: now, key: emptyBytes })
-        return new SharedFeed(feed, now, () => {
-          this.#open.delete(feed)
-          if (this.#shared.get(name) === shared) this.#shared.delete(name)
-        })
-      })
+      if (physicalOf(this.context.calls.about) - physicalOf(from) > sharedAgeMsMax) return undefined
+      shared = new SharedFeed(this.open(range, { ts: from, key: emptyBytes }), from, () => { this.#shared.delete(name) })
       this.#shared.set(name, shared)
-      shared.catch(() => { this.#shared.delete(name) })
     }
-    const found = await shared
-    // Its last listener may have left in this very moment.
-    return found.isOver ? await this.join(range) : found.join()
+    return shared.join(from)
   }
 
   closeAll(): void {
     this.#isClosed = true
-    for (const feed of this.#open) feed.close()
-    this.barrier.close()
+    for (const end of this.running) end(new ClosedError())
+    const { updating } = this.barrier
+    // The client waits briefly for background work before it disconnects from PD.
+    if (updating !== undefined) void this.context.background.run(() => updating)
   }
 }
 
@@ -101,15 +93,22 @@ interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
 export class Watch implements AsyncIterable<Change> {
   readonly #feeds: WatchFeeds
   readonly #range: Range
-  readonly #options: WatchOptions
-  readonly #begin: Promise<Listener | Ts> | Cursor
+  readonly #withState: boolean
+  readonly #signal: AbortSignal | undefined
+  readonly #begin: Promise<Ts> | Cursor
+  /** Aborts the requests for the first timestamp and for the state. */
+  readonly #requests = new AbortController()
+  /** Ends the feed or the listener that it currently reads. */
+  #leave: ((reason: Error) => void) | undefined
+  #reason: Error | undefined
   #resolvedTs: bigint = 0n
   #isUsed = false
 
   constructor(feeds: WatchFeeds, options: WatchOptions) {
     this.#feeds = feeds
-    this.#options = options
     const { key, from, withState = false, signal, prefix, start: first, end: last } = checked(options)
+    this.#withState = withState
+    this.#signal = signal
     const { keyspace, calls, timeoutMs } = feeds.context
     const range = prefix !== undefined ? { prefix }
       : { ...(first !== undefined && { start: first }), ...(last !== undefined && { end: last }) }
@@ -125,9 +124,11 @@ export class Watch implements AsyncIterable<Change> {
       this.#begin = cursorOf(from, keyspace)
       return
     }
-    // From this moment on, and not from when somebody asks for the first change.
-    this.#begin = withState ? calls.timestamp(calls.deadline(timeoutMs, signal)) : feeds.join(this.#range)
-    this.#begin.catch(() => undefined)
+    // It begins now, and not with the iteration. Until then it only holds this timestamp, so a watch that is never used costs nothing.
+    this.#attach()
+    this.#begin = calls.timestamp(calls.deadline(timeoutMs, this.#requests.signal))
+    const idle = (): void => { if (!this.#isUsed) this.#detach() }
+    this.#begin.then(idle, idle)
   }
 
   /** All that was committed up to there has been handed out: a new watch may go on from here. 0: nothing yet. */
@@ -135,59 +136,73 @@ export class Watch implements AsyncIterable<Change> {
 
   /** @throws InvalidArgumentError the second time */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
-    if (this.#isUsed) throw new InvalidArgumentError('a watch is gone through once: go on with a new one, from the last change')
+    if (this.#isUsed) throw new InvalidArgumentError('a watch can be iterated only once; start a new one from the last change')
     this.#isUsed = true
+    this.#detach()
+    this.#attach()
     return new ChangeIterator(this.#batches(), resolvedTs => {
       if (resolvedTs > this.#resolvedTs) this.#resolvedTs = resolvedTs
-      if (resolvedTs > 0n) this.#feeds.barrier.hold(this, resolvedTs)
-    })
+      if (resolvedTs > 0n && this.#reason === undefined) this.#feeds.barrier.hold(this, resolvedTs)
+    }, () => { this.#end(this.#reason ?? new ClosedError()) })
+  }
+
+  #attach(): void {
+    if (this.#signal?.aborted === true) return this.#onAbort()
+    if (this.#feeds.isClosed) return this.#end(new ClosedError())
+    this.#feeds.running.add(this.#end)
+    if (this.#signal !== undefined) this.#feeds.context.calls.aborts.add(this.#signal, this.#onAbort)
+  }
+
+  #detach(): void {
+    const wasAttached = this.#feeds.running.delete(this.#end)
+    if (wasAttached && this.#signal !== undefined) this.#feeds.context.calls.aborts.remove(this.#signal, this.#onAbort)
+  }
+
+  readonly #onAbort = (): void => { this.#end(new AbortedError({ cause: this.#signal?.reason })) }
+
+  /** The one exit, whether or not the consumer is waiting: releases everything. A consumer that continues gets the first reason. */
+  readonly #end = (reason: Error): void => {
+    if (this.#reason !== undefined) return
+    this.#reason = reason
+    this.#detach()
+    this.#requests.abort()
+    this.#leave?.(reason)
+    this.#feeds.barrier.release(this)
+  }
+
+  /** @throws the reason, if it has ended while it was suspended */
+  #hold(ts: Ts): void {
+    if (this.#reason !== undefined) throw this.#reason
+    this.#feeds.barrier.hold(this, ts)
   }
 
   async* #batches(): Batches {
     try {
-      yield* this.#told()
-    } finally {
-      this.#feeds.barrier.release(this)
+      const begin = await this.#begin
+      const cursor = typeof begin === 'bigint' ? yield* this.#fromNow(begin) : begin
+      this.#hold(cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
+      const feed = this.#feeds.open(this.#range, cursor)
+      this.#leave = () => { feed.close() }
+      for (;;) yield await feed.next()
+    } catch (error) {
+      throw this.#reason ?? error
     }
   }
 
-  async* #told(): Batches {
-    const begin = await this.#begin
-    let cursor: Cursor
-    if (begin instanceof Listener) {
-      cursor = yield* this.#withOthers(begin)
-      // It was slower than others who watch the same: from here on it has a feed of its own.
-    } else if (typeof begin === 'bigint') {
-      this.#feeds.barrier.hold(this, begin)
-      yield* this.#state(begin)
-      cursor = { ts: begin, key: emptyBytes }
-    } else {
-      cursor = begin
-      this.#feeds.barrier.hold(this, cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
-    }
-    const feed = this.#feeds.open(this.#range, cursor)
-    try {
-      for (;;) yield await this.#abortable(feed.next())
-    } finally {
-      this.#feeds.close(feed)
-    }
-  }
-
-  /** @returns where to go on alone */
-  async* #withOthers(listener: Listener): AsyncGenerator<Listener, Cursor, undefined> {
-    const { signal } = this.#options
-    const { aborts } = this.#feeds.context.calls
-    const onAbort = (): void => { listener.abort(new AbortedError({ cause: signal?.reason })) }
-    this.#feeds.barrier.hold(this, listener.from)
-    if (signal?.aborted === true) onAbort()
-    else if (signal !== undefined) aborts.add(signal, onAbort)
-    try {
-      yield listener
-    } finally {
-      if (signal !== undefined) aborts.remove(signal, onAbort)
+  /** @returns where it continues with a feed of its own: after the state, or when it has fallen behind the shared feed */
+  async* #fromNow(ts: Ts): AsyncGenerator<Batch | Listener, Cursor, undefined> {
+    const cursor = { ts, key: emptyBytes }
+    this.#hold(ts)
+    if (this.#withState) yield* this.#state(ts)
+    const listener = this.#withState ? undefined : this.#feeds.join(this.#range, ts)
+    if (listener === undefined) return cursor
+    this.#leave = reason => {
+      if (reason instanceof AbortedError) listener.clear()
       listener.leave()
+      listener.end(reason)
     }
-    return this.#behind(listener.last, this.#behind(listener.lastChanged, { ts: listener.from, key: emptyBytes }))
+    yield listener
+    return this.#behind(listener.last, this.#behind(listener.lastChanged, cursor))
   }
 
   #behind(batch: Batch | undefined, before: Cursor): Cursor {
@@ -201,23 +216,11 @@ export class Watch implements AsyncIterable<Change> {
   async* #state(ts: Ts): AsyncGenerator<Batch, void, undefined> {
     const { calls, resolver, timeoutMs, readFrom } = this.#feeds.context
     const reads = new SnapshotReads(calls, resolver, ts, { readFrom })
-    const deadline = (): ReturnType<typeof calls.deadline> => calls.deadline(timeoutMs, this.#options.signal)
+    const deadline = (): ReturnType<typeof calls.deadline> => calls.deadline(timeoutMs, this.#requests.signal)
     for await (const rows of reads.pages(pageRange(this.#range, false, false, pageRowsDefault), deadline)) {
       yield { changes: rows.map(({ key, value }) => ({ key, value, commitTs: ts })), resolvedTs: tsZero }
     }
     yield { changes: [], resolvedTs: ts }
-  }
-
-  #abortable<T>(promise: Promise<T>): Promise<T> {
-    const { signal } = this.#options
-    if (signal === undefined) return promise
-    const { aborts } = this.#feeds.context.calls
-    return new Promise((resolve, reject) => {
-      const onAbort = (): void => { reject(new AbortedError({ cause: signal.reason })) }
-      if (signal.aborted) onAbort()
-      else aborts.add(signal, onAbort)
-      promise.then(resolve, reject).finally(() => { aborts.remove(signal, onAbort) })
-    })
   }
 }
 
