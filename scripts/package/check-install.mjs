@@ -1,0 +1,180 @@
+// @ts-check
+// Usage: npm run check:install [-- CASE...] [-- --dir FOLDER]
+// Installs karst outside the checkout in each supported way, then runs the playground, `karst kv`, the library and `karst/sim` from it.
+// Tarballs are packed from the working tree; git URLs name the last commit. Run as root, it uses the account `nobody` as the
+// unprivileged user; otherwise the current user, with the installation made read-only where root would have installed it.
+// --dir keeps the npm cache and the compiled addon for the next run.
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { manifest, packageRoot } from '../install/package-root.mjs'
+import { SetupError } from '../install/setup-error.mjs'
+import { runScript, withProgress } from '../install/steps.mjs'
+import { withPlayground } from './playground.mjs'
+
+/**
+ * @typedef {object} Case
+ * @property {'tarball' | 'git'} source
+ * @property {boolean} [isGlobal]
+ * @property {'allowed' | 'ignored'} [scripts]  by default, whatever this npm does
+ * @property {boolean} [isReadOnly]  installed by one user and run by another
+ * @property {boolean} [withClientPackage]
+ * @typedef {{ cwd: string, env: NodeJS.ProcessEnv, uid?: number, gid?: number }} Shell
+ */
+
+/** @type {Record<string, Case>} */
+const cases = {
+  tarball: { source: 'tarball', scripts: 'ignored', isReadOnly: true, withClientPackage: true },
+  'tarball-scripts': { source: 'tarball', scripts: 'allowed' },
+  'tarball-global': { source: 'tarball', isGlobal: true },
+  'tarball-global-no-scripts': { source: 'tarball', isGlobal: true, scripts: 'ignored', isReadOnly: true },
+  git: { source: 'git' },
+  'git-no-scripts': { source: 'git', scripts: 'ignored' },
+  'git-global': { source: 'git', isGlobal: true },
+  'git-global-no-scripts': { source: 'git', isGlobal: true, scripts: 'ignored', isReadOnly: true },
+}
+
+const clientBytesMax = 5_000_000
+const commandMsMax = 900_000
+const isRoot = process.getuid?.() === 0
+const nobody = 65_534
+const { values, positionals } = parseArgs({ options: { dir: { type: 'string' } }, allowPositionals: true })
+// Not os.tmpdir(), which may be closed to other users.
+const top = values.dir === undefined ? mkdtempSync('/tmp/karst-install-') : resolve(values.dir)
+const baseEnv = Object.fromEntries(Object.entries(process.env)
+  .filter(([name]) => !/^(npm_|KARST_|XDG_|INIT_CWD$|TMPDIR$|NODE_PATH$)/i.test(name)))
+baseEnv['PATH'] = (process.env['PATH'] ?? '').split(':').filter(folder => !/node_modules\/.*\bbin$/.test(folder)).join(':')
+
+/** @param {Shell} shell @param {string} command @param {...string} args */
+const attempt = (shell, command, ...args) => spawnSync(command, args, { ...shell, encoding: 'utf8', timeout: commandMsMax })
+
+/** @param {Shell} shell @param {string} command @param {...string} args @returns {string} standard output */
+function must(shell, command, ...args) {
+  const { status, stdout, stderr, error } = attempt(shell, command, ...args)
+  assert.equal(status, 0, `${command} ${args.join(' ')}: ${error?.message ?? `exit ${status}`}\n${stdout}${stderr}`)
+  return stdout.trim()
+}
+
+/** @param {string} cwd @returns {Shell} */
+const ownShell = cwd => ({ cwd, env: baseEnv })
+
+/** @param {string} cwd @returns {Shell} */
+const userShell = cwd => ({ cwd, env: { ...baseEnv, HOME: join(top, 'home') }, ...(isRoot && { uid: nobody, gid: nobody }) })
+
+/** @param {string} path */
+function giveToUser(path) {
+  mkdirSync(path, { recursive: true })
+  if (isRoot) must(ownShell(top), 'chown', '-R', `${nobody}:${nobody}`, path)
+}
+
+/** @param {string} path */
+function remove(path) {
+  if (!isRoot) attempt(ownShell('/'), 'chmod', '-R', 'u+w', path)
+  rmSync(path, { recursive: true, force: true })
+}
+
+/** @type {Map<string, string>} */
+const tarballs = new Map()
+
+/** @param {'karst' | 'karst-client'} name */
+function tarball(name) {
+  const path = join(top, `${name}-${manifest.version}.tgz`)
+  const args = name === 'karst' ? ['pack', '--pack-destination', top] : ['run', 'pack:client', '--', top]
+  if (!tarballs.has(name)) tarballs.set(name, must(ownShell(packageRoot), 'npm', ...args))
+  return path
+}
+
+/** @param {Case} how @param {string} folder @returns {{ project: string, installed: string, karst: string }} */
+function install({ source, isGlobal, scripts, isReadOnly }, folder) {
+  const [project, prefix, repository] = [join(folder, 'project'), join(folder, 'prefix'), join(folder, 'karst.git')]
+  cpSync(new URL('consumer', import.meta.url), project, { recursive: true })
+  writeFileSync(join(project, 'package.json'), '{ "private": true }')
+  if (source === 'git') must(ownShell(folder), 'git', 'clone', '--quiet', '--bare', '--no-hardlinks', packageRoot, repository)
+  if (!isReadOnly) giveToUser(folder)
+  const shell = isReadOnly ? ownShell(project) : userShell(project)
+  must(shell, 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', source === 'git' ? `git+file://${repository}` : tarball('karst'),
+    ...(isGlobal ? ['--global', '--prefix', prefix] : []), ...(scripts === 'ignored' ? ['--ignore-scripts'] : []),
+    ...(scripts === 'allowed' ? ['--dangerously-allow-all-scripts'] : []))
+  const installed = isGlobal ? join(prefix, 'lib/node_modules/karst') : join(project, 'node_modules/karst')
+  if (isGlobal) {
+    // What `npm link karst` does.
+    mkdirSync(join(project, 'node_modules'))
+    symlinkSync(installed, join(project, 'node_modules/karst'))
+  }
+  if (isReadOnly && !isRoot) must(shell, 'chmod', '-R', 'a-w', installed)
+  return { project, installed, karst: isGlobal ? join(prefix, 'bin/karst') : join(project, 'node_modules/.bin/karst') }
+}
+
+/** With the compiler's default libraries and no @types/node. @param {string} project @param {string} file */
+const checkTypes = (project, file) => must(ownShell(project), process.execPath, createRequire(import.meta.url).resolve('typescript/bin/tsc'),
+  '--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022', file)
+
+/** @param {string} folder @param {string} pd */
+function checkClientPackage(folder, pd) {
+  cpSync(new URL('consumer', import.meta.url), folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
+  must(ownShell(folder), 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--ignore-scripts', tarball('karst-client'))
+  const bytes = parseInt(must(ownShell(folder), 'du', '-sk', 'node_modules')) * 1_024
+  assert.ok(bytes < clientBytesMax, `karst-client takes ${bytes} bytes on disk; the limit is ${clientBytesMax}`)
+  assert.deepEqual(readdirSync(join(folder, 'node_modules'), { recursive: true }).filter(path => /\.(node|gyp|cc)$/.test(String(path))), [])
+  must(userShell(folder), process.execPath, 'connect.cjs', 'karst-client', pd)
+  checkTypes(folder, 'client-types.mts')
+  console.log(`karst-client takes ${(bytes / 1e6).toFixed(1)} MB on disk with its dependencies`)
+}
+
+/** @param {Case} how @param {string} folder */
+async function check(how, folder) {
+  const { project, installed, karst } = install(how, folder)
+  const work = join(folder, 'work')
+  giveToUser(work)
+  const user = userShell(work)
+  assert.equal(must(user, karst, '--version'), manifest.version)
+  // No compiler on the PATH, and no addon in the cache.
+  const bare = { ...user, env: { ...user.env, PATH: work, HOME: work } }
+  if (how.scripts === 'ignored') {
+    const { status, stderr } = attempt(bare, process.execPath, karst, 'playground')
+    assert.equal(status, 1)
+    assert.match(stderr.replace(/^karst: transpiling.*\n/gm, ''), /^karst: the storage addon cannot be compiled without .*g\+\+.*\n.* install -y .*\n$/)
+  }
+  if (how.scripts === 'allowed') must({ ...bare, env: { ...user.env, PATH: work } }, process.execPath, karst, 'setup')
+  await withPlayground([karst, 'playground'], user, async ({ endpoints, pd: [member], stores: [store] }) => {
+    const pd = endpoints.join(',')
+    const flags = ['--pd', pd, '--timeout', '60s']
+    must(user, karst, 'kv', 'put', 'hello', 'world', ...flags)
+    assert.equal(must(bare, process.execPath, karst, 'kv', 'get', 'hello', ...flags), 'world')
+    assert.match(must(user, karst, 'kv', 'txn', 'begin; put a first; put b second; commit; get b', ...flags), /second/)
+    must(bare, process.execPath, join(project, 'connect.cjs'), 'karst', pd)
+    assert.equal((await fetch(`http://${member?.statusAddress}/dashboard/main.js`)).status, 200)
+    const { version, sockets } = /** @type {Record<string, unknown>} */ (await (await fetch(`http://${store?.statusAddress}/status`)).json())
+    assert.equal(version, manifest.version)
+    console.log(`sockets: ${JSON.stringify(sockets)}`)
+    if (how.withClientPackage) checkClientPackage(join(folder, 'client'), pd)
+  })
+  for (const script of ['cluster.mjs', 'sim.mjs']) must(user, process.execPath, join(project, script))
+  for (const command of ['bench', 'verify', 'sim']) must(user, karst, command, '--help')
+  if (how.source === 'tarball' || how.scripts !== 'ignored') checkTypes(project, 'types.mts')
+  if (how.isReadOnly) assert.ok(!existsSync(join(installed, 'build')), 'the read-only installation was written to')
+}
+
+await runScript(async () => {
+  if (values.dir === undefined) process.on('exit', () => { remove(top) })
+  const unknown = positionals.find(name => !Object.hasOwn(cases, name))
+  if (unknown !== undefined) throw new SetupError(`there is no case "${unknown}"; choose from ${Object.keys(cases).join(', ')}`)
+  process.umask(0o022)
+  giveToUser(join(top, 'home'))
+  chmodSync(top, 0o755)
+  for (const [name, how] of Object.entries(cases).filter(([name]) => positionals.length === 0 || positionals.includes(name))) {
+    remove(join(top, name))
+    try {
+      await withProgress(`checking ${name}`, () => check(how, join(top, name)))
+      console.log(`ok      ${name}`)
+      remove(join(top, name))
+    } catch (error) {
+      console.log(`not ok  ${name}\n${/** @type {Error} */ (error).message}`)
+      process.exitCode = 1
+    }
+  }
+})
