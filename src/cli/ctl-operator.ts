@@ -87,6 +87,19 @@ async function find(pd: PdClient, region: number, store: number): Promise<Found>
   return { region: route.region, existing: peerOnStore(route.region, storeId(store)) }
 }
 
+const newPeerPolls = { count: 50, everyMs: 100 } as const
+
+/** The id that PD gave to a new replica. null: the region's leader has not added the replica within five seconds. */
+async function newPeerId(pd: PdClient, { region, store }: OperatorOptions): Promise<number | null> {
+  for (let poll = 0; poll < newPeerPolls.count; poll++) {
+    const route = await pd.getRegionById(regionId(region))
+    const peer = route && peerOnStore(route.region, storeId(store))
+    if (peer !== undefined) return peer.peerId
+    await new Promise(resolve => setTimeout(resolve, newPeerPolls.everyMs))
+  }
+  return null
+}
+
 async function ask(command: Command, kind: Kind, word: string): Promise<void> {
   const given = command.optsWithGlobals<OperatorOptions>()
   await onCluster(command, async ({ pd }, options) => {
@@ -98,7 +111,7 @@ async function ask(command: Command, kind: Kind, word: string): Promise<void> {
     const peer: PeerRef = existing ?? { peerId: peerId(0), storeId: storeId(given.store), role: 'learner' }
     const place = { regionId: region.regionId, epoch: region.epoch }
     await pd.addOperator({ kind, ...place, peer, ...(given.force === true && { isForced: true }) })
-    if (options.json) printJson({ ok: true, kind, region: given.region, store: given.store, ...(existing && { peer: existing.peerId }) })
-    else printLine(`PD will ask the leader of region ${given.region}: ${word} on store ${given.store}`)
+    if (!options.json) return printLine(`PD will ask the leader of region ${given.region}: ${word} on store ${given.store}`)
+    printJson({ ok: true, kind, region: given.region, store: given.store, peer: existing?.peerId ?? await newPeerId(pd, given) })
   })
 }

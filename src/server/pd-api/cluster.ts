@@ -5,17 +5,20 @@ import type { Ts } from '../../common/ids.js'
 import { keepsVote } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { quoted } from '../../pd/core/schedule/wishes.js'
+import { viewStatus } from '../../pd/status-views.js'
 import { karstVersion } from '../version.js'
 import type { Call, Handler } from './call.js'
 import { notFound } from './errors.js'
+import { clusterFields } from './first-release.js'
 import { secondsOf } from './go-json.js'
 import { Input } from './input.js'
 import { byStore, liveStores } from './stores.js'
 
 export const ping: Handler = () => null
 export const version: Handler = () => ({ version: karstVersion() })
-export const memberStatus: Handler = ({ host }) => ({ version: karstVersion(), start_timestamp: secondsOf(host.startedAtWallMs) })
-export const meta: Handler = ({ node, leader }) => ({ id: node.clusterId, max_peer_count: leader.config.maxReplicas })
+export const memberStatus: Handler = ({ host, node }) =>
+  ({ version: karstVersion(), start_timestamp: secondsOf(host.startedAtWallMs), ...viewStatus(node) })
+export const meta: Handler = call => ({ id: call.node.clusterId, max_peer_count: call.leader.config.maxReplicas, ...clusterFields(call) })
 
 export const status: Handler = ({ tree, leader }) => {
   const voters = tree.byKey(emptyBytes)?.peers().filter(keepsVote).length ?? 0

@@ -13,8 +13,9 @@ const regionsPerSlice = 1_024
 const pieceBytesSoft = 96 << 10
 
 const roles = {
-  voter: { role_name: 'Voter' }, learner: { role: 1, role_name: 'Learner', is_learner: true },
-  incomingVoter: { role: 2, role_name: 'IncomingVoter' }, demotingVoter: { role: 3, role_name: 'DemotingVoter' },
+  voter: { role_name: 'Voter', is_learner: false }, learner: { role: 1, role_name: 'Learner', is_learner: true },
+  incomingVoter: { role: 2, role_name: 'IncomingVoter', is_learner: false },
+  demotingVoter: { role: 3, role_name: 'DemotingVoter', is_learner: false },
 }
 
 export const peerJson = ({ peerId, storeId, role }: PeerRef): object => ({ id: peerId, store_id: storeId, ...roles[role] })
@@ -27,8 +28,8 @@ export function regionJson({ keys, leader }: Pick<Call, 'keys' | 'leader'>, regi
   const { readBytes = 0, writtenBytes = 0 } = leader.flows.ofRegion(region) ?? {}
   return {
     id: region.regionId, start_key: start, end_key: end, epoch: { conf_ver: region.confVer, version: region.version }, peers,
-    leader: peerOf(leaderId), pending_peers: pending.length === 0 ? undefined : pending.map(peerOf),
-    down_peers: down.length === 0 ? undefined : down.map(one => ({ peer: peerOf(one.peerId), down_seconds: one.downSeconds })),
+    leader: peerOf(leaderId), term: region.term, pending_peers: pending.map(peerOf),
+    down_peers: down.map(one => ({ peer: peerOf(one.peerId), down_seconds: one.downSeconds })),
     written_bytes: writtenBytes, read_bytes: readBytes, approximate_size: mibOf(region.approximateBytes),
     approximate_keys: region.approximateKeys,
   }
@@ -55,10 +56,12 @@ interface Listing {
   readonly range?: KeyRange
   readonly limit?: number
   readonly isWanted?: (region: RegionRecord) => boolean
+  /** Reported as `count`, instead of the number of regions listed. */
+  readonly total?: number
 }
 
 /** The next piece of `{"regions": […], "count": n}`. Its cursor is the count so far and the next key, so PD remembers nothing. */
-export function listRegions(call: Call, { range = allKeys, limit = Infinity, isWanted = () => true }: Listing): Piece {
+export function listRegions(call: Call, { range = allKeys, limit = Infinity, isWanted = () => true, total }: Listing): Piece {
   const { request: { cursor }, keys, leader } = call
   const [before, start] = cursor === undefined ? [0, range.start] : JSON.parse(cursor) as [number, string]
   let count = before
@@ -68,5 +71,5 @@ export function listRegions(call: Call, { range = allKeys, limit = Infinity, isW
     return count < limit && text.length < pieceBytesSoft
   })
   const isDone = next === undefined || count >= limit
-  return isDone ? new Piece(`${text}],"count":${count}}\n`, '') : new Piece(text, JSON.stringify([count, next]))
+  return isDone ? new Piece(`${text}],"count":${total ?? count}}\n`, '') : new Piece(text, JSON.stringify([count, next]))
 }

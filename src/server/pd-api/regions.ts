@@ -4,6 +4,7 @@ import type { RegionRecord } from '../../pd/core/region-record.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { Call, Handler } from './call.js'
 import { invalid, notFound } from './errors.js'
+import { regionsPage } from './first-release.js'
 import { mebibyte, mibOf } from './go-json.js'
 import { allKeys } from './keys.js'
 import type { KeyRange } from './keys.js'
@@ -16,7 +17,7 @@ const entriesMax = 1_024
 const regionsJson = (call: Call, regions: readonly RegionRecord[]): object =>
   ({ count: regions.length, regions: regions.map(region => regionJson(call, region)) })
 
-export const all: Handler = call => listRegions(call, {})
+export const all: Handler = call => call.query('key').isGiven || call.query('limit').isGiven ? regionsPage(call) : listRegions(call, {})
 export const count: Handler = call => ({ count: call.tree.size })
 export const byId: Handler = call => regionJson(call, call.region())
 

@@ -2,6 +2,7 @@
 import type { Handler } from './call.js'
 import * as cluster from './cluster.js'
 import * as config from './config.js'
+import { explainRegion } from './first-release.js'
 import { mibOf } from './go-json.js'
 import * as hotspots from './hotspots.js'
 import * as members from './members.js'
@@ -36,8 +37,8 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
   'Cluster and members': [
     get('ping', cluster.ping, 'Does this member answer?', local),
     get('version', cluster.version, 'The version of karst on this member.', local),
-    get('status', cluster.memberStatus, 'Version and start time of this member.', local),
-    get('cluster', cluster.meta, 'The id of the cluster, and `max-replicas`.'),
+    get('status', cluster.memberStatus, 'Version, start time, Raft state and timestamp state of this member.', local),
+    get('cluster', cluster.meta, 'The id of the cluster, `max-replicas`, and the numbers of regions and stores.'),
     get('cluster/status', cluster.status, 'Has the first region got its replicas?'),
     get('members', members.list, 'The members and their leader, as this member knows them.', local),
     del('members/name/{name}', members.remove, 'Removes a member for good, unless that costs the majority.'),
@@ -70,7 +71,8 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
   'Regions': [
     get('region/id/{id}', regions.byId, 'One region.'),
     get('region/key/{key}', regions.byKey, 'The region of a key.'),
-    get('regions', regions.all, 'All regions, in key order.'),
+    get('region/explain/{id}', explainRegion, 'A region, its operator, and why it has or lacks one.', { follows: 'karst' }),
+    get('regions', regions.all, 'All regions, in key order. `?key=` (hex) and `?limit=` select a page; `count` stays the total.'),
     get('regions/count', regions.count, 'How many there are.'),
     get('regions/key', regions.scan, 'A page: `?key=&end_key=&limit=` (16; -1: all).'),
     get('regions/store/{id}', regions.ofStore, 'Those on a store; `?type=` all, leader, follower, learner or pending.'),

@@ -54,8 +54,8 @@ function storeJson(call: Call, store: StoreMeta): object {
       leader_score: leaders / weights.leader, leader_size: mibOf(tree.byStore.ledBytesOn(id)), region_count: regions,
       region_weight: weights.region, region_score: mibOf(tree.byStore.weightOn(id)) / weights.region,
       region_size: mibOf(tree.byStore.bytesOn(id)), slow_score: Math.round(cluster.conditions.slow.scoreOf(id)),
-      sending_snap_count: stats?.snapshotsSending, receiving_snap_count: stats?.snapshotsReceiving, is_busy: stats?.isBusy,
-      ...timesOf(call, store),
+      sending_snap_count: stats?.snapshotsSending, receiving_snap_count: stats?.snapshotsReceiving, is_busy: stats?.isBusy ?? false,
+      silent_ms: Math.round(liveness.silentMs(id, call.leader.coordinator.nowMs)), ...timesOf(call, store),
     },
   }
 }
