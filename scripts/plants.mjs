@@ -68,13 +68,13 @@ export function levelsOf({ changes }) {
 
 export const isSimulated = ({ changes }) => changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
 
-/** The simulator with the plant in it, as one module that exports runSeed and report. */
+/** The simulator with the plant in it, as one module that exports runSeed, runTwice and report. */
 export async function buildPlanted(plant, outfile) {
   const texts = plantedFiles(plant)
   await build({
     absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node20',
     sourcemap: 'inline', logLevel: 'silent',
-    stdin: { contents: 'export { runSeed } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"', resolveDir: root },
+    stdin: { contents: 'export { runSeed, runTwice } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"', resolveDir: root },
     plugins: [{
       name: 'plant',
       setup: ({ onLoad }) => {
