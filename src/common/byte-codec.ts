@@ -3,6 +3,13 @@ import { copyBytes, fromUtf8, utf8 } from './bytes.js'
 import { StorageError } from './errors.js'
 import { unboxed } from './ids.js'
 
+/** Data whose format version is above the newest one that this release reads. */
+export class NewerFormatError extends StorageError {
+  constructor(what: string, found: number, newest: number) {
+    super('corruption', `${what} has format version ${found}, but this release reads up to version ${newest}`)
+  }
+}
+
 /** `varint`: little-endian base-128, PD's records. `wide`: eight bytes, little-endian, those of a store. */
 export type NumberForm = 'varint' | 'wide'
 
@@ -123,7 +130,8 @@ export class ByteReader {
   /** @returns the version that was found, in [1, newest] */
   version(newest: number): number {
     const found = this.u8()
-    if (found < 1 || found > newest) this.#fail(`version ${found}, this program reads up to ${newest}`)
+    if (found > newest) throw new NewerFormatError(this.#what, found, newest)
+    if (found < 1) this.#fail(`version ${found}, this program reads up to ${newest}`)
     return found
   }
 

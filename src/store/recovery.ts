@@ -1,4 +1,5 @@
 import { assert } from '../common/assert.js'
+import { NewerFormatError } from '../common/byte-codec.js'
 import { concatBytes } from '../common/bytes.js'
 import { isUnreadable, StorageError } from '../common/errors.js'
 import { logIndex, plus, term } from '../common/ids.js'
@@ -34,6 +35,9 @@ export interface Recovered {
   readonly wiped: readonly RegionId[]
   readonly entriesReplayed: number
 }
+
+/** A record of a newer release stops the start. Treated as damage, its replica would be deleted. */
+const isDamage = (error: unknown): boolean => isUnreadable(error) && !(error instanceof NewerFormatError)
 
 /**
  * A log for a region that begins at `initialLog`, unless there is one already: after a crash the split that made the
@@ -121,7 +125,7 @@ export class Recovery {
     try {
       this.#loadAll()
     } catch (error) {
-      if (!isUnreadable(error)) throw error
+      if (!isDamage(error)) throw error
       // One damaged block ends the walk over all; what it does not hold is found by name.
       this.#isDamaged = true
       this.#states.clear()
@@ -160,7 +164,7 @@ export class Recovery {
       const merge = decodeMergeFacts(engine.get(Cf.Raft, mergeKey(id)))
       if (region !== undefined) this.#found(decodeRegion(region), state && decodeApplyState(state), merge)
     } catch (error) {
-      if (!isUnreadable(error)) throw error
+      if (!isDamage(error)) throw error
       this.#unreadable.add(id)
     }
   }
