@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { refuseNewerFolder } from './data-version.js'
 import { LockFile } from './lock-file.js'
 import { StartupError } from './startup-error.js'
 
@@ -16,13 +17,14 @@ const anybodys = /^(LOCK|space_placeholder_file|lost\+found|.*\.(log|new))$/
 /**
  * Makes the folder if there is none and takes its lock. Folders of other programs, and of the other kind of node, are
  * left alone.
- * @throws StartupError('dataDirForeign' | 'dataDirInUse')
+ * @throws StartupError('dataDirForeign' | 'dataDirInUse' | 'dataDirTooNew')
  */
 export function claimFolder(kind: FolderKind, path: string): LockFile {
   const folder = resolve(path)
   try {
     mkdirSync(folder, { recursive: true })
     refuseForeign(kind, folder, readdirSync(folder))
+    refuseNewerFolder(folder, folderNames[kind][0])
     return LockFile.take(folder)
   } catch (error) {
     if (error instanceof StartupError) throw error

@@ -7,6 +7,7 @@ import { Cf, LogStateKind } from '../engine/api.js'
 import type { Engine, RaftLog } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
 import type { StoreBearer } from '../pd/api.js'
+import { refuseNewerIdentity } from './data-version.js'
 import { readFileIfThere, writeFileDurably } from './files.js'
 import { StartupError } from './startup-error.js'
 
@@ -195,11 +196,12 @@ const howToReplace = (id: number): string => `Take store ${id} offline (\`karst 
   + 'empty --data-dir; it then joins under a new id.'
 
 function parse(text: string, what: string): IdentityFile {
+  refuseNewerIdentity(text, what)
   try {
     const file = JSON.parse(text) as IdentityFile
     if (file.format === 1 && /^\d+$/.test(file.clusterId) && Number.isSafeInteger(file.storeId)) return file
   } catch (error) {
     throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}`, { cause: error })
   }
-  throw new StartupError('dataDirDamaged', `${what} is of another version or damaged`)
+  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id`)
 }

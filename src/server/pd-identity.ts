@@ -1,8 +1,12 @@
 import { join } from 'node:path'
+import { NewerFormatError } from '../common/byte-codec.js'
 import { fromUtf8, utf8 } from '../common/bytes.js'
 import { regionId } from '../common/ids.js'
 import { LogStateKind } from '../engine/api.js'
-import type { LogBatch } from '../engine/api.js'
+import type { LogBatch, RaftLog } from '../engine/api.js'
+import { ClusterState } from '../pd/core/cluster-state.js'
+import { decodeStateRecord, pdRegionId } from '../pd/raft-storage.js'
+import { refuseNewerIdentity, tooNewError } from './data-version.js'
 import { readFileIfThere, writeFileDurably } from './files.js'
 import { StartupError } from './startup-error.js'
 import type { LogStorage } from './storage.js'
@@ -46,6 +50,7 @@ export class PdIdentityKeeper {
    */
   load(own: { readonly name: string; readonly members: readonly string[] | undefined }): PdIdentity | undefined {
     const { raftLog, folder } = this.#storage
+    refuseNewerPdState(raftLog)
     const bytes = raftLog.state(ownRecord, LogStateKind.Store)
     const record = bytes === undefined || bytes.length === 0 ? undefined : parse(fromUtf8(bytes), 'the identity record of the raft log')
     const text = this.#path === undefined ? undefined : readFileIfThere(this.#path)
@@ -84,6 +89,16 @@ export class PdIdentityKeeper {
   }
 }
 
+/** Runs before the member writes a record or contacts another member. */
+function refuseNewerPdState(raftLog: RaftLog): void {
+  const bytes = raftLog.state(pdRegionId, LogStateKind.Region)
+  try {
+    if (bytes !== undefined && bytes.length > 0) ClusterState.decode(decodeStateRecord(bytes).data)
+  } catch (error) {
+    throw error instanceof NewerFormatError ? tooNewError(error) : error
+  }
+}
+
 const howToGoOn = ({ name, members }: PdIdentity): string => members.length > 1
   ? `, or put a new member in its place: \`karst ctl member replace ${name} --pd ADDRESSES\` of the other members, then start this one `
     + 'with an empty --data-dir.'
@@ -91,11 +106,12 @@ const howToGoOn = ({ name, members }: PdIdentity): string => members.length > 1
     + 'what the stores know, in an empty --data-dir.'
 
 function parse(text: string, what: string): PdIdentity {
+  refuseNewerIdentity(text, what)
   try {
     const identity = JSON.parse(text) as PdIdentity
     if (identity.format === 1 && Number.isSafeInteger(identity.memberId) && Array.isArray(identity.members)) return identity
   } catch (error) {
     throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}`, { cause: error })
   }
-  throw new StartupError('dataDirDamaged', `${what} is of another version or damaged`)
+  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id`)
 }

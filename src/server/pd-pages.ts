@@ -67,6 +67,7 @@ export function pdFigures(node: PdNode): Record<string, number> {
     ...(leadership && {
       pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
       pd_regions_unconfirmed: leadership.routes.unconfirmed,
+      pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs,
       pd_tso_clock_ahead_seconds: leadership.tso.forwardJumpMs / 1_000, ...regionFigures(leadership), ...storeFigures(node, leadership),
       ...scheduleFigures(leadership), ...lagFigures(leadership),
     }),

@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ignore } from '../common/assert.js'
+import { NewerFormatError } from '../common/byte-codec.js'
 import type { Env } from '../common/env.js'
 import { StorageError } from '../common/errors.js'
 import type { Engine, RaftLog } from '../engine/api.js'
@@ -12,6 +13,7 @@ import { cacheBytesOf } from './cache-size.js'
 import { Closers } from './closers.js'
 import { claimFolder } from './data-folder.js'
 import type { FolderKind } from './data-folder.js'
+import { tooNewError } from './data-version.js'
 import { diskSpace, ensureFolder } from './files.js'
 import type { DiskSpace } from './files.js'
 import { Placeholder } from './placeholder.js'
@@ -106,6 +108,7 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
 /** What an operator is told when a folder cannot be used. */
 export function startupErrorOf(error: unknown, folder: string): unknown {
   if (!(error instanceof StorageError)) return error
+  if (error instanceof NewerFormatError) return tooNewError(error)
   const options = { cause: error }
   if (/lock/i.test(error.message)) {
     return new StartupError('dataDirInUse', `${folder} is in use by another process (${error.message}). One folder belongs to one `

@@ -4,10 +4,10 @@ import { packageRoot } from '#package'
 import type { Command } from 'commander'
 import { InvalidArgumentError } from 'commander'
 import { addCases } from './cases/command.js'
+import { addBugOption, simulatorFor } from './injected-bugs.js'
+import type { Simulator } from './injected-bugs.js'
 import type { Level, Outcome } from './outcome.js'
-import { report } from './outcome.js'
 import { addPdModel } from './pd-model/command.js'
-import { runSeed, runTwice } from './run.js'
 
 interface Flags {
   readonly seed?: number
@@ -39,30 +39,34 @@ examples
   karst sim --seeds 100                    a hundred clusters, verdict and replay lines
   karst sim --seed 42 --log full           one of them, event by event
   karst sim --seeds 5 --twice              same seed, same hash`)
-    .action(async (flags: Flags) => { process.exitCode = await main(flags) })
+    .action(async (flags: Flags) => { process.exitCode = await main(await simulatorFor(sim), flags) })
+  addBugOption(sim)
   addPdModel(sim)
   addCases(sim)
 }
 
-async function main(flags: Flags): Promise<number> {
+async function main(simulator: Simulator, flags: Flags): Promise<number> {
   const first = flags.seed ?? flags.from
   const count = flags.seed !== undefined ? 1 : flags.seeds ?? 1
   const levels: readonly Level[] = flags.level === 'both' ? ['raft', 'cluster'] : [flags.level]
   const totals = { runs: 0, failed: 0, simulatedMs: 0, wallMs: 0, operations: 0, faults: 0, checked: 0 }
   for (let seed = first; seed < first + count; seed++) {
-    for (const at of levels) await one(at, seed, flags, totals)
+    for (const at of levels) {
+      await one(simulator, at, seed, flags, totals)
+      if (simulator.hasBugs && count > 1 && totals.failed > 0) return summary(flags, totals)
+    }
   }
   return summary(flags, totals)
 }
 
 type Totals = { runs: number; failed: number; simulatedMs: number; wallMs: number; operations: number; faults: number }
 
-async function one(at: Level, seed: number, flags: Flags, totals: Totals): Promise<void> {
+async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, totals: Totals): Promise<void> {
   const print = flags.log === 'full' && flags.json !== true ? (text: string): void => { process.stdout.write(`${text}\n`) } : undefined
-  const options = { seed, untilMs: flags.until, print, disksFail: flags.disks === true }
+  const options = { seed, untilMs: flags.until, print, disksFail: flags.disks === true || simulator.needsDiskFaults }
   const { outcome, otherHash } = flags.twice === true
-    ? await runTwice(at, options)
-    : { outcome: await runSeed(at, options), otherHash: undefined }
+    ? await simulator.runTwice(at, options)
+    : { outcome: await simulator.runSeed(at, options), otherHash: undefined }
   totals.runs++
   totals.simulatedMs += outcome.simulatedMs
   totals.wallMs += outcome.wallMs
@@ -71,10 +75,10 @@ async function one(at: Level, seed: number, flags: Flags, totals: Totals): Promi
   if (outcome.failure !== undefined || otherHash !== undefined) totals.failed++
   print?.('')
   if (flags.json === true) process.stdout.write(`${JSON.stringify(asJson(outcome, otherHash))}\n`)
-  else say(outcome, otherHash, flags)
+  else say(simulator, outcome, otherHash, flags)
 }
 
-function say(outcome: Outcome, otherHash: string | undefined, flags: Flags): void {
+function say({ report }: Simulator, outcome: Outcome, otherHash: string | undefined, flags: Flags): void {
   if (outcome.failure !== undefined) {
     process.stdout.write(`${report(outcome, commitId())}\n`)
   } else if (flags.seed !== undefined || flags.twice === true) {
