@@ -18,7 +18,7 @@ export interface PdFace extends ApiHost {
   /** On the monotonic clock: the wall may step back. */
   readonly startedAtMs: number
   readonly config: () => unknown
-  readonly sockets?: SocketLibraryStatus
+  readonly sockets: SocketLibraryStatus
 }
 
 export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {

@@ -1,0 +1,46 @@
+/** What the public entry points export, and what they load. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import t from 'tap'
+import { entryPoints, manifest, packageRoot, programPath } from '#package'
+import { bundleClient } from '#scripts/package/client-bundle.mjs'
+import { runNode } from './kit.js'
+
+const withoutAddon = { KARST_ADDON: join(packageRoot, 'no-such-addon.node') }
+const exportsOf = async (path: string): Promise<string[]> => Object.keys(await import(pathToFileURL(join(packageRoot, path)).href) as object)
+const canRequire = { skip: !process.features.require_module && 'this Node cannot require ES modules' }
+
+t.test('the entry modules for an unbuilt package export the same names as the built ones', canRequire, async t => {
+  for (const name of ['index', 'sim'] as const) {
+    t.same(await exportsOf(`entry/unbuilt/${name}.js`), await exportsOf(`dist/${entryPoints[name]}.js`), `entry/unbuilt/${name}.js`)
+  }
+})
+
+t.test('require() loads both entry points, and only startCluster needs the addon', canRequire, async t => {
+  const { stdout, stderr } = runNode(['-e', `const karst = require('karst')
+    console.log(typeof require('karst/sim').simulate)
+    karst.connect({ pd: 'no address' }).catch(error => { console.log(error.name); return karst.startCluster() })
+      .catch(error => console.log(error.message))`], withoutAddon)
+  t.match(stdout, /^function\nInvalidArgumentError\nthe storage addon .* cannot be loaded/, stderr)
+})
+
+t.test('the client reaches no server module and no native package', async t => {
+  const { code, dependencies } = await bundleClient()
+  t.same(Object.keys(dependencies).filter(name => !['flatbuffers', 'prom-client'].includes(name)), [])
+  t.notMatch(code, /^\/\/ src\/(engine|store|gateway|sim)\//m)
+  t.match(code, /^\/\/ src\/client\//m, 'the bundle names its modules')
+})
+
+t.test('client commands work without the addon, and a node reports its absence in one line', async t => {
+  for (const command of ['kv', 'ctl', 'top']) t.equal(runNode([programPath, command, '--help'], withoutAddon).status, 0, command)
+  t.match(runNode([programPath, 'playground', '--in-memory', '--pd-port', '0'], withoutAddon),
+    { status: 1, stderr: /^karst: the storage addon .* cannot be loaded: .*\n$/ })
+})
+
+t.test('the program and the lock file report the version of package.json', async t => {
+  t.match(JSON.parse(runNode([programPath, 'setup', '--json'], {}).stdout), { version: manifest.version, addon: /karst\.node$/ })
+  const lock = readFileSync(join(packageRoot, 'package-lock.json'), 'utf8')
+  t.equal((JSON.parse(lock) as { version: string }).version, manifest.version)
+  t.notMatch(lock, '"resolved"', 'the lock file names no registry')
+})
