@@ -3609,6 +3609,8 @@ export function writeKvWatchRequest(w: FrameWriter, v: Requests['KvWatch']): num
   w.bytes(t + 32, v.afterKey)
   w.setBig(t + 12, v.wanted)
   w.setU32(t + 36, v.waitMs)
+  if (v.bounds === undefined) w.absent(t, 18)
+  else txnBlocks.writeTimestamps(w, t + 40, v.bounds)
   return t
 }
 
@@ -3622,6 +3624,7 @@ export function readKvWatchRequest(r: BodyReader, t: number): Requests['KvWatch'
     afterKey: r.bytes(t, vt, 12),
     wanted: r.fieldBig(t, vt, 14) as never,
     waitMs: r.fieldU32(t, vt, 16),
+    bounds: txnBlocks.readTimestamps(r, r.target(t, vt, 18)),
   }
 }
 
@@ -3633,6 +3636,11 @@ export function writeKvWatchResponse(w: FrameWriter, v: Responses['KvWatch']): n
   w.bytes(t + 20, v.nextKey)
   if (v.heldBy === undefined) w.absent(t, 12)
   else w.link(t + 24, writeLockInfo(w, v.heldBy))
+  if (v.alsoHeldBy === undefined) w.absent(t, 14)
+  else {
+    const list = w.offsetVector(t + 28, v.alsoHeldBy.length)
+    for (let i = 0; i < v.alsoHeldBy.length; i++) w.link(list + i * 4, writeLockInfo(w, v.alsoHeldBy[i]!))
+  }
   return t
 }
 
@@ -3643,6 +3651,7 @@ export function readKvWatchResponse(r: BodyReader, t: number): Responses['KvWatc
     next: r.fieldBig(t, vt, 8) as never,
     nextKey: r.bytes(t, vt, 10),
     heldBy: r.tableOrNone(t, vt, 12, readLockInfo),
+    alsoHeldBy: r.tables(t, vt, 14, readLockInfo),
   }
 }
 

@@ -1954,7 +1954,7 @@ export const getSafeTsResponseLayout: Layout = {
 }
 
 export const kvWatchRequestLayout: Layout = {
-  name: 'KvWatchRequest', isResponse: false, tableBytes: 40, vtable: [18, 40, 20, 24, 28, 4, 32, 12, 36],
+  name: 'KvWatchRequest', isResponse: false, tableBytes: 44, vtable: [20, 44, 20, 24, 28, 4, 32, 12, 36, 40],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1963,17 +1963,19 @@ export const kvWatchRequestLayout: Layout = {
     { path: 'afterKey', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'wanted', slot: 14, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitMs', slot: 16, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'bounds', slot: 18, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const kvWatchResponseLayout: Layout = {
-  name: 'KvWatchResponse', isResponse: true, tableBytes: 28, vtable: [14, 28, 12, 16, 4, 20, 24],
+  name: 'KvWatchResponse', isResponse: true, tableBytes: 32, vtable: [16, 32, 12, 16, 4, 20, 24, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'changes', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'next', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'nextKey', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'heldBy', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
+    { path: 'alsoHeldBy', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
   ],
 }
 

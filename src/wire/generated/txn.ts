@@ -6161,8 +6161,23 @@ waitMs():number {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
 }
 
+bounds(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+boundsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+boundsArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
 static startKvWatchRequest(builder:flatbuffers.Builder) {
-  builder.startObject(7);
+  builder.startObject(8);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -6229,13 +6244,29 @@ static addWaitMs(builder:flatbuffers.Builder, waitMs:number) {
   builder.addFieldInt32(6, waitMs, 0);
 }
 
+static addBounds(builder:flatbuffers.Builder, boundsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(7, boundsOffset, 0);
+}
+
+static createBoundsVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startBoundsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
 static endKvWatchRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
   return offset;
 }
 
-static createKvWatchRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset, after:bigint, afterKeyOffset:flatbuffers.Offset, wanted:bigint, waitMs:number):flatbuffers.Offset {
+static createKvWatchRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset, after:bigint, afterKeyOffset:flatbuffers.Offset, wanted:bigint, waitMs:number, boundsOffset:flatbuffers.Offset):flatbuffers.Offset {
   KvWatchRequest.startKvWatchRequest(builder);
   KvWatchRequest.addContext(builder, contextOffset);
   KvWatchRequest.addStart(builder, startOffset);
@@ -6244,6 +6275,7 @@ static createKvWatchRequest(builder:flatbuffers.Builder, contextOffset:flatbuffe
   KvWatchRequest.addAfterKey(builder, afterKeyOffset);
   KvWatchRequest.addWanted(builder, wanted);
   KvWatchRequest.addWaitMs(builder, waitMs);
+  KvWatchRequest.addBounds(builder, boundsOffset);
   return KvWatchRequest.endKvWatchRequest(builder);
 }
 
@@ -6319,8 +6351,18 @@ heldBy(obj?:LockInfo):LockInfo|null {
   return offset ? (obj || new LockInfo()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+alsoHeldBy(index: number, obj?:LockInfo):LockInfo|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? (obj || new LockInfo()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+alsoHeldByLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startKvWatchResponse(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -6365,6 +6407,22 @@ static startNextKeyVector(builder:flatbuffers.Builder, numElems:number) {
 
 static addHeldBy(builder:flatbuffers.Builder, heldByOffset:flatbuffers.Offset) {
   builder.addFieldOffset(4, heldByOffset, 0);
+}
+
+static addAlsoHeldBy(builder:flatbuffers.Builder, alsoHeldByOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, alsoHeldByOffset, 0);
+}
+
+static createAlsoHeldByVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startAlsoHeldByVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
 }
 
 static endKvWatchResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
