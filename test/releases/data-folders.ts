@@ -1,0 +1,106 @@
+/** Data folders of released versions: what is written into them, and how they are packed into data/RELEASE.json.gz. */
+import { mkdirSync, readFileSync, readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { gunzipSync, gzipSync } from 'node:zlib'
+import { patienceMs } from '../../src/verify/waiting.js'
+import { Nodes, runCli } from './nodes.js'
+import { libraryOf, recordedFolder, releases } from './releases.js'
+import type { ReleaseName } from './releases.js'
+
+/** Raft log segments are preallocated, so trailing zeroes are stored as a length. */
+type Archive = Record<string, { readonly size: number; readonly base64: string }>
+
+const archivePath = (release: ReleaseName): string => join(recordedFolder, 'data', `${release}.json.gz`)
+/** RocksDB's text log, lock files and preallocated space: no data, and they name the recording machine. */
+const isDisposable = (path: string): boolean => /\/(LOCK|LOG(\.old\.\d+)?|space_placeholder_file|spare-\d+\.tmp)$/.test(path)
+
+function pack(home: string, release: ReleaseName): void {
+  const archive: Archive = {}
+  for (const path of readdirSync(home, { recursive: true, encoding: 'utf8' }).sort()) {
+    if (!/^(pd|store)-/.test(path) || isDisposable(path) || !statSync(join(home, path)).isFile()) continue
+    const bytes = readFileSync(join(home, path))
+    archive[path] = { size: bytes.length, base64: bytes.toString('base64', 0, bytes.findLastIndex(byte => byte !== 0) + 1) }
+  }
+  writeFileSync(archivePath(release), gzipSync(JSON.stringify(archive), { level: 9 }))
+}
+
+export function unpack(release: ReleaseName, home: string): void {
+  for (const [path, { size, base64 }] of Object.entries(JSON.parse(gunzipSync(readFileSync(archivePath(release))).toString()) as Archive)) {
+    mkdirSync(dirname(join(home, path)), { recursive: true })
+    writeFileSync(join(home, path), Buffer.from(base64, 'base64'))
+    truncateSync(join(home, path), size)
+  }
+}
+
+/** One PD member and one store, at the ports that the folders remember. They lie below the range that other tests draw from. */
+export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> => Nodes.plan(home, {
+  pd: 1, stores: 1, firstPort: 9_400 + 10 * releases.indexOf(release), pdArgs: ['--set', 'replication.max-replicas=1'],
+  storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'],
+})
+
+export type Rows = [key: string, value: string][]
+
+const rowsOf = (prefix: string, count: number, value: string): Rows =>
+  Array.from({ length: count }, (_, at) => [`${prefix}/${String(at).padStart(2, '0')}`, `${value}-${at}`])
+
+export const ttlSeconds = 30 * 365 * 86_400
+export const otherKeyspace = 7
+
+/** The rows that a folder must still have, in key order. Changing them means recording every release again. */
+export const expected = {
+  raw: [
+    ...rowsOf('a', 30, 'first').slice(1), ['large', 'x'.repeat(20_000)], ...rowsOf('m', 10, 'second'), ['ttl', 'expires'], ...rowsOf('z', 30, 'second'),
+  ] as Rows,
+  otherKeyspace: rowsOf('other', 3, 'first'),
+  /** From 290b2f5 on. */
+  txn: [['long', 'y'.repeat(5_000)], ...rowsOf('t', 10, 'second').slice(1)] as Rows,
+}
+
+async function write(root: string, nodes: Nodes, phase: 'first' | 'second'): Promise<void> {
+  const { connect } = await libraryOf(root)
+  const options = { pd: [...nodes.pdAddresses], timeoutMs: patienceMs }
+  const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
+  const { raw } = client
+  await raw.batchPut([...rowsOf('m', 10, phase), ...rowsOf('z', 30, phase)])
+  if (phase === 'first') {
+    await raw.batchPut([...rowsOf('a', 30, phase), ...rowsOf('deleted', 5, phase)])
+    await raw.put('ttl', 'expires', { ttlSeconds })
+    await other.raw.batchPut(expected.otherKeyspace)
+  } else {
+    await raw.put('large', 'x'.repeat(20_000))
+    await raw.delete('a/00')
+    await raw.deleteRange({ prefix: 'deleted/' })
+  }
+  if ('transact' in client) {
+    await client.transact(async txn => {
+      for (const [key, value] of rowsOf('t', 10, phase)) await txn.put(key, value)
+      await (phase === 'first' ? txn.put('long', 'y'.repeat(5_000)) : txn.delete('t/00'))
+    })
+  }
+  await Promise.all([client.close(), other.close()])
+}
+
+/** Writes in two phases. The first ends with a clean stop and is in RocksDB; the second ends with SIGKILL and is only in the raft log. */
+export async function recordDataFolders(release: ReleaseName, root: string, home: string): Promise<void> {
+  const nodes = await planNodes(release, home)
+  const ctl = async (...args: string[]): Promise<void> => {
+    const { code, err } = await runCli(root, home, ['ctl', ...args, '--pd', nodes.pdAddresses.join()])
+    if (code !== 0) throw new Error(`karst ctl ${args.join(' ')} exited with ${code}: ${err}`)
+  }
+  try {
+    const [, store] = await nodes.start(root)
+    await write(root, nodes, 'first')
+    await ctl('region', 'split', '--key', 'm')
+    if (release !== 'e87673d') {
+      await ctl('store', 'label', String(store!.storeId), 'rack=r1')
+      await nodes.pd[0]!.fetch('/pd/api/v1/config', { method: 'POST', body: '{"max-store-down-time": "2h", "merge-schedule-limit": 0}' })
+    }
+    for (const node of [...nodes.stores, ...nodes.pd]) await node.stop()
+    await nodes.start(root)
+    await ctl('region', 'split', '--key', 'z')
+    await write(root, nodes, 'second')
+  } finally {
+    await nodes.kill()
+  }
+  pack(home, release)
+}

@@ -1,0 +1,64 @@
+/** The releases that this tree stays compatible with, and how to get a runnable copy of one. */
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { packageRoot } from '#package'
+import type * as karst from '../../src/index.js'
+
+/** Commit ids, oldest first. */
+export const releases = ['e87673d', '290b2f5'] as const
+export type ReleaseName = typeof releases[number]
+
+/** The root folder of this tree. Any release is addressed by its root folder, through the entry points in its package.json. */
+export const currentRoot = packageRoot
+export const recordedFolder = join(currentRoot, 'test/releases')
+
+export interface Manifest {
+  readonly version: string
+  readonly bin: { readonly karst: string }
+  readonly scripts: Readonly<Record<string, string>>
+  readonly exports: Readonly<Record<string, string | { readonly default: string; readonly types: string | readonly string[] }>>
+}
+
+export const manifestOf = (root: string): Manifest => JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
+export const programOf = (root: string): string => join(root, manifestOf(root).bin.karst)
+
+export interface EntryPoint { readonly module: string; readonly source: string }
+
+/** The modules that the package exports and their TypeScript sources, by the name that a program imports. */
+export function entryPointsOf(root: string): Map<string, EntryPoint> {
+  return new Map(Object.entries(manifestOf(root).exports).flatMap(([subpath, target]) => {
+    if (typeof target === 'string') return []
+    const source = [target.types].flat().find(path => !path.endsWith('.d.ts'))!
+    return [[`karst${subpath.substring(1)}`, { module: join(root, target.default), source: join(root, source) }]]
+  }))
+}
+
+/** Typed as the current library: the caller must use only what that release has. */
+export const libraryOf = async (root: string): Promise<typeof karst> =>
+  await import(pathToFileURL(entryPointsOf(root).get('karst')!.module).href) as typeof karst
+
+/**
+ * Extracts a release from git history and builds it with its own bootstrap script, once. The builds are cached under
+ * $KARST_RELEASES, or dist/releases.
+ * @returns its root folder
+ */
+export function buildRelease(name: ReleaseName): string {
+  const root = join(process.env.KARST_RELEASES ?? join(currentRoot, 'dist/releases'), name)
+  const stamp = join(root, '.built')
+  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === process.version) return root
+  console.log(`building release ${name} in ${root}; this takes a minute or two, once`)
+  let archive: Buffer
+  try {
+    archive = execFileSync('git', ['archive', name], { cwd: currentRoot, maxBuffer: 256 << 20, stdio: ['ignore', 'pipe', 'inherit'] })
+  } catch (error) {
+    throw new Error(`cannot read commit ${name} from git history. Run this in a full clone (git fetch --unshallow).`, { cause: error })
+  }
+  rmSync(root, { recursive: true, force: true })
+  mkdirSync(root, { recursive: true })
+  execFileSync('tar', ['-x', '-C', root], { input: archive })
+  execFileSync(process.execPath, ['scripts/bootstrap.mjs'], { cwd: root, stdio: 'inherit' })
+  writeFileSync(stamp, process.version)
+  return root
+}

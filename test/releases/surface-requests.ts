@@ -1,0 +1,50 @@
+/** What surface.ts sends. REGION and STORE stand for ids. Add new commands and paths here; the text is part of the recorded lines. */
+
+export const kvCommands: readonly string[] = [
+  'put a 1', 'put b 2 --ttl 1000', 'put c 3 --if-absent', 'put c 4 --if-absent', 'get a', 'get absent', 'get a --explain', 'get 61 --hex',
+  'ttl b', 'cas a 2 --expect 1', 'cas a 3 --expect 1', 'batch-put d 1 e 2', 'batch-get a d absent', 'scan', 'scan --keys-only --limit 1',
+  'del d', 'batch-del d e', 'del-range --prefix e', 'txn put t 1', 'txn get t', 'watch t --state --limit 1',
+]
+
+/** Of `karst ctl`. They change the cluster, so they run once. */
+export const setUpCommands: readonly string[] = [
+  'region split --key m', 'region transfer-leader --region REGION --to-store STORE',
+  'operator add transfer-leader --region REGION --store STORE', 'store label STORE rack=1', 'store limit STORE 20', 'store up STORE',
+  'scheduler pause balance-leader-scheduler', 'scheduler resume balance-leader-scheduler', 'region check REGION',
+]
+
+export const ctlCommands: readonly string[] = [
+  'status', 'store', 'store STORE', 'store progress', 'region', 'region list', 'region --key a', 'region --id REGION', 'region show REGION',
+  'member', 'tso', 'mvcc t', 'lock', 'slow', 'gc', 'placement show', 'placement check', 'scheduler show', 'explain region REGION',
+  'explain store STORE', 'hot', 'resolved', 'operator show', 'operator history',
+]
+
+const everyNode = ['/', '/status', '/ready', '/ready?verbose', '/live', '/config', '/metrics']
+
+const pdApi = [
+  'ping', 'version', 'status', 'cluster', 'cluster/status', 'members', 'members/name/pd-1', 'members/id/1', 'health', 'leader',
+  'leader/resign', 'leader/transfer/pd-1', 'min-resolved-ts', 'min-resolved-ts/STORE', 'gc/safepoint', 'gc/safepoint/gc', 'stores',
+  'stores/check', 'stores/progress', 'stores/limit', 'store/STORE', 'store/STORE/state', 'store/STORE/label', 'store/STORE/weight',
+  'store/STORE/limit', 'labels', 'labels/stores', 'region/id/REGION', 'region/key/72', 'regions', 'regions/count', 'regions/key',
+  'regions/store/STORE', 'regions/sibling/REGION', 'regions/size', 'regions/keys', 'regions/writeflow', 'regions/readflow',
+  'regions/writequery', 'regions/readquery', 'regions/confver', 'regions/version', 'regions/check/hist-size', 'regions/check/hist-keys',
+  'regions/check/empty-region', 'regions/range-holes', 'regions/replicated', 'regions/split', 'regions/scatter', 'stats/region',
+  'hotspot/regions/read', 'hotspot/regions/write', 'hotspot/stores', 'trend', 'operators', 'operators/records', 'operators/REGION',
+  'schedulers', 'schedulers/balance-leader-scheduler', 'schedulers/diagnostic/balance-leader-scheduler',
+  'scheduler-config/balance-leader-scheduler/list', 'scheduler-config/balance-leader-scheduler/config',
+  'scheduler-config/balance-leader-scheduler/delete/STORE', 'explain/region/REGION', 'config', 'config/default', 'config/schedule',
+  'config/replicate', 'config/cluster-version', 'config/replication-mode', 'config/rules', 'config/rules/batch', 'config/rules/group/pd',
+  'config/rules/region/REGION', 'config/rules/key/72', 'config/rule', 'config/rule/pd/default', 'config/rule_groups', 'config/rule_group',
+  'config/rule_group/pd', 'config/placement-rule', 'config/placement-rule/pd', 'admin/log', 'admin/cache/region/REGION',
+  'region/explain/REGION', 'regions?limit=1',
+]
+
+const onPd = (api: readonly string[]): string[] => [...everyNode, '/dashboard', ...api.map(path => `/pd/api/v1/${path}`)]
+
+export const pdPaths: readonly string[] = onPd(pdApi)
+/** e87673d ignored trailing path segments, so it would appear to have routes that it did not have. */
+export const firstReleasePdPaths: readonly string[] = onPd([
+  'members', 'version', 'status', 'health', 'cluster', 'stores', 'store/STORE', 'operators', 'regions', 'regions?limit=1', 'region/id/REGION',
+  'region/explain/REGION', 'region/key/72',
+])
+export const storePaths: readonly string[] = [...everyNode, '/regions', '/region/REGION']

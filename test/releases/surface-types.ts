@@ -1,0 +1,84 @@
+/** The library's part of the public surface, read from the sources with the TypeScript compiler. */
+import { readFileSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import ts from 'typescript'
+import { entryPointsOf, manifestOf } from './releases.js'
+
+/** Steps from an export into types that are not exported themselves, as in `Cluster.connection().pd`. */
+const depthMax = 3
+
+const isPublic = (member: ts.Symbol): boolean => !/^(#|__#|prototype$)/.test(member.name) && (member.declarations ?? []).every(declaration =>
+  (ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0)
+
+/** Names everything by the path on which a program reaches it, so internal types and files may be renamed. */
+class TypeWalker {
+  readonly lines: string[] = []
+  readonly #checker: ts.TypeChecker
+  readonly #exported: ReadonlySet<ts.Symbol>
+
+  /** @param exported  the walk ends at these types, which have lines of their own */
+  constructor(checker: ts.TypeChecker, exported: ReadonlySet<ts.Symbol>) {
+    this.#checker = checker
+    this.#exported = exported
+  }
+
+  walk(path: string, type: ts.Type, depth: number, isRoot: boolean): void {
+    const checker = this.#checker
+    if (type.isStringLiteral()) this.lines.push(`${path} = '${type.value}'`)
+    if (type.isUnion()) return type.types.forEach(one => { this.walk(path, one, depth, isRoot) })
+    if ((type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) === 0) return
+    const symbol = type.aliasSymbol ?? type.getSymbol()
+    if (checker.isArrayType(type) || symbol?.name === 'Promise') {
+      return this.walk(symbol?.name === 'Promise' ? path : `${path}[]`, checker.getTypeArguments(type as ts.TypeReference)[0]!, depth, false)
+    }
+    if (depth >= depthMax || (!isRoot && symbol !== undefined && this.#exported.has(symbol))) return
+    for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
+      signature.parameters.forEach((parameter, at) => {
+        this.lines.push(`${path}(${at})`)
+        this.walk(`${path}(${at})`, checker.getTypeOfSymbol(parameter), depth, false)
+      })
+      if (type.getConstructSignatures().length === 0) this.walk(`${path}()`, signature.getReturnType(), depth, false)
+    }
+    for (const member of type.getProperties().filter(isPublic)) {
+      if (member.declarations?.every(declaration => declaration.getSourceFile().isDeclarationFile) === true) continue
+      const name = `${path}.${member.name.replace(/^__@(\w+)@\d+$/, '[Symbol.$1]')}`
+      this.lines.push(name)
+      this.walk(name, checker.getTypeOfSymbol(member), depth + 1, false)
+    }
+  }
+}
+
+function typeLines(root: string, isRecording: boolean): string[] {
+  const entries = [...entryPointsOf(root)].map(([name, { source }]) => ({ name, file: source }))
+  const program = ts.createProgram(entries.map(({ file }) => file), {
+    strict: true, module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, types: [], lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
+  })
+  const checker = program.getTypeChecker()
+  const exports = entries.flatMap(({ name, file }) =>
+    checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!).map(alias =>
+      ({ path: `type ${name} ${alias.name}`, symbol: (alias.flags & ts.SymbolFlags.Alias) === 0 ? alias : checker.getAliasedSymbol(alias) })))
+  // A check walks through exported types too: a type may have been exported since the recording.
+  const walker = new TypeWalker(checker, new Set(isRecording ? exports.map(({ symbol }) => symbol) : []))
+  for (const { path, symbol } of exports) {
+    walker.lines.push(path)
+    const isType = (symbol.flags & ts.SymbolFlags.Type) !== 0
+    walker.walk(path, isType ? checker.getDeclaredTypeOfSymbol(symbol) : checker.getTypeOfSymbol(symbol), 0, true)
+  }
+  return walker.lines
+}
+
+/** The codes of `{"error": {"code": …}}` that the command line raises itself. Those of the library are among its types. */
+function cliErrorCodes(root: string): string[] {
+  return readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter(path => path.endsWith('.ts'))
+    .flatMap(path => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(/new CommandError\(\s*'(\w+)'/g)].map(([, code]) => `error ${code}`))
+}
+
+export async function librarySurface(root: string, isRecording: boolean): Promise<string[]> {
+  const lines = [...Object.keys(manifestOf(root).scripts).map(name => `npm ${name}`), ...cliErrorCodes(root), ...typeLines(root, isRecording)]
+  for (const [entry, { module }] of entryPointsOf(root)) {
+    const exported = await import(pathToFileURL(module).href) as Record<string, unknown>
+    lines.push(...Object.entries(exported).map(([name, value]) => `export ${entry} ${name}: ${typeof value}`))
+  }
+  return lines
+}

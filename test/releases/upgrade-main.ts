@@ -1,0 +1,108 @@
+/**
+ * npm run upgrade: a rolling upgrade of three PD members and three stores from 290b2f5 to this tree, under load from 290b2f5's
+ * client. Then e87673d's client and both old command lines run against the result. Exits 1 on any error or lost write.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { KarstClient } from '../../src/index.js'
+import { Nodes, runCli } from './nodes.js'
+import type { Node } from './nodes.js'
+import { buildRelease, currentRoot, libraryOf, manifestOf } from './releases.js'
+import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
+
+const timeoutMs = 60_000
+const splitKeys = ['load/2', 'load/4', 'load/6']
+
+async function cli(root: string, home: string, nodes: Nodes, ...args: string[]): Promise<void> {
+  const { code, out, err } = await runCli(root, home, [...args, '--pd', nodes.pdAddresses.join()])
+  assert.equal(code, 0, `karst ${args.join(' ')} of ${root}: ${out}${err}`)
+}
+
+async function restart(node: Node, root: string, load: UpgradeLoad): Promise<void> {
+  assert.equal(await node.stop(), 0, `exit code of ${node.name}`)
+  await load.progress()
+  await node.start(root)
+  await node.untilReady()
+  await load.progress()
+  const { version } = await (await node.fetch('/status')).json() as { version: string }
+  assert.equal(version, manifestOf(root).version)
+  console.log(`${node.name} runs ${version}; ${load.summary}`)
+}
+
+/** In the order of docs/upgrading.md: PD's followers, PD's leader, the stores. Before the last store, two nodes go back and forth. */
+async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promise<void> {
+  const { name: leader } = await (await nodes.pd[0]!.fetch('/pd/api/v1/leader')).json() as { name: string }
+  const members = [...nodes.pd].sort((left, right) => Number(left.name === leader) - Number(right.name === leader))
+  for (const node of [...members, ...nodes.stores.slice(0, -1)]) await restart(node, currentRoot, load)
+  for (const node of [members[0]!, nodes.stores[0]!]) for (const root of [previous, currentRoot]) await restart(node, root, load)
+  await restart(nodes.stores.at(-1)!, currentRoot, load)
+}
+
+/** That client sends all requests of one event-loop iteration as one WebSocket message. */
+async function useFirstClient({ raw }: KarstClient): Promise<Map<string, string>> {
+  const written = new Map<string, string>()
+  for (const [count, bytes] of [[1, 17_000], [64, 256], [1, 4 << 20], [48, 1 << 20], [2_000, 100]] as const) {
+    const rows = Array.from({ length: count }, (_, at) => [`first/${bytes}/${at}`, `${at}`.padEnd(bytes, '.')] as const)
+    await Promise.all(rows.map(([key, value]) => raw.put(key, value)))
+    for (const [key, value] of rows) written.set(key, value)
+  }
+  const batch = Array.from({ length: 500 }, (_, at): [string, string] => [`first/batch/${at}`, `${at}`.padEnd(1_000, '.')])
+  await raw.batchPut(batch)
+  assert.equal((await raw.batchGet(batch.map(([key]) => key))).length, batch.length)
+  for (const [key, value] of batch.slice(1)) written.set(key, value)
+  await raw.delete(batch[0]![0])
+  return written
+}
+
+async function run(home: string): Promise<void> {
+  const [first, second] = [buildRelease('e87673d'), buildRelease('290b2f5')]
+  const nodes = await Nodes.plan(home, { pd: 3, stores: 3 })
+  const connect = async (root: string): Promise<KarstClient> => await (await libraryOf(root)).connect({ pd: [...nodes.pdAddresses], timeoutMs })
+  try {
+    await nodes.start(second)
+    await nodes.untilReplicated()
+    for (const key of splitKeys) await cli(second, home, nodes, 'ctl', 'region', 'split', '--key', key)
+    const client = await connect(second)
+    const load = await UpgradeLoad.start(client)
+    await load.progress()
+    await upgrade(nodes, second, load)
+    await cli(currentRoot, home, nodes, 'ctl', 'region', 'split', '--key', 'load/7')
+    await load.progress()
+    await load.stop()
+    await load.check(client)
+    await client.close()
+    console.log(`290b2f5's client: ${load.summary}, no error, nothing lost`)
+
+    const oldest = await connect(first)
+    await checkRawRows(oldest, 'load/', load.rows)
+    const written = await useFirstClient(oldest)
+    await checkRawRows(oldest, 'first/', written)
+    await oldest.close()
+    for (const root of [first, second]) {
+      for (const args of [['ctl', 'store'], ['ctl', 'region'], ['kv', 'get', 'load/0/0']]) await cli(root, home, nodes, ...args)
+    }
+    console.log(`e87673d's client: read ${load.rows.size} rows, wrote and read ${written.size}, no error`)
+
+    await nodes.kill()
+    await nodes.start(currentRoot)
+    const current = await connect(currentRoot)
+    await load.check(current)
+    await checkRawRows(current, 'first/', written)
+    await current.close()
+    console.log('after SIGKILL and a restart of all nodes: nothing lost')
+  } finally {
+    await nodes.kill()
+  }
+}
+
+const home = mkdtempSync(join(tmpdir(), 'karst-upgrade-'))
+try {
+  await run(home)
+  rmSync(home, { recursive: true })
+} catch (error) {
+  console.error(error, `\nthe upgrade test failed; the data folders are kept in ${home}`)
+  // Open clients would keep the process alive.
+  process.exit(1)
+}
