@@ -1,5 +1,5 @@
 import { unreachable } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
@@ -13,7 +13,7 @@ import type {
   PdPosition, RpcName, StoreMeta, StoreStats,
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
-import { PdLeader } from './pd-leader.js'
+import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
 
 export interface PdClientOptions extends PdLeaderOptions {
@@ -84,14 +84,28 @@ class RemotePdClient implements PdClient {
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
       if (leader !== undefined) reason = attempt.reason
       if (attempt.lostLeader) this.#leader.forget(leader)
-      if (this.#nowMs >= deadlineMs) break
-      if (this.#leader.address === undefined && await this.#leader.find() && failures === 0) {
+      if (this.#isClosed || this.#nowMs >= deadlineMs) break
+      if (this.#leader.address === undefined && await this.#findLeader(deadlineMs) && failures === 0) {
         failures++
         continue
       }
       await this.#sleep(Math.min(this.#backoffMs(failures++), deadlineMs - this.#nowMs))
     }
     throw new PdUnavailableError(this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`)
+  }
+
+  /** The search is shared with other calls and has its own timeout. This call waits for it until its deadline. */
+  #findLeader(deadlineMs: number): Promise<boolean> {
+    const search = this.#leader.find()
+    const leftMs = deadlineMs - this.#nowMs
+    if (leftMs >= searchMsMax) return search
+    return new Promise(resolve => {
+      const timer = this.#env.setTimer(leftMs, () => { resolve(false) })
+      void search.then(isFound => {
+        timer.cancel()
+        resolve(isFound)
+      })
+    })
   }
 
   async #attempt<N extends RpcName>(
@@ -116,6 +130,7 @@ class RemotePdClient implements PdClient {
   /** Ends early when the client is closed. */
   #sleep(delayMs: number): Promise<void> {
     if (this.#isClosed) return Promise.resolve()
+    if (this.#isClosed) return Promise.resolve()
     return new Promise(resolve => {
       const wake = (): void => {
         timer.cancel()
@@ -134,6 +149,7 @@ class RemotePdClient implements PdClient {
       const reason = `count of timestamps must be in [1, ${tsoBatchMax}], not ${count}`
       return Promise.reject(new PdRefusedError('Tso', { kind: 'InvalidArgument', reason }))
     }
+    if (this.#isClosed) return Promise.reject(new PdUnavailableError('Tso: the PD client is closed'))
     return new Promise((resolve, reject) => {
       this.#tsoWaiting.push({ count, resolve, reject })
       if (this.#isTsoDeferred) return
@@ -215,11 +231,11 @@ class RemotePdClient implements PdClient {
   async reportSplit(regions: readonly Region[]): Promise<void> { await this.#call('ReportSplit', { regions }) }
 
   async getRegion(key: Uint8Array): Promise<Responses['GetRegion']['route']> {
-    return routeOf(await this.#call('GetRegion', { key }))
+    return routeOf(await this.#call('GetRegion', { key: copyBytes(key) }))
   }
 
   async getPreviousRegion(key: Uint8Array): Promise<Responses['GetPreviousRegion']['route']> {
-    return routeOf(await this.#call('GetPreviousRegion', { key }))
+    return routeOf(await this.#call('GetPreviousRegion', { key: copyBytes(key) }))
   }
 
   async getRegionById(regionId: RegionId): Promise<Responses['GetRegionById']['route']> {
@@ -227,7 +243,7 @@ class RemotePdClient implements PdClient {
   }
 
   async scanRegions(start: Uint8Array, end: Uint8Array, limit: number): Promise<Responses['ScanRegions']['routes']> {
-    const { routes, heardStoreIds, heardMsAgo } = await this.#call('ScanRegions', { start, end, limit })
+    const { routes, heardStoreIds, heardMsAgo } = await this.#call('ScanRegions', { start: copyBytes(start), end: copyBytes(end), limit })
     return routes.map((route, at) => withHeard(route, heardStoreIds[at] ?? 0, heardMsAgo[at] ?? 0))
   }
 

@@ -28,7 +28,7 @@ export interface PdLeaderOptions {
   readonly onGeneration?: (generation: number) => void
 }
 
-const searchMsMax = 1_000
+export const searchMsMax = 1_000
 /** After the first answer of a search, for the others: a dead member must not hold up the next search. Later answers still count. */
 const searchGraceMs = 20
 /** When requests wait and the leader has answered none for so long, the other members are asked whether it still leads. */
