@@ -130,7 +130,6 @@ class RemotePdClient implements PdClient {
   /** Ends early when the client is closed. */
   #sleep(delayMs: number): Promise<void> {
     if (this.#isClosed) return Promise.resolve()
-    if (this.#isClosed) return Promise.resolve()
     return new Promise(resolve => {
       const wake = (): void => {
         timer.cancel()
