@@ -4,13 +4,11 @@
 //   (no flag)     everything, including the development packages
 //   --browser     also the browser that tests the dashboard
 //   --runtime     only what running karst needs (`npm start`)
-//   --package     dist/ with declaration files and no addon (npm's `prepare` step)
-//   --first-use   dist/ alone, for an entry point that found none; a failure is reported on standard output
+//   --dist        dist/ alone, without the addon; a failure is reported on standard output
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { compileAddon } from './install/compile.mjs'
-import { buildDeclarations, declarationsFolder } from './install/declarations.mjs'
 import { addonSources, filesBelow, hashOf } from './install/files.mjs'
 import { withLock } from './install/lock.mjs'
 import { packageRoot as root } from './install/package-root.mjs'
@@ -20,7 +18,7 @@ import { hasCommand, installCommand, missingBuildPackages, rocksdbHeader, rocksd
 
 const lockPath = join(root, '.karst-bootstrap.lock')
 const has = flag => process.argv.includes(flag)
-const isRuntimeOnly = has('--runtime') || has('--first-use')
+const isRuntimeOnly = has('--runtime') || has('--dist')
 
 function fail(text) {
   throw new SetupError(text)
@@ -110,13 +108,6 @@ async function typescript() {
   writeFileSync(join(root, stamps.typescript), wanted)
 }
 
-async function declarations() {
-  const [stamp, wanted] = ['dist/.karst-types-stamp', typescriptHash()]
-  if (stampIs(stamp, wanted) && existsSync(declarationsFolder)) return
-  await buildDeclarations()
-  writeFileSync(join(root, stamp), wanted)
-}
-
 /** Nothing to do, so nothing to write: a checkout on a read-only disk runs as well. */
 const isSetUp = () => missingPackages().length === 0 && hasPackages()
   && stampIs(stamps.addon, addonHash()) && stampIs(stamps.typescript, typescriptHash())
@@ -127,25 +118,14 @@ async function setUp() {
   await Promise.all([addon(), typescript()])
 }
 
-async function setUpForFirstUse() {
+async function setUpDist() {
   await nodePackages()
   await typescript()
 }
 
-async function setUpForPacking() {
-  // For a git URL, npm has already installed the development packages.
-  if (existsSync(join(root, stamps.packages)) || !existsSync(join(root, 'node_modules/typescript'))) await nodePackages()
-  await Promise.all([declarations(), typescript()])
-}
-
-/** npm also runs `prepare` after a plain `npm install` or `npm ci` in this folder, where nothing is being packed. */
-const isOwnInstall = () => ['install', 'ci'].includes(process.env.npm_command) && process.env.npm_config_global !== 'true'
-  && process.env.npm_config_local_prefix === root
-
 await runScript(async () => {
   if (Number(process.versions.node.split('.')[0]) < 20) fail(`Node 20 or newer is needed, this is ${process.version}`)
-  if (has('--first-use')) await withLock(lockPath, setUpForFirstUse)
-  else if (has('--package')) {
-    if (!isOwnInstall()) await withLock(lockPath, setUpForPacking)
-  } else if (!isSetUp()) await withLock(lockPath, setUp)
-}, has('--first-use') ? console.log : say)
+  if (!has('--dist')) {
+    if (!isSetUp()) await withLock(lockPath, setUp)
+  } else if (!hasPackages() || !stampIs(stamps.typescript, typescriptHash())) await withLock(lockPath, setUpDist)
+}, has('--dist') ? console.log : say)

@@ -16,7 +16,7 @@ export type { StartupCode } from './server/startup-error.js'
 
 /**
  * Starts PD and stores on loopback in this process, and resolves when the cluster serves requests. The first call loads the server,
- * and compiles the storage addon if the install did not.
+ * and compiles the storage addon if there is no build yet.
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   return await (await import('./server/cluster.js')).startCluster(options)

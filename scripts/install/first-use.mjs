@@ -58,7 +58,7 @@ export function loadAddon() {
 }
 
 /**
- * The path of an entry module. Only a bare clone, or a git URL installed with `--ignore-scripts`, has to be transpiled first.
+ * The path of an entry module. Only a bare clone, or a package installed from a git URL, has to be transpiled first.
  * @param {keyof typeof entryPoints} entry
  * @throws SetupError
  */
@@ -66,7 +66,7 @@ export function entryPath(entry) {
   const path = `dist/${entryPoints[entry]}.js`
   if (existsSync(join(packageRoot, path))) return join(packageRoot, path)
   if (isCheckout()) {
-    runBuilder('../bootstrap.mjs', '--first-use')
+    runBuilder('../bootstrap.mjs', '--dist')
     return join(packageRoot, path)
   }
   const name = copyName()
@@ -76,7 +76,7 @@ export function entryPath(entry) {
 /** @param {keyof typeof entryPoints} entry @throws SetupError */
 export function requireEntry(entry) {
   if (!process.features.require_module) {
-    throw new SetupError(`karst was installed without its build step, which Node ${process.versions.node} cannot make up for. `
+    throw new SetupError(`the library cannot be loaded from a git install of karst on Node ${process.versions.node}. `
       + 'Use Node 20.19, 22.12 or newer, or install a tarball made by `npm pack`')
   }
   return require(entryPath(entry))

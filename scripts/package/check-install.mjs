@@ -19,7 +19,7 @@ import { withPlayground } from './playground.mjs'
  * @typedef {object} Case
  * @property {'tarball' | 'git'} source
  * @property {boolean} [isGlobal]
- * @property {'allowed' | 'ignored'} [scripts]  by default, whatever this npm does
+ * @property {boolean} [ignoresScripts]
  * @property {boolean} [isReadOnly]  installed by one user and run by another
  * @property {boolean} [withClientPackage]
  * @typedef {{ cwd: string, env: NodeJS.ProcessEnv, uid?: number, gid?: number }} Shell
@@ -27,14 +27,14 @@ import { withPlayground } from './playground.mjs'
 
 /** @type {Record<string, Case>} */
 const cases = {
-  tarball: { source: 'tarball', scripts: 'ignored', isReadOnly: true, withClientPackage: true },
-  'tarball-scripts': { source: 'tarball', scripts: 'allowed' },
+  tarball: { source: 'tarball', ignoresScripts: true, isReadOnly: true, withClientPackage: true },
+  'tarball-scripts': { source: 'tarball' },
   'tarball-global': { source: 'tarball', isGlobal: true },
-  'tarball-global-no-scripts': { source: 'tarball', isGlobal: true, scripts: 'ignored', isReadOnly: true },
+  'tarball-global-no-scripts': { source: 'tarball', isGlobal: true, ignoresScripts: true, isReadOnly: true },
   git: { source: 'git' },
-  'git-no-scripts': { source: 'git', scripts: 'ignored' },
+  'git-no-scripts': { source: 'git', ignoresScripts: true },
   'git-global': { source: 'git', isGlobal: true },
-  'git-global-no-scripts': { source: 'git', isGlobal: true, scripts: 'ignored', isReadOnly: true },
+  'git-global-no-scripts': { source: 'git', isGlobal: true, ignoresScripts: true, isReadOnly: true },
 }
 
 const clientBytesMax = 5_000_000
@@ -88,7 +88,7 @@ function tarball(name) {
 }
 
 /** @param {Case} how @param {string} folder @returns {{ project: string, installed: string, karst: string }} */
-function install({ source, isGlobal, scripts, isReadOnly }, folder) {
+function install({ source, isGlobal, ignoresScripts, isReadOnly }, folder) {
   const [project, prefix, repository] = [join(folder, 'project'), join(folder, 'prefix'), join(folder, 'karst.git')]
   cpSync(new URL('consumer', import.meta.url), project, { recursive: true })
   writeFileSync(join(project, 'package.json'), '{ "private": true }')
@@ -96,14 +96,14 @@ function install({ source, isGlobal, scripts, isReadOnly }, folder) {
   if (!isReadOnly) giveToUser(folder)
   const shell = isReadOnly ? ownShell(project) : userShell(project)
   must(shell, 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', source === 'git' ? `git+file://${repository}` : tarball('karst'),
-    ...(isGlobal ? ['--global', '--prefix', prefix] : []), ...(scripts === 'ignored' ? ['--ignore-scripts'] : []),
-    ...(scripts === 'allowed' ? ['--dangerously-allow-all-scripts'] : []))
+    ...(isGlobal ? ['--global', '--prefix', prefix] : []), ...(ignoresScripts ? ['--ignore-scripts'] : []))
   const installed = isGlobal ? join(prefix, 'lib/node_modules/karst') : join(project, 'node_modules/karst')
   if (isGlobal) {
     // What `npm link karst` does.
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(installed, join(project, 'node_modules/karst'))
   }
+  if (source === 'tarball') assert.ok(existsSync(join(installed, 'dist/src')), 'the tarball has no dist/')
   if (isReadOnly && !isRoot) must(shell, 'chmod', '-R', 'a-w', installed)
   return { project, installed, karst: isGlobal ? join(prefix, 'bin/karst') : join(project, 'node_modules/.bin/karst') }
 }
@@ -134,12 +134,9 @@ async function check(how, folder) {
   assert.equal(must(user, karst, '--version'), manifest.version)
   // No compiler on the PATH, and no addon in the cache.
   const bare = { ...user, env: { ...user.env, PATH: work, HOME: work } }
-  if (how.scripts === 'ignored') {
-    const { status, stderr } = attempt(bare, process.execPath, karst, 'playground')
-    assert.equal(status, 1)
-    assert.match(stderr.replace(/^karst: transpiling.*\n/gm, ''), /^karst: the storage addon cannot be compiled without .*g\+\+.*\n.* install -y .*\n$/)
-  }
-  if (how.scripts === 'allowed') must({ ...bare, env: { ...user.env, PATH: work } }, process.execPath, karst, 'setup')
+  const { status, stderr } = attempt(bare, process.execPath, karst, 'playground')
+  assert.equal(status, 1)
+  assert.match(stderr.replace(/^karst: transpiling.*\n/gm, ''), /^karst: the storage addon cannot be compiled without .*g\+\+.*\n.* install -y .*\n$/)
   await withPlayground([karst, 'playground'], user, async ({ endpoints, pd: [member], stores: [store] }) => {
     const pd = endpoints.join(',')
     const flags = ['--pd', pd, '--timeout', '60s']
@@ -155,7 +152,7 @@ async function check(how, folder) {
   })
   for (const script of ['cluster.mjs', 'sim.mjs']) must(user, process.execPath, join(project, script))
   for (const command of ['bench', 'verify', 'sim']) must(user, karst, command, '--help')
-  if (how.source === 'tarball' || how.scripts !== 'ignored') checkTypes(project, 'types.mts')
+  checkTypes(project, 'types.mts')
   if (how.isReadOnly) assert.ok(!existsSync(join(installed, 'build')), 'the read-only installation was written to')
 }
 

@@ -1,4 +1,3 @@
-/// <reference lib="esnext.disposable" preserve="true" />
 /** The public client API: part of `karst`, and all of `karst-client`. Nothing reachable from here may load the server or the addon. */
 export { clientMetrics, connect } from './connection.js'
 export type { ConnectOptions } from './connection.js'

@@ -44,3 +44,8 @@ t.test('the program and the lock file report the version of package.json', async
   t.equal((JSON.parse(lock) as { version: string }).version, manifest.version)
   t.notMatch(lock, '"resolved"', 'the lock file names no registry')
 })
+
+t.test('package.json has no script that makes npm prepare a git URL, which breaks global installs (entry/README.md)', async t => {
+  const { scripts } = JSON.parse(readFileSync(join(packageRoot, 'package.json'), 'utf8')) as { scripts: Record<string, string> }
+  t.same(['build', 'prepare', 'prepack', 'preinstall', 'install', 'postinstall'].filter(name => scripts[name]), [])
+})

@@ -49,12 +49,11 @@ t.test('a read-only package compiles into the first cache folder that only its u
   t.match(runNode(call('addonPath'), env), { status: 1, stderr: /^there is no folder to build in .*other users can write to it.*KARST_CACHE_DIR/ })
 })
 
-t.test('a missing compiler gets one message with the command to run, and does not fail the install', async t => {
-  const { folder, env, call } = setUp(t)
+t.test('a missing compiler gets one message with the command to run', async t => {
+  const { env, call } = setUp(t)
   const withoutCompiler = { ...env, PATH: commandFolder(t, 'make', 'python3', 'apt-get') }
   const message = 'the storage addon cannot be compiled without g++. Run this as root, then try again:\n  apt-get update && apt-get install -y g++\n'
   t.equal(runNode(call('addonPath'), withoutCompiler).stderr, message)
-  t.match(runNode([join(folder, 'scripts/install/postinstall.mjs')], withoutCompiler), { status: 0, stderr: `karst: ${message}` })
   t.match(runNode(call('addonPath'), { ...env, PATH: commandFolder(t, 'make', 'python3', 'dnf') }).stderr, 'dnf install -y gcc-c++')
 })
 
