@@ -28,7 +28,7 @@ import { withPlayground } from './playground.mjs'
 /** @type {Record<string, Case>} */
 const cases = {
   tarball: { source: 'tarball', ignoresScripts: true, isReadOnly: true, withClientPackage: true },
-  'tarball-scripts': { source: 'tarball' },
+  'tarball-project': { source: 'tarball' },
   'tarball-global': { source: 'tarball', isGlobal: true },
   'tarball-global-no-scripts': { source: 'tarball', isGlobal: true, ignoresScripts: true, isReadOnly: true },
   git: { source: 'git' },
@@ -136,7 +136,7 @@ async function check(how, folder) {
   const bare = { ...user, env: { ...user.env, PATH: work, HOME: work } }
   const { status, stderr } = attempt(bare, process.execPath, karst, 'playground')
   assert.equal(status, 1)
-  assert.match(stderr.replace(/^karst: transpiling.*\n/gm, ''), /^karst: the storage addon cannot be compiled without .*g\+\+.*\n.* install -y .*\n$/)
+  assert.match(stderr.replace(/^(karst: transpiling|starting PD).*\n/gm, ''), /^karst: the storage addon cannot be compiled without .*g\+\+.*\n.* install -y .*\n$/)
   await withPlayground([karst, 'playground'], user, async ({ endpoints, pd: [member], stores: [store] }) => {
     const pd = endpoints.join(',')
     const flags = ['--pd', pd, '--timeout', '60s']

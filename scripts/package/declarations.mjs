@@ -32,7 +32,11 @@ async function emitDeclarations(folder) {
 /** Keeps only what the entry points reach. @param {string} folder @returns {Promise<Map<string, string>>} text by file name */
 async function bundleDeclarations(folder) {
   const input = Object.fromEntries(entries.map(name => [name, join(folder, `${entryPoints[name]}.d.ts`)]))
-  const bundle = await rollup({ input, plugins: [dts()], external: /^(node:|#)/, treeshake: { moduleSideEffects: false } })
+  const bundle = await rollup({
+    input, plugins: [dts()], external: /^(node:|#)/, treeshake: { moduleSideEffects: false },
+    // Internal types that appear in public signatures are deliberately not exported.
+    onwarn: (warning, print) => { if (!warning.message.includes('private shared type exports')) print(warning) },
+  })
   const { output } = await bundle.generate({ chunkFileNames: 'shared.d.ts', minifyInternalExports: false, hoistTransitiveImports: false })
   return new Map(output.map(file => [file.fileName, `${banner}\n${'code' in file ? file.code : ''}`]))
 }
