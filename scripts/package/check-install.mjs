@@ -99,7 +99,7 @@ function install({ source, isGlobal, ignoresScripts, isReadOnly }, folder) {
     ...(isGlobal ? ['--global', '--prefix', prefix] : []), ...(ignoresScripts ? ['--ignore-scripts'] : []))
   const installed = isGlobal ? join(prefix, 'lib/node_modules/karst') : join(project, 'node_modules/karst')
   if (isGlobal) {
-    // What `npm link karst` does.
+    // What installing the global folder by path does.
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(installed, join(project, 'node_modules/karst'))
   }
