@@ -69,8 +69,10 @@ export class TxnWorld {
     return new KarstClient({ env, pd, openChannel: address => new MeddlingChannel(env, channel(address), meddle) })
   }
 
-  async split(key: string): Promise<void> {
-    await this.#atLeader(key, 'SplitRegion', context => ({ context, keys: [engineKey(key)] }))
+  /** @param key  a transactional key, or an engine key */
+  async split(key: string | Uint8Array): Promise<void> {
+    const at = typeof key === 'string' ? engineKey(key) : key
+    await this.#atLeader(at, 'SplitRegion', context => ({ context, keys: [at] }))
   }
 
   /** Until one region has both keys, which are in neighbours. PD refuses while a replica lags. */
@@ -90,19 +92,20 @@ export class TxnWorld {
   }
 
   /** To the next store in turn. */
-  async moveLeader(key: string): Promise<void> {
-    const route = await this.#control.pd.getRegion(engineKey(key))
+  async moveLeader(key: string | Uint8Array): Promise<void> {
+    const place = typeof key === 'string' ? engineKey(key) : key
+    const route = await this.#control.pd.getRegion(place)
     const peers = route?.region.peers ?? []
     const at = peers.findIndex(peer => peer.storeId === route?.leader?.storeId)
     const to = peers[(at + 1) % peers.length]
-    if (to !== undefined) await this.#atLeader(key, 'TransferLeader', context => ({ context, toStoreId: to.storeId }))
+    if (to !== undefined) await this.#atLeader(place, 'TransferLeader', context => ({ context, toStoreId: to.storeId }))
   }
 
   async #atLeader<N extends 'SplitRegion' | 'TransferLeader'>(
-    key: string, name: N, request: (context: RequestContext) => Requests[N],
+    key: Uint8Array, name: N, request: (context: RequestContext) => Requests[N],
   ): Promise<void> {
     for (let attempt = 0; attempt < 1_200; attempt++) {
-      const route = await this.#control.pd.getRegion(engineKey(key))
+      const route = await this.#control.pd.getRegion(key)
       const address = (await this.#control.pd.getStores()).find(store => store.storeId === route?.leader?.storeId)?.address
       if (route?.leader !== undefined && address !== undefined) {
         const { regionId, epoch } = route.region

@@ -1,0 +1,47 @@
+/**
+ * Runs random programs over the whole public client API against a model, in virtual time (see model/). The oracles:
+ *
+ * - Every read and every watch returns what the model holds, although all arguments and results are overwritten after each call.
+ * - A write that resolved is stored, and one that was definitely rejected is not, even if its client crashes at once.
+ * - A commit respects snapshot isolation, its locks and its inserts.
+ * - Every call settles within its timeout, and every error has a cause in the program.
+ * - Nothing stays locked, listening or polling afterwards.
+ *
+ * A failure names its step. `--shrink` also prints a minimal program, which takes minutes. `--seed=N` draws other programs.
+ */
+import t from 'tap'
+import { KarstClient } from '../../src/client/client.js'
+import { RawClient } from '../../src/client/raw-client.js'
+import { RawScan } from '../../src/client/raw-scan.js'
+import { LargeTransaction } from '../../src/client/txn/large-transaction.js'
+import { TxnScan } from '../../src/client/txn/scan.js'
+import { Snapshot } from '../../src/client/txn/snapshot.js'
+import { Transaction } from '../../src/client/txn/transaction.js'
+import { Watch } from '../../src/client/txn/watch.js'
+import { fc } from '../fast-check.js'
+import { rounds } from '../long.js'
+import { programs } from './model/programs.js'
+import { runProgram } from './model/run-program.js'
+import { Coverage } from './model/session.js'
+
+const coverage = new Coverage()
+
+void t.test('random programs agree with the model', async t => {
+  const property = fc.asyncProperty(programs(100), program => runProgram(program, coverage))
+  const isShrunk = process.argv.includes('--shrink')
+  const { failed, errorInstance, counterexample } = await fc.check(property, { numRuns: rounds(8, 200), unbiased: true, endOnFailure: !isShrunk })
+  if (failed && isShrunk) t.comment(JSON.stringify(counterexample))
+  t.notOk(failed, 'no program fails', { error: String(errorInstance) })
+})
+
+void t.test('the programs have used every public method, and seen every kind of outcome', t => {
+  const members = [KarstClient, RawClient, RawScan, Transaction, LargeTransaction, Snapshot, TxnScan, Watch].flatMap(({ name, prototype }) =>
+    Reflect.ownKeys(prototype).filter(member => member !== 'constructor').map(member => `${name}.${String(member)}`))
+  const outcomes = [
+    'committed and resolved', 'committed and crashed', 'retried', 'Aborted', 'Closed', 'KeyExists', 'Timeout', 'TooOld', 'TxnEnded', 'Undetermined',
+    'WriteConflict',
+  ]
+  t.same([...members, ...outcomes].filter(name => !coverage.counts.has(name)), [])
+  t.comment([...coverage.counts].sort().map(([name, count]) => `${name} ${count}`).join(', '))
+  t.end()
+})
