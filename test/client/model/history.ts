@@ -14,6 +14,9 @@ export class History {
   changedAt(key: string): bigint { return this.#newest(key, undefined)?.commitTs ?? 0n }
   ago(versions: number): Version { return this.versions.at(-1 - versions) ?? this.versions[0]! }
 
+  /** False for the delete of an absent key. Whether a transaction records one depends on what it knew about the key. */
+  readonly isChange = ({ key, value, commitTs }: Version): boolean => value !== undefined || this.at(key, commitTs - 1n) !== undefined
+
   /** No later commit may change what was read. */
   markRead(key: string, ts: bigint): void { if (ts > (this.#readAt.get(key) ?? 0n)) this.#readAt.set(key, ts) }
 

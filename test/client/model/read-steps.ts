@@ -48,15 +48,20 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
   const watches = [0, 1].map(() => model.coverage.of(session.start(() =>
     session.client.watch({ ...lendRange(session, step.range) as WatchOptions, ...starts[step.start](), signal: session.stop.signal }))))
   const iterators = watches.map(watch => watch[Symbol.asyncIterator]())
+  const next = async (iterator: AsyncIterator<Change, unknown>): Promise<Version | undefined> => {
+    const result = await iterator.next()
+    const version = result.done === true ? undefined : versionOf(result.value)
+    return version === undefined || history.isChange(version) ? version : await next(iterator)
+  }
   if (model.hasGc) session.expected.add('TooOld')
   if (step.exit !== 'return at once') {
     await model.cluster.pause(100)
     for (const op of step.meanwhile) await model.interlude(op, session)
-    const changes = history.versions.filter(version => !skipped.has(version) && isWatched(version.key))
+    const changes = history.versions.filter(version => !skipped.has(version) && isWatched(version.key) && history.isChange(version))
     for (const [at, iterator] of iterators.entries()) {
       const outcome = await session.call(undefined, async () => {
         const seen: Version[] = []
-        while (seen.length < state.length + changes.length) seen.push(versionOf((await iterator.next()).value as Change))
+        while (seen.length < state.length + changes.length) seen.push((await next(iterator))!)
         return seen
       }, 60_000)
       if (outcome.kind !== 'resolved') continue
@@ -66,9 +71,9 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
     }
   }
   if (step.exit === 'abort' || step.exit === 'close') {
-    const waiting = iterators.map(iterator => session.call(undefined, () => iterator.next()))
+    const waiting = iterators.map(iterator => session.call(undefined, () => next(iterator)))
     await model.cluster.pause(50)
     session[step.exit]()
-    for (const outcome of await Promise.all(waiting)) assert.ok(outcome.kind !== 'resolved' || outcome.value.done, 'a watch delivers an extra change')
+    for (const outcome of await Promise.all(waiting)) assert.ok(outcome.kind !== 'resolved' || !outcome.value, 'a watch delivers an extra change')
   } else for (const iterator of iterators) await session.call(undefined, () => iterator.return?.())
 }

@@ -50,6 +50,8 @@ class Run implements Model {
   readonly #program: Program
   /** One client per level of nesting. A client that is closed or has crashed is replaced. */
   readonly #clients: ObservedClient[] = []
+  /** Clients that were connected to a store when it died. They avoid that store for a while when they notice. */
+  readonly #lostStore = new Set<ObservedClient>()
   readonly #splits = new Set<string>()
   /** Everything that the stores have committed, according to a watch that runs from the start. */
   readonly #watched: Version[] = []
@@ -86,7 +88,7 @@ class Run implements Model {
     if (last === undefined || last.isClosed || last.hasCrashed) this.#clients[depth] = new ObservedClient(this.cluster, this.#program.client)
     const session = new Session(this, this.#clients[depth]!)
     if (depth === 0 && this.#isUnsettled) this.#isUnsettled = (await this.locks.list()).length > 0
-    if (depth > 0 || this.#isUnsettled) session.disturb()
+    if (depth > 0 || this.#isUnsettled || this.#lostStore.has(session.observed)) session.disturb()
     if (step.step === 'raw') await runRaw(session, step.ops)
     else if (step.step === 'snapshot') await runSnapshot(session, step)
     else if (step.step === 'watch') await runWatch(session, step)
@@ -118,6 +120,7 @@ class Run implements Model {
       case 'restart leader': {
         const leader = (await this.auditor.pd.getRegion(place!))?.leader
         const index = Math.max(0, this.cluster.stores.findIndex(({ storeId }) => storeId === leader?.storeId))
+        for (const client of this.#clients) this.#lostStore.add(client)
         this.cluster.killStore(index)
         await this.cluster.startStore(index)
         await this.locks.list()
@@ -136,6 +139,7 @@ class Run implements Model {
     await this.auditor.transact(txn => { txn.put('zz', 'the end') })
     while (this.#watched.at(-1)?.key !== 'zz' && this.#watchFailure === undefined) await this.cluster.pause(100)
     assert.ifError(this.#watchFailure)
-    assert.deepEqual(this.#watched.slice(0, -1), this.history.versions, 'the committed changes differ from the reported outcomes')
+    const { versions, isChange } = this.history
+    assert.deepEqual(this.#watched.slice(0, -1).filter(isChange), versions.filter(isChange), 'the committed changes differ from the reported outcomes')
   }
 }
