@@ -31,6 +31,8 @@ export class ObservedClient {
   deliver: (name: RpcName) => Delivery = () => 'normal'
   isClosed = false
   hasCrashed = false
+  /** A connection to a store has broken. The client avoids that store for half a second from when it notices. */
+  hasLostStore = false
   readonly #env: SimEnv
   readonly #onCrash = new Set<() => void>()
 
@@ -70,6 +72,7 @@ export class ObservedClient {
     const send = <N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void => {
       const delivery = name === 'Ping' ? 'normal' : this.#record(name, request)
       const fail = (): void => { done({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'injected' } }) }
+      this.hasLostStore ||= delivery === 'lost' || delivery === 'broken'
       if (delivery === 'normal') inner.send(name, request, options, done)
       else if (delivery === 'lost') inner.send(name, request, options, fail)
       else if (delivery === 'broken') this.#env.defer(fail)

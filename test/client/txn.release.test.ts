@@ -117,6 +117,17 @@ test('a transaction whose primary lock was taken over releases its other locks w
   t.equal(await codeOf(txn.commit()), 'TxnLost')
 })
 
+test('locks are released even if that takes longer than the client\'s timeout', async t => {
+  const own = new ObservedClient(cluster, { timeoutMs: 200 })
+  const txn = own.client.begin({ pessimistic: true })
+  await txn.lock(['short timeout'])
+  const startedAtMs = cluster.nowMs
+  own.deliver = () => cluster.nowMs < startedAtMs + 400 ? 'broken' : 'normal'
+  await txn.rollback()
+  t.ok(cluster.nowMs - startedAtMs < 250, 'rollback returns within the timeout')
+  t.same(await locks.leftBy(own.lockers, 2_000), [])
+})
+
 test('close settles calls that are in a back-off, and calls that come later', async t => {
   const own = new ObservedClient(cluster)
   const [txn, snapshot, large] = [own.client.begin(), own.client.snapshot(), own.client.beginLarge()]

@@ -61,6 +61,8 @@ export interface TxnServices extends TxnContext {
 const pessimisticTtlMs = 20_000
 const commitTtlMs = 3_000
 const idleMsDefault = 60_000
+/** Locks are released in the background for at least this long, however short the client's timeout is. */
+const releaseMsMin = 10_000
 /** The first values of a transaction share memory with those of others; a large one would pin too much of it. */
 const slabBytesMax = 8 << 10
 /** Up to this many contended keys are locked with their values, which saves reads while the locks are held. */
@@ -386,8 +388,8 @@ export class Transaction {
     if (this.#end !== undefined) return
     const released = this.#leave('rolled back')
     const { calls, isClosed } = this.#services
-    const { timeoutMs } = this.#options
-    await (timeoutMs === undefined || isClosed() ? released : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
+    const { timeoutMs = this.#services.timeoutMs } = this.#options
+    await (this.#locks === undefined || isClosed() ? released : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
   }
 
   /** @param held  locks that nobody else ends. @returns when they are given back */
@@ -398,7 +400,7 @@ export class Transaction {
     if (locks === undefined) return
     const all = held ?? this.#buffer.all().filter(entry => entry.forUpdateTs !== undefined).map(({ key }) => key)
     const keys = [...all, ...[...this.#asked].flat()]
-    if (keys.length > 0) await this.#services.background.run(() => locks.giveBack(keys, this.#services.timeoutMs))
+    if (keys.length > 0) await this.#services.background.run(() => locks.giveBack(keys, Math.max(releaseMsMin, this.#services.timeoutMs)))
   }
 
   // ---- common ----

@@ -46,7 +46,7 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
     : step.start !== 'from a change' || at <= history.versions.indexOf(from)))
   const state = keys.filter(key => step.start === 'withState' && isWatched(key) && history.at(key) !== undefined).map(key => [key, history.at(key)])
   const watches = [0, 1].map(() => model.coverage.of(session.start(() =>
-    session.client.watch({ ...lendRange(session, step.range) as WatchOptions, ...starts[step.start](), signal: session.stop.signal }))))
+    session.client.watch({ ...lendRange(session, step.range) as object, ...starts[step.start](), signal: session.stop.signal }))))
   const iterators = watches.map(watch => watch[Symbol.asyncIterator]())
   const next = async (iterator: AsyncIterator<Change, unknown>): Promise<Version | undefined> => {
     const result = await iterator.next()

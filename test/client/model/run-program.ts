@@ -50,8 +50,6 @@ class Run implements Model {
   readonly #program: Program
   /** One client per level of nesting. A client that is closed or has crashed is replaced. */
   readonly #clients: ObservedClient[] = []
-  /** Clients that were connected to a store when it died. They avoid that store for a while when they notice. */
-  readonly #lostStore = new Set<ObservedClient>()
   readonly #splits = new Set<string>()
   /** Everything that the stores have committed, according to a watch that runs from the start. */
   readonly #watched: Version[] = []
@@ -88,7 +86,7 @@ class Run implements Model {
     if (last === undefined || last.isClosed || last.hasCrashed) this.#clients[depth] = new ObservedClient(this.cluster, this.#program.client)
     const session = new Session(this, this.#clients[depth]!)
     if (depth === 0 && this.#isUnsettled) this.#isUnsettled = (await this.locks.list()).length > 0
-    if (depth > 0 || this.#isUnsettled || this.#lostStore.has(session.observed)) session.disturb()
+    if (depth > 0 || this.#isUnsettled || session.observed.hasLostStore) session.disturb()
     if (step.step === 'raw') await runRaw(session, step.ops)
     else if (step.step === 'snapshot') await runSnapshot(session, step)
     else if (step.step === 'watch') await runWatch(session, step)
@@ -120,7 +118,7 @@ class Run implements Model {
       case 'restart leader': {
         const leader = (await this.auditor.pd.getRegion(place!))?.leader
         const index = Math.max(0, this.cluster.stores.findIndex(({ storeId }) => storeId === leader?.storeId))
-        for (const client of this.#clients) this.#lostStore.add(client)
+        for (const client of this.#clients) client.hasLostStore = true
         this.cluster.killStore(index)
         await this.cluster.startStore(index)
         await this.locks.list()

@@ -102,7 +102,8 @@ class Attempt {
   }
 
   async rollback(): Promise<void> {
-    assert.notEqual((await this.#session.call(undefined, () => this.#txn.rollback(), Infinity)).kind, 'rejected')
+    const boundMs = this.#step.step === 'beginLarge' ? this.#step.options.timeoutMs ?? Infinity : undefined
+    assert.notEqual((await this.#session.call(undefined, () => this.#txn.rollback(), boundMs)).kind, 'rejected')
   }
 
   /** Updates the history from the reported outcome. A definite rejection is left as it is: later reads and the audit check it. */
