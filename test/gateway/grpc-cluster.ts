@@ -46,7 +46,9 @@ export class GrpcCluster {
   /** The key as PD knows it. */
   readonly boundary = (mode: KeyMode, key: Uint8Array): Uint8Array => this.api === 1 && mode === 'raw' ? key : encodeBytes(key)
 
-  readonly timestamp = (): Promise<bigint> => this.#native.pd.tso(1)
+  /** @returns the first of `count` consecutive timestamps */
+  timestamps(count: number): Promise<bigint> { return this.#native.pd.tso(count) }
+  readonly timestamp = (): Promise<bigint> => this.timestamps(1)
 
   /** Waits until the leader that PD names accepts the region's epoch. */
   readonly contextOf = (mode: KeyMode, key: Uint8Array): Promise<Sent<Context>> => waitFor('a leader', patienceMs, async () => {

@@ -99,6 +99,28 @@ for (const api of [1, 2] as const) {
       for (const { regionError } of responses) t.match(regionError?.message, /^invalid max_ts update/)
     })
 
+    t.test('of two mutations of one key the last is written, in every commit mode', async t => {
+      for (const mode of [{}, { useAsyncCommit: true }, { tryOnePc: true }]) {
+        const [key, startVersion] = [txn('f'), await timestamp()]
+        const last = Buffer.from(String(startVersion))
+        const mutations = [{ key, value: Buffer.alloc(3_000) }, { key, value: last }, { op: Op.CheckNotExists, key: txn('f0') }]
+        t.same((await tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion, ...mode })).errors, [])
+        await commit(startVersion, 'f')
+        t.same((await tikv.call('KvGet', { context, key, version: await timestamp() })).value, last)
+      }
+    })
+
+    t.test('a start timestamp of 0 is refused', async t => {
+      const key = txn('g')
+      const errors = [
+        (await tikv.call('KvCleanup', { context, key })).error,
+        (await tikv.call('KvBatchRollback', { context, keys: [key] })).error,
+        (await tikv.call('KvCheckTxnStatus', { context, primaryKey: key, rollbackIfNotExist: true })).error,
+        (await tikv.call('KvPrewrite', { context, mutations: [{ key }], primaryLock: key })).errors[0],
+      ]
+      for (const error of errors) t.match(error?.abort, /the start timestamp is 0/)
+    })
+
     t.test('a rollback takes more keys than one batch of the store', async t => {
       const startVersion = await prewrite('e')
       const keys = [...Array.from({ length: limits.batchKeysMax }, (_, at) => txn(`e${at}`)), txn('e')]

@@ -12,7 +12,7 @@ import { KeyView, Unread } from '../../mvcc/key-view.js'
 import type { KeyMemory, KeyRead } from '../../mvcc/prefetch.js'
 import { Changes } from './changes.js'
 import type { AcquiredLock, Modify, ReleasedLock } from './changes.js'
-import { isAhead } from './key-errors.js'
+import { abort, isAhead } from './key-errors.js'
 
 /**
  * A command in two steps: it names what it must see, and with that in memory it decides without waiting. `run` gets a
@@ -68,6 +68,9 @@ export function decide<Request, Value>(
   shortValueBytes = shortValueBytesMax,
 ): Decision<Value> | Undecided {
   assert(reads.length === memory.length, 'an answer for each read')
+  // In records, timestamp 0 stands for "none".
+  const unstarted = reads.find(({ startTs }) => startTs === tsZero)
+  if (unstarted !== undefined) return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: take one from PD'))
   const [latestTs, readTs] = [action.latestTs(request), action.readTs?.(request) ?? tsZero]
   if (concurrency.isAhead(latestTs) || !concurrency.raiseMaxTs(readTs)) {
     return refused(isAhead(laterTs(latestTs, readTs), reads[0]?.key ?? emptyBytes))

@@ -1,5 +1,5 @@
 import type { Ts } from '../../common/ids.js'
-import { equalBytes } from '../../common/bytes.js'
+import { compareBytes, equalBytes } from '../../common/bytes.js'
 import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
@@ -51,10 +51,11 @@ export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
       return error?.kind === 'Committed' ? ok(resultOf(request, error.commitTs)) : checked
     }
     const commitTs = calculatedCommitTs(request, keys, checked.value, concurrency)
+    const superseded = supersededIn(request.mutations)
     for (let at = 0; at < keys.length; at++) {
       const mutation = request.mutations[at]!
       const found = checked.value[at]!
-      if (found.kind === 'done' || mutation.op === 'CheckNotExists') continue
+      if (found.kind === 'done' || mutation.op === 'CheckNotExists' || superseded?.has(at) === true) continue
       const lock = lockOf(request, mutation, keys[at]!, found, commitTs, changes)
       if (commitTs !== tsZero) changes.memoryLocks.push({ key: mutation.key, engineKey: keys[at]!.engineKey, lock })
       if (lock.useOnePc) commitAtOnce(keys[at]!, lock, commitTs, changes)
@@ -62,6 +63,17 @@ export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
     }
     return ok(resultOf(request, commitTs))
   },
+}
+
+/**
+ * A key may occur twice in a request. As in TiKV, every mutation is checked and the last one is written.
+ * @returns the positions of the others; undefined for ascending keys, the usual case
+ */
+function supersededIn(mutations: readonly Mutation[]): ReadonlySet<number> | undefined {
+  if (mutations.every(({ key }, at) => at === 0 || compareBytes(mutations[at - 1]!.key, key) < 0)) return undefined
+  const written = [...mutations.keys()].filter(at => mutations[at]!.op !== 'CheckNotExists')
+    .sort((left, right) => compareBytes(mutations[left]!.key, mutations[right]!.key) || left - right)
+  return new Set(written.slice(0, -1).filter((at, rank) => equalBytes(mutations[at]!.key, mutations[written[rank + 1]!]!.key)))
 }
 
 /** What the client is told when all is, or will be, committed at this ts; 0: it decides itself. */
