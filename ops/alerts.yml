@@ -69,6 +69,13 @@ groups:
           summary: 'store {{ $labels.store }} has found a damaged replica, of its own or of a region that it leads'
           runbook: 'karst ctl region check names the replica. Take it out with karst ctl region remove-peer, and check its disk and memory.'
 
+      - alert: KarstBadRecord
+        expr: max by (store) (increase(karst_store_bad_record_reads_total[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'store {{ $labels.store }} fails the requests for a key whose record is invalid or whose value is missing'
+          runbook: 'The log names the key under store.bad-record. If karst ctl region check finds equal replicas, overwrite or delete the key.'
+
       - alert: KarstRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (store, le) (

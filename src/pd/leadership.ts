@@ -110,7 +110,8 @@ export class Leadership {
     })
     this.merger = new RegionMerger({
       env, config, tree, operators: this.operators, takeId: () => this.#takeId(),
-      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region), isOverdue: store => liveness.isOverdue(store, this.#nowMs),
+      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
+      isOverdue: store => liveness.isOverdue(store, this.#nowMs),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })

@@ -153,7 +153,7 @@ export class PdServer {
 
   #clusterHandlers(): RpcHandlers {
     return {
-      Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs })) },
+      Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: this.#node.env.clock.wallMs() })) },
       IsBootstrapped: this.#asLeader<'IsBootstrapped'>((_leadership, _request, respond) => {
         respond(ok({ bootstrapped: this.#node.state.isBootstrapped }))
       }),

@@ -189,6 +189,7 @@ const sentences: Readonly<Record<string, string>> = {
   txn_watched_regions: 'Regions led here that somebody watches.',
   txn_watchers: 'Requests that wait for the next change of a region.',
   store_reads_failed_total: 'Reads that the engine could not carry out.',
+  store_bad_record_reads_total: 'Requests that failed on an invalid record or a missing value; the log names the key.',
   store_peers_damaged: 'Replicas here whose data is damaged; they lead nothing and wait to be replaced.',
   engine_reads_waiting: 'Reads that wait for the disk, off the event loop.',
   engine_range_tombstones: 'Deleted ranges in the memtable; many of them make reads slow, so it is flushed.',

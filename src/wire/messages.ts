@@ -398,7 +398,7 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
   CheckPlacement: PlacementReport
   SetStoreLabels: Empty
   SurveyStore: StoreSurvey
-  Ping: { readonly sentAtMs: number }
+  Ping: { readonly sentAtMs: number; readonly wallMs?: number | undefined }
 }
 
 export type RpcName = keyof Requests & keyof Responses

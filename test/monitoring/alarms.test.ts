@@ -194,6 +194,15 @@ t.test('a replica has lost a row', t => watch(t, {}, async (c, expect) => {
   await c.sleep(5 * minute)
 }))
 
+t.test('a value is malformed on every replica', t => watch(t, {}, async (c, expect) => {
+  const malformed = new BatchWriter().put(Cf.Default, engineKey('k'), Uint8Array.of(0xff)).finish()
+  for (const name of c.stores.keys()) c.machine(name).disk.engine.write(malformed)
+  await t.rejects(c.client().raw.get('k'), /is malformed/)
+  await c.sleep(10_000)
+  expect('BadRecord store-1')
+  await c.sleep(5 * minute)
+}))
+
 t.test('an alarm that was not expected is found, also when it is over', async t => {
   let scraper!: Scraper
   await play(t, { members: 1, stores: 0 }, async c => {
@@ -209,6 +218,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 13)
+  t.equal(named.length, 14)
   t.same(named.sort(), [...fired].sort())
 })

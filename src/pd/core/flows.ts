@@ -14,7 +14,7 @@ interface Report {
 
 const idle: Report = { total: { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0 }, busiest: new Map() }
 
-/** What each store served between its last two heartbeats, in all and of its busiest regions. For people: no scheduler reads it. */
+/** What each store served between its last two heartbeats, in all and of its busiest regions. No balancing scheduler reads it. */
 export class Flows {
   readonly #reports = new Map<StoreId, Report>()
   readonly #isUp: (store: StoreId) => boolean
@@ -27,8 +27,22 @@ export class Flows {
   ofStore(store: StoreId): Rates { return this.#of(store).total }
   busiestOn(store: StoreId): Report['busiest'] { return this.#of(store).busiest }
 
-  /** At its leader. undefined: it is not among the busiest there. */
-  ofRegion({ regionId, leaderStore }: RegionRecord): Rates | undefined { return leaderStore && this.busiestOn(leaderStore).get(regionId) }
+  /** Summed over its replicas, because followers serve reads too. undefined: it is among the busiest on none of their stores. */
+  ofRegion(region: RegionRecord): Rates | undefined {
+    const served = region.peers().flatMap(({ storeId }) => this.busiestOn(storeId).get(region.regionId) ?? [])
+    const sum = (measure: Measure): number => served.reduce((total, rates) => total + rates[measure], 0)
+    if (served.length === 0) return undefined
+    return { reads: sum('reads'), readBytes: sum('readBytes'), writes: sum('writes'), writtenBytes: sum('writtenBytes') }
+  }
+
+  /** Follower reads and stale reads per second that replicas other than the leader served. */
+  followerReadsOf(region: RegionRecord): number {
+    return region.peers().reduce((sum, { storeId }) =>
+      storeId === region.leaderStore ? sum : sum + (this.busiestOn(storeId).get(region.regionId)?.reads ?? 0), 0)
+  }
+
+  /** The regions that are among the busiest of any store. */
+  busyRegions(): ReadonlySet<RegionId> { return new Set([...this.#reports.keys()].flatMap(store => [...this.busiestOn(store).keys()])) }
 
   #of(store: StoreId): Report { return this.#isUp(store) ? this.#reports.get(store) ?? idle : idle }
 }

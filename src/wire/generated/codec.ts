@@ -358,6 +358,8 @@ export function writePingResponse(w: FrameWriter, v: Responses['Ping']): number 
   const t = w.table(layouts.pingResponseLayout)
   w.absent(t, 4)
   w.setF64(t + 4, v.sentAtMs)
+  if (v.wallMs === undefined) w.absent(t, 8)
+  else w.setU64(t + 12, v.wallMs)
   return t
 }
 
@@ -365,6 +367,7 @@ export function readPingResponse(r: BodyReader, t: number): Responses['Ping'] {
   const vt = r.vtable(t)
   return {
     sentAtMs: r.fieldF64(t, vt, 6),
+    wallMs: r.fieldU64OrNone(t, vt, 8) as never,
   }
 }
 

@@ -1427,8 +1427,16 @@ sentAtMs():number {
   return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
 }
 
+/**
+ * The responder's wall clock, in ms since 1970.
+ */
+wallMs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startPingResponse(builder:flatbuffers.Builder) {
-  builder.startObject(2);
+  builder.startObject(3);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -1439,15 +1447,21 @@ static addSentAtMs(builder:flatbuffers.Builder, sentAtMs:number) {
   builder.addFieldFloat64(1, sentAtMs, 0.0);
 }
 
+static addWallMs(builder:flatbuffers.Builder, wallMs:bigint) {
+  builder.addFieldInt64(2, wallMs, BigInt(0));
+}
+
 static endPingResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createPingResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, sentAtMs:number):flatbuffers.Offset {
+static createPingResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, sentAtMs:number, wallMs:bigint|null):flatbuffers.Offset {
   PingResponse.startPingResponse(builder);
   PingResponse.addError(builder, errorOffset);
   PingResponse.addSentAtMs(builder, sentAtMs);
+  if (wallMs !== null)
+    PingResponse.addWallMs(builder, wallMs);
   return PingResponse.endPingResponse(builder);
 }
 

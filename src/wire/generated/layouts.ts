@@ -341,10 +341,11 @@ export const pingRequestLayout: Layout = {
 }
 
 export const pingResponseLayout: Layout = {
-  name: 'PingResponse', isResponse: true, tableBytes: 16, vtable: [8, 16, 12, 4],
+  name: 'PingResponse', isResponse: true, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'sentAtMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'wallMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
