@@ -1,10 +1,8 @@
 import { noteOf, recordOf } from '../pd/core/operator-history.js'
-import type { RegionRecord } from '../pd/core/region-record.js'
-import { requestsOf } from '../pd/core/schedule/hot-regions.js'
 import type { Leadership } from '../pd/leadership.js'
-import { schedulingStatus } from '../pd/schedule-views.js'
+import { hotRegions, schedulingStatus } from '../pd/schedule-views.js'
 import type { StoreHealth } from '../wire/messages.js'
-import type { HotRegion, OperatorRecord, StoreStatus } from '../wire/schedule-messages.js'
+import type { OperatorRecord, StoreStatus } from '../wire/schedule-messages.js'
 import type { Overview, StoreRow, TransactionRow } from './api.js'
 import { keyLabel, rangeLabel } from './key-label.js'
 import { ageOf, rowsMax } from './store-probe.js'
@@ -52,13 +50,11 @@ function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowS
   return isLowSpace ? 'low space' : liveness
 }
 
-function hottest({ coordinator }: Leadership): Overview['hottest'] {
-  let found: { readonly region: RegionRecord; readonly flow: HotRegion }[] = []
-  coordinator.cluster.heat.each(coordinator.nowMs, (region, flow, storeId) => {
-    if (found.length === rowsMax && requestsOf(flow) <= requestsOf(found.at(-1)!.flow)) return
-    found = top([...found, { region, flow: { ...flow, storeId } }], one => requestsOf(one.flow))
+function hottest(leadership: Leadership): Overview['hottest'] {
+  return hotRegions(leadership).slice(0, rowsMax).flatMap(flow => {
+    const region = leadership.routes.tree.byId(flow.regionId)
+    return region === undefined ? [] : { ...flow, ...rangeLabel(region) }
   })
-  return found.map(({ region, flow }) => ({ ...flow, ...rangeLabel(region) }))
 }
 
 function operatorsOf({ operators, coordinator: { history, nowMs } }: Leadership): readonly OperatorRecord[] {

@@ -58,11 +58,18 @@ export function operatorRecords({ coordinator, operators }: Leadership, regionId
   return [...[...running, ...scatterer.waiting.filter(isWanted)].map(note => recordOf(note, nowMs)), ...history.list(isWanted, nowMs)]
 }
 
-/** The busiest first. */
-export function hotRegions({ coordinator }: Leadership): readonly HotRegion[] {
-  const regions: HotRegion[] = []
-  coordinator.cluster.heat.each(coordinator.nowMs, (_region, flow, leader) => { regions.push({ ...flow, storeId: leader }) })
-  return regions.sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
+/** The busiest regions first. Reads include those that followers served, which the schedulers ignore: a leader transfer moves none. */
+export function hotRegions({ coordinator, flows, routes }: Leadership): readonly HotRegion[] {
+  const hot = new Map<RegionId, HotRegion>()
+  coordinator.cluster.heat.each(coordinator.nowMs, (_region, flow, leader) => { hot.set(flow.regionId, { ...flow, storeId: leader }) })
+  for (const id of flows.busyRegions()) {
+    const region = routes.tree.byId(id)
+    const reads = region === undefined ? 0 : flows.followerReadsOf(region)
+    if (reads === 0 || region?.leaderStore === undefined) continue
+    const atLeader = hot.get(id) ?? { regionId: id, storeId: region.leaderStore, reads: 0, writes: 0, writtenBytes: 0 }
+    hot.set(id, { ...atLeader, reads: atLeader.reads + reads })
+  }
+  return [...hot.values()].sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
 }
 
 export function explain(leadership: Leadership, subject: string, name: string): Explained {

@@ -1,6 +1,8 @@
+import type { KeyRange } from '../common/key-range.js'
 import { regionContains } from '../common/region.js'
 import type { Peer } from './peer.js'
 import { RegionLoad } from './region-load.js'
+import { dataFamilies } from './region-size.js'
 import type { StoreShared } from './shared.js'
 import type { Splits } from './splits.js'
 
@@ -30,6 +32,9 @@ export class LoadSplits {
     if (load.isStreaming && !wasStreaming) paceCommits(peer)
   }
 
+  /** A read of a whole region is the store's own work, or a follower's request for a read index: the follower counts those reads. */
+  countRead(peer: Peer, range: KeyRange): void { if (range.isWhole !== true) this.count(peer, range.start) }
+
   /** Once a second. */
   run(): void {
     const { splitRequestsMin, splitDetectSeconds } = this.#shared.config
@@ -52,8 +57,28 @@ export class LoadSplits {
     const { boundaryOf = asked => asked } = this.#shared.deps
     const key = boundaryOf(sampled)
     if (key === undefined || region === undefined || !peer.isLeader || !regionContains(region, key)) return
-    this.#shared.env.log('info', 'region.too-busy', { region: region.regionId, perSecond: peer.load?.perSecond })
-    this.#splits.splitSeen(peer, region, [key], () => {})
+    const perSecond = peer.load?.perSecond
+    // Reads of absent keys would otherwise create empty regions without end.
+    this.#ifAnyRow(region.startKey, key, () => {
+      this.#ifAnyRow(key, region.endKey, () => {
+        if (peer.isRemoved || !peer.isLeader || peer.region !== region) return
+        this.#shared.env.log('info', 'region.too-busy', { region: region.regionId, perSecond })
+        this.#splits.splitSeen(peer, region, [key], () => {})
+      })
+    })
+  }
+
+  /** A read that fails or finds the read pool full counts as no row: the split is considered again if the load lasts. */
+  #ifAnyRow(start: Uint8Array, end: Uint8Array, then: () => void, family = 0, from = start): void {
+    const cf = dataFamilies[family]
+    if (cf === undefined) return
+    this.#shared.engine.scanLater({ cf, start: from, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true }, page => {
+      this.#shared.guarded(() => {
+        if (page.ok && page.value.rows.length > 0) then()
+        else if (page.ok && page.value.resume !== undefined) this.#ifAnyRow(start, end, then, family, page.value.resume)
+        else this.#ifAnyRow(start, end, then, family + 1)
+      })
+    })
   }
 }
 

@@ -69,7 +69,11 @@ export class RegionLoad {
     this.#keys.push(...sampled)
     if (++this.#hotSeconds < secondsMin) return undefined
     this.#hotSeconds = 0
-    return fairBorder(this.#keys.splice(0))
+    const border = fairBorder(this.#keys.splice(0))
+    if (border === undefined) return undefined
+    // A load that moves through the keys in order has already passed the border, so a split would not divide it.
+    const below = sampled.filter(key => compareBytes(key, border) < 0).length
+    return below > 0 && below < sampled.length ? border : undefined
   }
 
   /** Once a second. @param version  of the region's epoch: what was asked before a split was asked of other keys, too */

@@ -4,11 +4,15 @@ import { boundaryMistake, boundaryOf } from '../../src/common/boundary.js'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { regionContains } from '../../src/common/region.js'
+import { Cf } from '../../src/engine/api.js'
+import type { Engine } from '../../src/engine/api.js'
+import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { fairBorder, RegionLoad } from '../../src/store/region-load.js'
 import { StoreCluster } from './kit.js'
 
 const engineKey = (at: number): Uint8Array => encodeBytes(utf8(`r\0\0\0key-${String(at).padStart(4, '0')}`))
+const putRow = (engine: Engine, key: Uint8Array): void => { engine.write(new BatchWriter().put(Cf.Default, key, Uint8Array.of(0)).finish()) }
 
 t.test('a border has about half of the samples on each side', t => {
   const keys = (list: readonly number[]): Uint8Array[] => list.map(engineKey)
@@ -47,6 +51,7 @@ t.test('a busy region is cut, and its parts where they are busy still', t => {
     }
   }
   cluster.elect()
+  for (const { engine } of cluster.machines) for (let at = 0; at < 100; at++) putRow(engine!, engineKey(at))
   for (let ms = 0; ms < 12_000; ms += 2) {
     ask(ms / 2 % 100)
     cluster.world.runFor(2)
@@ -66,11 +71,12 @@ t.test('whatever is asked for, borders are keys: odd bytes and lengths, versions
   const cluster = new StoreCluster(1, 1, { splitRequestsMin: 50, splitDetectSeconds: 1 })
   cluster.boundaryOf = boundaryOf
   cluster.bootstrap(1)
-  const { store } = cluster.elect()
+  const { store, engine } = cluster.elect()
   const random = new SimRandom(1, 'keys')
   for (let ms = 0; ms < 10_000; ms += 2) {
     const plain = Uint8Array.of(random.pick([0x72, 0x78])!, 0, 0, 0, ...Array.from({ length: 1 + random.below(20) }, () => random.pick([0, 7, 0xff])!))
     const key = encodeBytes(plain)
+    putRow(engine!, key)
     const start = random.pick([key, key, Uint8Array.of(...key, 0), Uint8Array.of(...key, ...random.bytes(8)), key.subarray(0, -1), plain])!
     store!.read(cluster.context(store!.regionAt(start)!), { start, end: emptyBytes, single: true }, () => {})
     cluster.world.runFor(2)
@@ -78,5 +84,31 @@ t.test('whatever is asked for, borders are keys: odd bytes and lengths, versions
   const borders = store!.peers(0).map(({ region }) => region.startKey).filter(key => key.length > 0)
   t.ok(borders.length >= 6, `${borders.length} borders`)
   t.same(borders.filter(key => boundaryMistake(key) !== undefined), [])
+  t.end()
+})
+
+t.test('a split needs rows and lasting load on both sides', t => {
+  const regionsAfter = (rows: readonly number[], keyAt: (request: number) => number, cf: Cf = Cf.Default): number => {
+    const cluster = new StoreCluster(1, 1, { splitRequestsMin: 200, splitDetectSeconds: 4 })
+    cluster.bootstrap(1)
+    const { store, engine } = cluster.elect()
+    for (const at of rows) engine!.write(new BatchWriter().put(cf, engineKey(at), Uint8Array.of(0)).finish())
+    for (let request = 0; request < 3_000; request++) {
+      const start = engineKey(keyAt(request))
+      store!.read(cluster.context(store!.regionAt(start)!), { start, end: emptyBytes, single: true }, () => {})
+      cluster.world.runFor(2)
+    }
+    return store!.peers(0).length
+  }
+  const ascending = (request: number): number => request
+  const spread = (request: number): number => request * 617 % 3_000
+  t.equal(regionsAfter([], ascending), 1, 'ascending absent keys')
+  t.equal(regionsAfter([], spread), 1, 'absent keys in any order')
+  t.equal(regionsAfter([0], spread), 1, 'no row above the border')
+  t.equal(regionsAfter([2_999], spread), 1, 'no row below it')
+  t.equal(regionsAfter([0, 2_999], ascending), 1, 'ascending keys between rows')
+  t.equal(regionsAfter([0, 2_999], request => 2_999 - request), 1, 'descending keys')
+  t.equal(regionsAfter([0, 2_999], spread), 2)
+  t.equal(regionsAfter([0, 2_999], spread, Cf.Write), 2, 'transactional rows count too')
   t.end()
 })
