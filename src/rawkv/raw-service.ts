@@ -5,13 +5,13 @@ import type { RequestError, ServerError } from '../common/errors.js'
 import { rangeOfKeys, rangeOfPackedKeys, singleKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { allocateRecords } from '../store/api.js'
-import type { RegionStore } from '../store/api.js'
+import { allocateRecords, localTtlClock } from '../store/api.js'
+import type { RegionStore, TtlClock } from '../store/api.js'
 import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
 import type { RawPair, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import { engineKeyOf, engineKeysOf } from './codec.js'
 import { decodeCasResult, foundMalformed } from './evaluator.js'
-import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl } from './limits.js'
+import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl, ttlSecondsMax } from './limits.js'
 import { deleteRawRange } from './range-delete.js'
 import { malformedValue, readBatch, readTtl, readValue } from './raw-reads.js'
 import { casBytes, deleteBytes, putBytes, recordKey, writeCas, writeDelete, writePut } from './records.js'
@@ -23,13 +23,15 @@ const done = ok({})
 const late: Result<never, ServerError> = err({ kind: 'DeadlineExceeded' })
 const busy: Result<never, ServerError> =
   err({ kind: 'ServerIsBusy', reason: 'too many proposals under way', backoffMs: 20 })
+const unconfirmed: Result<never, ServerError> =
+  err({ kind: 'ServerIsBusy', reason: 'the store has not yet compared its clock with that of PD or another store', backoffMs: 20 })
 
 /**
  * The raw API of one store. Every request is checked here before raft sees it; keys become engine keys here.
  * Ranges: the start key must lie in the region of the context, the end is clipped to the region (and to the keyspace).
  */
-export function createRawHandlers(store: RegionStore, env: Env): RpcHandlers {
-  const service = new RawService(store, env)
+export function createRawHandlers(store: RegionStore, env: Env, ttlClock = localTtlClock(env)): RpcHandlers {
+  const service = new RawService(store, env, ttlClock)
   return {
     RawGet: (request, respond, context) => service.get(request, respond, context),
     RawPut: (request, respond, context) => service.put(request, respond, context),
@@ -47,11 +49,13 @@ export function createRawHandlers(store: RegionStore, env: Env): RpcHandlers {
 class RawService {
   readonly #store: RegionStore
   readonly #env: Env
+  readonly #ttlClock: TtlClock
   readonly #slab = new ByteSlab()
 
-  constructor(store: RegionStore, env: Env) {
+  constructor(store: RegionStore, env: Env, ttlClock: TtlClock) {
     this.#store = store
     this.#env = env
+    this.#ttlClock = ttlClock
   }
 
   // hot path: bench raw-service
@@ -74,9 +78,10 @@ class RawService {
     if (refusal) return respond(err(refusal))
     if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
     if (this.#store.isBusy) return respond(busy)
+    if (ttlSeconds > 0 && !this.#ttlClock.isConfirmed) return respond(unconfirmed)
     // Copied once more when the entry of the turn is put together; large ones are not.
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
-    writePut(records, 0, key, value, ttlSeconds)
+    writePut(records, 0, key, value, this.#padded(ttlSeconds))
     this.#store.write(request.context, singleKey(recordKey(records, 0, key)), records, result =>
       respond(result.ok ? done : result))
   }
@@ -94,8 +99,9 @@ class RawService {
     const bytes = casBytes(request.key, request)
     const refusal = checkKey(request.key) ?? checkTtl(request.ttlSeconds) ?? checkEntry(bytes)
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
+    if (!this.#ttlClock.isConfirmed) return respond(unconfirmed)
     const records = new Uint8Array(bytes)
-    writeCas(records, 0, request.key, request)
+    writeCas(records, 0, request.key, { ...request, ttlSeconds: this.#padded(request.ttlSeconds) })
     const key = recordKey(records, 0, request.key)
     this.#store.write(request.context, singleKey(key), records, result => {
       if (!result.ok) return respond(result)
@@ -133,12 +139,13 @@ class RawService {
     for (const pair of pairs) bytes += putBytes(pair.key, pair.value, pair.ttlSeconds)
     const refusal = checkBatch(pairs.length) ?? firstPairRefusal(pairs) ?? checkEntry(bytes)
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
+    if (!this.#ttlClock.isConfirmed && pairs.some(pair => pair.ttlSeconds > 0)) return respond(unconfirmed)
     const records = allocateRecords(bytes)
     const keys: Uint8Array[] = []
     let at = 0
     for (const pair of pairs) {
       keys.push(recordKey(records, at, pair.key))
-      at = writePut(records, at, pair.key, pair.value, pair.ttlSeconds)
+      at = writePut(records, at, pair.key, pair.value, this.#padded(pair.ttlSeconds))
     }
     this.#store.write(request.context, rangeOfKeys(keys), records, result => respond(result.ok ? done : result))
   }
@@ -169,6 +176,11 @@ class RawService {
     const refusal = checkRange(request.start, request.end)
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
     deleteRawRange(this.#store, request, () => this.#isLate(request.context, rpc), result => { respond(result.ok ? done : result) })
+  }
+
+  /** The TTL for the Raft entry, whose time may be behind. The sum fits into the operand's 32 bits. */
+  #padded(ttlSeconds: number): number {
+    return ttlSeconds === 0 ? 0 : ttlSeconds + Math.min(this.#ttlClock.paddingSeconds(), ttlSecondsMax)
   }
 
   /** Answers what keeps a write from starting. @returns false when it has answered */

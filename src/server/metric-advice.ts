@@ -4,6 +4,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^request_errors/, 'NotLeader and EpochNotMatch are normal while regions move; for others run karst ctl status.'],
   [/^(request_|slow_)/, 'If it grows on a store, karst ctl slow shows where the time goes.'],
   [/^memory_budget/, 'If the gauge of that name stays near it, lower the load or raise the limit.'],
+  [/bad_record/, 'If it grows, overwrite or delete the key that the log names under store.bad-record.'],
   [/damaged$|damaged_files|reads_failed|replicas_checked/, 'On damage, run karst ctl region check and replace the disk.'],
   [/slow(_score)?$|disk_(hung|stalled)|log_sync_|^engine_write/, 'If one node stands out, check its disk with iostat and dmesg.'],
   [/disk_|low_space|^raft_log_.*bytes|expired_(bytes|rows)/, 'If space runs short, delete data or add a store.'],

@@ -27,7 +27,9 @@ import type { FindDetector } from '../txn/wait-reports.js'
 import { spoken } from '../wire/features.js'
 import type { Hello, StoreMeta } from '../wire/messages.js'
 import { BadRecords } from './bad-records.js'
+import { ClockSources } from './clock-sources.js'
 import { Closers } from './closers.js'
+import { ClusterClock } from './cluster-clock.js'
 import { containedEnv, containedHandler } from './contained-requests.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { RegionChecks } from './region-checks.js'
@@ -137,7 +139,8 @@ export class StoreAssembly {
     const pd = this.#openPd(this.hello)
     const directory = new StoreDirectory({ env, pd, openChannel: address => openChannel({ env, address, hello: this.hello, secret }) })
     this.#closers.add(() => { directory.close() })
-    const store = this.#create(identity.storeId, incarnation, pd, directory)
+    const clock = this.#openClock(identity.storeId, directory)
+    const store = this.#create(identity.storeId, incarnation, pd, directory, clock)
     if (firstRegion !== undefined) {
       if (!isWritten(raftLog, firstRegion.regionId)) {
         await new Promise<void>(resolve => { flushFirstRegion(this.#place.engine, firstRegion, resolve) })
@@ -161,10 +164,27 @@ export class StoreAssembly {
     this.#closers.add(() => { checks.close() })
     const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
     store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
-    this.#door.open({ ...storeHandlers(store, serviceEnv, this.txns), ...checks.handlers, StoreVitals: this.vitals.answer })
+    this.#door.open({ ...storeHandlers(store, serviceEnv, this.txns, clock), ...checks.handlers, StoreVitals: this.vitals.answer })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
+  }
+
+  #openClock(ownId: StoreId, directory: StoreDirectory): ClusterClock {
+    const { env, secret, keeper, pdAddresses } = this.#place
+    const sources = new ClockSources({
+      pdAddresses: () => [...pdAddresses, ...keeper.pdAddresses],
+      openChannel: address => openChannel({ env, address, hello: this.hello, secret }),
+      timestamp: done => { this.adapter!.timestamp(done) },
+      otherStores: () => this.knownStores.filter(one => one.storeId !== ownId && one.state !== 'tombstone').map(one => one.storeId),
+      channelTo: to => directory.requestChannel(to),
+    })
+    const clock = new ClusterClock(env, () => sources.list())
+    this.#closers.add(() => {
+      clock.close()
+      sources.close()
+    })
+    return clock
   }
 
   #findDetector(ownId: StoreId, directory: StoreDirectory, done: Parameters<FindDetector>[0]): void {
@@ -192,13 +212,14 @@ export class StoreAssembly {
     return pd
   }
 
-  #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory): StoreApi {
+  #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory, clock: ClusterClock): StoreApi {
     const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
     const adapter = this.adapter = new StorePdAdapter({
       env, pd, storeId, incarnation, raftLog, onNewStore: () => { this.store?.onPdForgot() },
       onStores: stores => {
         this.pdHeardAtMs = env.clock.monotonicMs()
         directory.learn(stores)
+        if (stores.length !== this.knownStores.length) clock.refresh()
         this.knownStores = stores
       },
       resolved: () => this.txns?.resolved(),
@@ -223,7 +244,7 @@ export class StoreAssembly {
     })
     return createStore({
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
-      bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring,
+      bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
       versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf,
       diskTimes: this.vitals,
       ...(diskSpace !== undefined && { diskSpace }),

@@ -6,7 +6,7 @@ import { limits } from '../common/limits.js'
 import { err, ok } from '../common/result.js'
 import { tsZero } from '../common/ts-codec.js'
 import { createRawHandlers } from '../rawkv/raw-service.js'
-import type { StoreApi } from '../store/api.js'
+import type { StoreApi, TtlClock } from '../store/api.js'
 import type { RpcHandlers } from '../transport/api.js'
 import type { Txns } from '../txn/txn-service.js'
 import { surveyLocks } from './lock-survey.js'
@@ -17,13 +17,13 @@ export const splitKeysMax = 1_024
 const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
 
 /** Everything a store answers: raw keys, transactions, operators' requests, snapshots from other stores. */
-export function storeHandlers(store: StoreApi, env: Env, txns: Txns): RpcHandlers {
+export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock): RpcHandlers {
   return {
-    ...createRawHandlers(store, env),
+    ...createRawHandlers(store, env, ttlClock),
     ...txns.handlers,
     GetSafeTs: ({ start, end }, respond) => { respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) })) },
     SurveyLocks: surveyLocks(store, env, txns),
-    Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs })) },
+    Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs() })) },
     SplitRegion: ({ context, keys }, respond) => {
       const refusal = splitRefusal(keys)
       if (refusal !== undefined) respond(err(refusal))

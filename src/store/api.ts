@@ -52,6 +52,19 @@ export interface ExpiringRows {
   isExpired(row: Row, nowMs: number): boolean
 }
 
+/** The time by which TTLs begin and end (server/cluster-clock.ts). */
+export interface TtlClock {
+  /** Another node's clock has been read. Until then nothing may be deleted or overwritten because it has expired. */
+  readonly isConfirmed: boolean
+  /** Wall time in ms. A row has expired if its expiry time is not later. */
+  nowMs(): number
+  /** How far `nowMs` may be behind. It is added to each new TTL. */
+  paddingSeconds(): number
+}
+
+/** Trusts the local wall clock. */
+export const localTtlClock = ({ clock }: Env): TtlClock => ({ isConfirmed: true, nowMs: () => clock.wallMs(), paddingSeconds: () => 0 })
+
 /** Rows with versions, of which old ones go (mvcc/gc.ts). */
 export interface VersionedRows {
   /** Where CF write has the versions of a key at the horizon and below. */
@@ -221,7 +234,7 @@ export interface RegionView {
   readonly term: Term
   /** Of the request that reads. */
   readonly trace?: RequestTrace | undefined
-  /** Wall clock for expiry of TTL on read. */
+  /** `TtlClock.nowMs`, by which this read treats rows as expired. */
   readonly nowMs: number
   /** The reader failed, at once or later: the store acts on it. @returns what the caller is told */
   failed(regionId: RegionId, error: StorageError): ServerError
@@ -324,6 +337,8 @@ export interface StoreDependencies {
   readonly evaluator: ApplyEvaluator
   /** Absent: every row stays until it is deleted. */
   readonly expiring?: ExpiringRows
+  /** Absent: `localTtlClock`. */
+  readonly ttlClock?: TtlClock
   /** Absent: versions stay for ever. */
   readonly versions?: VersionedRows
   readonly config: StoreConfig

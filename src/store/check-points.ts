@@ -38,7 +38,7 @@ export class CheckPoints implements StoreChecks {
     const peer = found.value
     if (shared.isStopped || peer.isHandingOver) return busy('the region is changing hands')
     const data = new Uint8Array(entryHeaderBytes + tsBytes)
-    writeEntryHeader(data, { kind: EntryKind.Check, flags: 0, requests: 1, epoch: peer.region!.epoch, wallMs: shared.env.clock.wallMs() })
+    writeEntryHeader(data, { kind: EntryKind.Check, flags: 0, requests: 1, epoch: peer.region!.epoch, wallMs: shared.ttlClock.nowMs() })
     writeTs(data, entryHeaderBytes, laterTs(safePoint, shared.safePoint.ts))
     const isProposed = peer.proposeAdmin(data, outcome => {
       if (!outcome.ok) done(outcome)

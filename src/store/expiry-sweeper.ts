@@ -64,6 +64,7 @@ export class ExpirySweeper {
   }
 
   run(): void {
+    if (!this.#shared.ttlClock.isConfirmed) return
     const nowMs = this.#nowMs()
     if (this.#round !== undefined) return
     const { start, end } = this.#rows
@@ -79,13 +80,13 @@ export class ExpirySweeper {
   }
 
   /**
-   * Wall time, as far as it is believed: what is deleted by mistake is gone, so a clock that steps ahead is followed at twice
-   * the speed of time only. There is time to set it right; one that is right is believed after as long as it had been wrong.
+   * The cluster's time, followed at no more than twice the speed of the monotonic clock. Deletes cannot be undone, so an operator gets
+   * time to react even when most clocks step ahead together.
    */
   #nowMs(): number {
     const { clock } = this.#shared.env
     const atMs = clock.monotonicMs()
-    const wallMs = clock.wallMs()
+    const wallMs = this.#shared.ttlClock.nowMs()
     const believedMs = this.#clock === undefined ? wallMs : Math.min(wallMs, this.#clock.wallMs + 2 * (atMs - this.#clock.atMs))
     this.#clock = { atMs, wallMs: believedMs }
     return believedMs

@@ -13,7 +13,7 @@ import type { Ticks } from '../raft/ticks.js'
 import { MessageType } from '../raft/types.js'
 import type { Entry, HardState, Message, NodeId, RaftSnapshot } from '../raft/types.js'
 import type { RaftEnvelope } from '../wire/messages.js'
-import type { StoreConfig } from './api.js'
+import type { StoreConfig, TtlClock } from './api.js'
 import type { ReplicaState } from './applier.js'
 import { AwaitingReads } from './awaiting-reads.js'
 import { storeLimits } from './config.js'
@@ -57,6 +57,7 @@ export interface PeerContext {
   readonly config: StoreConfig
   readonly ledger: WriteLedger
   readonly ticks: Ticks
+  readonly ttlClock: TtlClock
   /** So much was written that it may have become too large. */
   readonly onGrown: (peer: Peer) => void
   readonly makeSnapshot: (peer: Peer, requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable'
@@ -133,7 +134,6 @@ export class Peer {
   writtenBytes = 0
   lastPatrolMs = -Infinity
   plannedTick = 0
-  /** The entry that holds the last write of a transaction proposed here. */
   lastTxnIndex = 0
   readonly heardFrom = new Map<PeerId, number>()
   /** Who wrote to us, for answers before the region is known. */
@@ -315,7 +315,7 @@ export class Peer {
       })
       if (writes.length === 0) continue
       this.watch?.note(writes)
-      const data = encodeData({ writes, isConditional }, region.epoch, this.#context.env.clock.wallMs())
+      const data = encodeData({ writes, isConditional }, region.epoch, this.#context.ttlClock.nowMs())
       bytes += data.length
       this.#count(data.length)
       for (const write of writes) write.records = emptyBytes
@@ -341,7 +341,7 @@ export class Peer {
     const { region } = this
     if (region === undefined || this.isRemoved || this.isMerging) return false
     if (!watch.isGoodFor(this) || write.version !== region.epoch.version) return false
-    const data = encodeData({ writes: [write], isConditional: false }, region.epoch, this.#context.env.clock.wallMs())
+    const data = encodeData({ writes: [write], isConditional: false }, region.epoch, this.#context.ttlClock.nowMs())
     if (!this.#propose(() => this.node.propose(data), [write], undefined)) return false
     this.#context.ledger.begin(write)
     return true

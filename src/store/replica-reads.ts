@@ -7,6 +7,7 @@ import type { Result } from '../common/result.js'
 import type { RequestContext } from '../wire/messages.js'
 import type { RegionView } from './api.js'
 import { storeLimits } from './config.js'
+import type { LoadSplits } from './load-splits.js'
 import type { Peer } from './peer.js'
 import { replicaFor } from './requests.js'
 import type { StoreShared } from './shared.js'
@@ -16,10 +17,12 @@ type Done = (result: Result<RegionView, ServerError>) => void
 /** Reads of replicas that need not lead: whoever asks knows from a leader which entries the answer must show. */
 export class ReplicaReads {
   readonly #shared: StoreShared
+  readonly #loads: LoadSplits
   readonly #viewOf: (peer: Peer, context: RequestContext) => RegionView
 
-  constructor(shared: StoreShared, viewOf: (peer: Peer, context: RequestContext) => RegionView) {
+  constructor(shared: StoreShared, loads: LoadSplits, viewOf: (peer: Peer, context: RequestContext) => RegionView) {
     this.#shared = shared
+    this.#loads = loads
     this.#viewOf = viewOf
   }
 
@@ -31,7 +34,9 @@ export class ReplicaReads {
     const behind = needed - peer.state!.visibleIndex
     context.trace?.enter(behind <= 0 ? Stage.read : Stage.confirm)
     if (behind <= 0) {
-      if (!peer.isLeader) this.#shared.counters.replicaReads++
+      // PD learns of a follower's reads from the store's traffic report (RegionView.countRead).
+      if (peer.isLeader) this.#loads.countRead(peer, range)
+      else this.#shared.counters.replicaReads++
       return done(ok(this.#viewOf(peer, context)))
     }
     const refused = (reason: string): void => { done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason })) }

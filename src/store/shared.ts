@@ -9,7 +9,8 @@ import type { Entry } from '../raft/types.js'
 import { crc32c } from '../wire/crc32c.js'
 import { hasFeature } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
-import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica } from './api.js'
+import { localTtlClock } from './api.js'
+import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from './api.js'
 import { Applier } from './applier.js'
 import type { ChildFate } from './applier.js'
 import { Elections } from './elections.js'
@@ -85,6 +86,7 @@ export class StoreShared {
   readonly ledger = new WriteLedger()
   readonly flushes: Flushes = new Flushes(this)
   readonly checksum: Checksum
+  readonly ttlClock: TtlClock
   readonly pins: Pins
   readonly safePoint: SafePoint
   readonly applier: Applier
@@ -121,6 +123,7 @@ export class StoreShared {
   constructor(readonly deps: StoreDependencies, fateOf: (child: Region) => ChildFate) {
     this.env = deps.env
     this.config = deps.config
+    this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
     this.engine = deps.engine
     this.log = deps.raftLog
     this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))

@@ -96,7 +96,7 @@ class Store implements StoreApi {
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
       env: deps.env, log: deps.raftLog, config: deps.config, ledger: shared.ledger, ticks: shared.timetable.ticks,
-      onGrown: peer => { this.#splitChecker.note(peer) },
+      ttlClock: shared.ttlClock, onGrown: peer => { this.#splitChecker.note(peer) },
       makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }
     this.#turn = new Turn(shared, this.#turnEvents())
@@ -118,7 +118,7 @@ class Store implements StoreApi {
     this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
     const reader = new ContainedReader(deps.env, shared.engine)
     this.#source = { reader, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
-    this.#replicaReads = new ReplicaReads(shared, (peer, context) => this.#view(peer, context))
+    this.#replicaReads = new ReplicaReads(shared, this.#loads, (peer, context) => this.#view(peer, context))
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
     this.#receiver = new SnapshotReceiver(shared, (bytes, first) => arrivals.refusal(bytes, first), whole => { arrivals.arrived(whole) })
@@ -345,7 +345,7 @@ class Store implements StoreApi {
     const now = this.#shared.env.clock.monotonicMs()
     context.trace?.enter(Stage.confirm, now)
     peer.lastReadMs = now
-    this.#loads.count(peer, range.start)
+    this.#loads.countRead(peer, range)
     if (peer.canReadLocally()) {
       this.#shared.counters.leaseReads++
       context.trace?.continueAs(Stage.read)
@@ -383,7 +383,7 @@ class Store implements StoreApi {
   }
 
   #view(peer: Peer, context: RequestContext): RegionView {
-    return new PeerView(this.#source, peer, context, this.#shared.env.clock.wallMs())
+    return new PeerView(this.#source, peer, context, this.#shared.ttlClock.nowMs())
   }
 
   termOf(regionId: RegionId): Term | undefined { return this.#shared.peers.get(regionId)?.node.term }

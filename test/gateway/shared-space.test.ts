@@ -1,4 +1,6 @@
 /** Under API V1 raw keys and transactional keys share one key space. Neither kind of request may see or harm the other kind's rows. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { emptyBytes } from '../../src/common/bytes.js'
@@ -24,7 +26,7 @@ useSteadyClock()
 const bytes = (text: string): Buffer => Buffer.from(text)
 const textOf = (key: Uint8Array | undefined): string => Buffer.from(key ?? emptyBytes).toString()
 const anyPort = '127.0.0.1:0'
-const dataDir = t.testdir()
+const dataDir = mkdtempSync(join(tmpdir(), 'karst-shared-'))
 const events: string[] = []
 const cluster = await startCluster({
   stores: 1, dataDir, log: (_node, level, event) => { if (level === 'error') events.push(event) },
@@ -176,4 +178,5 @@ t.test('a value that an earlier release deleted fails its key only, until the ke
 t.test('the cluster stops', async () => {
   for (const client of [pd, tikv]) client.close()
   await cluster.close()
+  rmSync(dataDir, { recursive: true })
 })
