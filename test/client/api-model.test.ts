@@ -30,7 +30,7 @@ const isShrunk = process.argv.includes('--shrink')
 
 /** @returns the first failure, if any */
 async function failureOf(numRuns: number, ownSeed: number): Promise<string | undefined> {
-  const property = fc.asyncProperty(programs(100), program => runProgram(program, coverage))
+  const property = fc.asyncProperty(programs, program => runProgram(program, coverage))
   const { failed, errorInstance, counterexample } = await fc.check(property, { numRuns, seed: ownSeed, unbiased: true, endOnFailure: !isShrunk })
   return failed ? `${String(errorInstance)}${isShrunk ? `\n${JSON.stringify(counterexample)}` : ''}` : undefined
 }

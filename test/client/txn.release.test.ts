@@ -20,17 +20,20 @@ async function holding(key: string): Promise<Transaction> {
 }
 
 test('a retry that writes nothing releases the locks that it took after a conflict', async t => {
-  const own = new ObservedClient(cluster)
-  const attempts = await own.client.transact(async txn => {
-    await txn.getForUpdate('retried')
-    if (txn.attempt === 1) {
-      await client.transact(rival => { rival.put('retried', 'theirs') })
-      txn.put('retried', 'mine')
-    }
-    return txn.attempt
-  })
-  t.equal(attempts, 2)
-  t.same(await locks.leftBy(own.lockers), [])
+  for (const end of ['return', 'rollback', 'throw']) {
+    const own = new ObservedClient(cluster)
+    let attempts = 0
+    await codeOf(own.client.transact(async txn => {
+      await txn.getForUpdate('retried')
+      if (++attempts === 1) {
+        await client.transact(rival => { rival.put('retried', 'theirs') })
+        txn.put('retried', 'mine')
+      } else if (end === 'rollback') await txn.rollback()
+      else if (end === 'throw') throw new Error('gave up')
+    }))
+    t.equal(attempts, 2)
+    t.same(await locks.leftBy(own.lockers), [], end)
+  }
 })
 
 type Blocked = (own: ObservedClient, free: string, held: string, signal: AbortSignal) => { running: Promise<unknown>; rollback?: () => unknown }

@@ -66,15 +66,13 @@ const writes: Arbitrary<readonly ('put' | 'insert' | 'delete')[]> =
   weighted([3, pick(['put'])], [2, pick(['insert', 'delete'], ['insert', 'delete'], ['delete', 'insert'])], [3, list(pick('put', 'insert', 'delete'), 1, 3)])
 const write = fc.record({ op: pick('write'), key, how: writes })
 
-const event = weighted(
-  [4, fc.record({ op: pick('pause'), ms: pick(30, 1_700) })],
-  [6, fc.record({ op: pick('close', 'close', 'crash', 'abort') })],
-  [2, fc.record({ op: pick('split', 'move leader'), key })],
-  [1, fc.record({ op: pick('restart leader'), key })],
+const interruption = weighted(
+  [1, fc.record({ op: pick('pause'), ms: pick(30, 1_700, 1_700) })], [2, fc.record({ op: pick('close', 'close', 'crash', 'abort') })],
 )
+const event = weighted([6, interruption], [3, fc.record({ op: pick('split', 'move leader'), key })], [1, fc.record({ op: pick('restart leader'), key })])
 export type Event = Drawn<typeof event>
 /** Another client writes these keys. */
-const rival = fc.record({ op: pick('rival'), keys: list(key, 1, 4) })
+const rival = fc.record({ op: pick('rival'), keys: list(key, 2, 4) })
 /** Another client runs a whole step. */
 interface Nested { readonly op: 'nested'; readonly step: Step }
 export type Interlude = Event | Drawn<typeof rival> | Nested
@@ -112,6 +110,7 @@ export interface TxnStep {
   readonly endFault: Fault | undefined
   /** What the body of `transact` does from its second attempt on. */
   readonly retry: 'the same' | 'no writes' | 'nothing'
+  readonly retryEnd: TxnStep['end']
   readonly afterError: 'continue' | 'close' | 'crash'
 }
 
@@ -141,19 +140,18 @@ const withFault = <T extends object>(op: Arbitrary<T>, oneIn: number): Arbitrary
   fc.tuple(op, rarely(fault, oneIn)).map(([drawn, fault]) => fault === undefined ? drawn : { ...drawn, fault })
 
 function stepOf(nested: Arbitrary<Nested> | undefined): Arbitrary<Step> {
-  const interlude: Arbitrary<Interlude> = weighted([2, rival], [7, event], [1, nested ?? rival])
+  const interlude: Arbitrary<Interlude> = weighted([2, rival], [5, event], [2, nested ?? rival])
   const inOrder = (...parts: Arbitrary<TxnOp[]>[]): Arbitrary<TxnOp[]> => fc.tuple(...parts).map(lists => lists.flat())
   // Uniformly random operations rarely get far, so most transactions have one of three common shapes.
-  const body: Arbitrary<TxnOp[]> = fc.oneof(
-    list(weighted([3, withFault(read, 8)], [3, withFault(lock, 5)], [4, write], [2, interlude]), 1, 8),
-    list(write, 2, 5),
-    inOrder(list(weighted([3, lock], [1, read]), 1, 3), list(rival, 1, 1), list(write, 0, 3)),
-    inOrder(list(lock, 1, 2), list(write, 1, 2), list(interlude, 1, 1), list(weighted([1, read], [1, write]), 0, 1)),
-  )
-  const txn = (step: TxnStep['step'], options: Arbitrary<TxnStep['options']>): Arbitrary<TxnStep> => fc.record({
-    step: pick(step), options, hasSignal: fc.boolean(), catches: fc.boolean(), ops: body,
-    end: weighted([10, pick('return')], [4, pick('commit', 'commit without await', 'rollback', 'throw')]), endFault: rarely(fault, 4),
-    retry: pick('the same', 'no writes', 'no writes', 'nothing'), afterError: pick('continue', 'close', 'crash', 'crash'),
+  const anything = list(weighted([3, withFault(read, 8)], [3, withFault(lock, 5)], [4, write], [2, interlude]), 1, 8) as Arbitrary<TxnOp[]>
+  const blindWrites = list(write, 2, 4)
+  const contended = inOrder(list(weighted([4, lock], [1, read]), 2, 3), list(rival, 1, 1), list(write, 0, 2))
+  const interrupted = inOrder(list(lock, 1, 2), list(write, 1, 2), list(interruption, 1, 1))
+  const txn = (step: TxnStep['step'], options: Arbitrary<TxnStep['options']>, ops: Arbitrary<TxnOp[]>): Arbitrary<TxnStep> => fc.record({
+    step: pick(step), options, ops, hasSignal: fc.boolean(), catches: fc.boolean(),
+    end: weighted([4, pick('return')], [1, pick('commit', 'commit without await', 'rollback', 'throw')]), endFault: rarely(fault, 5),
+    retry: weighted([2, pick('the same')], [4, pick('no writes')], [1, pick('nothing')]), retryEnd: pick('return', 'rollback', 'throw'),
+    afterError: pick('continue', 'close', 'crash', 'crash'),
   })
   const snapshot = fc.record({
     step: pick('snapshot'), commitsAgo: rarely(pick(0, 1, 3), 3), options: optionsOf<SnapshotOptions>({ readFrom, agoMs: rarely(pick(50, 2_500), 3) }),
@@ -164,7 +162,9 @@ function stepOf(nested: Arbitrary<Nested> | undefined): Arbitrary<Step> {
     commitsAgo: pick(0, 1, 3), meanwhile: list(interlude, 0, 2), exit: pick('return', 'return at once', 'abort', 'close'),
   })
   return weighted(
-    [20, txn('transact', txnOptions)], [10, txn('begin', txnOptions)], [5, txn('beginLarge', largeOptions)], [2, snapshot], [2, watch],
+    [24, txn('transact', txnOptions, weighted([3, anything], [3, blindWrites], [5, contended], [3, interrupted]))],
+    [8, txn('begin', txnOptions, weighted([3, anything], [3, blindWrites], [1, contended], [1, interrupted]))],
+    [4, txn('beginLarge', largeOptions, weighted([3, anything], [1, interrupted]))], [2, snapshot], [2, watch],
     [3, fc.record({ step: pick('raw'), ops: list(withFault(rawOp, 5), 1, 8) })], [1, fc.record({ step: pick('warmUp') })],
   )
 }
@@ -176,8 +176,9 @@ export interface Program {
   readonly steps: readonly Step[]
 }
 
-export const programs = (stepsMax: number): Arbitrary<Program> => fc.record({
+export const programs: Arbitrary<Program> = fc.record({
   gcLifeTimeMs: pick(0, 1_500),
   client: optionsOf<ClientOptions>({ keyspace: rarely(pick(7), 3), timeoutMs: pick(400), readFrom, labels: fc.constant({ zone: 'z1' }) }),
-  steps: list(stepOf(fc.record({ op: pick('nested'), step: stepOf(undefined) })), 1, stepsMax),
+  // About 64 steps. Several short lists vary less in total length than a long one, and shrink as well.
+  steps: list(list(stepOf(fc.record({ op: pick('nested'), step: stepOf(undefined) })), 0, 16), 8, 8).map(lists => lists.flat()),
 })

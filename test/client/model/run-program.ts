@@ -21,7 +21,7 @@ const quietMs = 6_000
 
 const writing = (written: readonly string[], timeoutMs: number): TxnStep => ({
   step: 'begin', options: { timeoutMs }, hasSignal: false, catches: false, end: 'commit', endFault: undefined, retry: 'nothing',
-  afterError: 'continue', ops: written.map(key => ({ op: 'write', key: key as 'a', how: ['put'] })),
+  retryEnd: 'return', afterError: 'continue', ops: written.map(key => ({ op: 'write', key: key as 'a', how: ['put'] })),
 })
 
 /** Runs a program on a fresh simulated cluster. Rejects with the first difference from the model. */

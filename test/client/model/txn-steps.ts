@@ -151,19 +151,20 @@ async function runTransact(session: Session, step: TxnStep, options: TxnStep['op
     assert.equal(txn.attempt, retries + 1)
     const early = await attempt.run(opsOf(step, txn.attempt), () => state.isOver === true)
     if (early.kind !== 'resolved' || state.isOver) return early
-    if (step.end === 'throw') return { kind: 'rejected', error: thrown }
-    if (step.end === 'rollback') await attempt.rollback()
-    else if (step.end === 'return') {
+    const end = txn.attempt === 1 ? step.end : step.retryEnd
+    if (end === 'throw') return { kind: 'rejected', error: thrown }
+    if (end === 'rollback') await attempt.rollback()
+    else if (end === 'return') {
       attempt.isCommitting = true
       if (txn.attempt === 1) state.cancel = session.inject(step.endFault, session.stop).cancel
     } else {
       state.ownCommit = attempt.commit()
       bodies.push(state.ownCommit)
-      if (step.end === 'commit') return await state.ownCommit
+      if (end === 'commit') return await state.ownCommit
     }
     return done
   }
-  if (step.end === 'throw') session.expected.add(thrown.code)
+  if (step.end === 'throw' || step.retryEnd === 'throw') session.expected.add(thrown.code)
   const outcome = await session.call(undefined, () => session.client.transact(async txn => {
     const running = body(txn)
     bodies.push(running)
