@@ -28,7 +28,8 @@ const noChecks: PessimisticChecks = { pessimisticActions: [], forUpdateTsConstra
 
 function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: PessimisticChecks): readonly Mutation[] {
   const { pessimisticActions: actions, forUpdateTsConstraints: constraints } = checks
-  if (actions.length > 0 && actions.length !== mutations.length) {
+  // There may be more: client-rust sends the actions of the whole transaction with each region's mutations.
+  if (actions.length > 0 && actions.length < mutations.length) {
     refuse(`${actions.length} pessimistic_actions for ${mutations.length} mutations: send one for each`)
   }
   const stray = constraints.find(({ index }) => index >= mutations.length)

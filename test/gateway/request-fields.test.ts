@@ -265,6 +265,12 @@ t.test('what karst does not implement is refused by name, before anything is rea
   }
 })
 
+t.test('a prewrite may have more pessimistic actions than mutations, as those of client-rust do', async t => {
+  await send(storeV2, 'tikvpb.Tikv', 'KvPrewrite', { ...usual('KvPrewrite', 2), pessimisticActions: [1, 1, 1] })
+  const checked = { pessimisticAction: 'DoPessimisticCheck' }
+  t.match(calls, [['KvPrewrite', { mutations: [checked, checked] }]])
+})
+
 t.test('a request is stale when the region is two terms ahead of it', async t => {
   const get = (term: bigint): Promise<unknown> =>
     send(storeV2, 'tikvpb.Tikv', 'KvGet', { ...usual('KvGet', 2), context: { ...context, term } })
