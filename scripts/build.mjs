@@ -79,6 +79,8 @@ export async function buildAll() {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const started = performance.now()
+  // bootstrap.mjs and `npm pack` trust this stamp, which no longer describes dist/.
+  rmSync(join(root, 'dist/.karst-stamp'), { force: true })
   const count = await buildAll()
   console.log(`built ${count} files into ${relative(process.cwd(), join(root, 'dist')) || 'dist'} in ${Math.round(performance.now() - started)} ms`)
 }

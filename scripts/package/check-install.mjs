@@ -103,7 +103,9 @@ function install({ source, isGlobal, ignoresScripts, isReadOnly }, folder) {
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(installed, join(project, 'node_modules/karst'))
   }
-  if (source === 'tarball') assert.ok(existsSync(join(installed, 'dist/src')), 'the tarball has no dist/')
+  for (const path of source === 'tarball' ? ['dist/src', 'entry/package.json', 'entry/built'] : []) {
+    assert.ok(existsSync(join(installed, path)), `the tarball has no ${path}`)
+  }
   if (isReadOnly && !isRoot) must(shell, 'chmod', '-R', 'a-w', installed)
   return { project, installed, karst: isGlobal ? join(prefix, 'bin/karst') : join(project, 'node_modules/.bin/karst') }
 }
