@@ -1,29 +1,33 @@
 // @ts-check
-// Bundles the client's entry module, and refuses a bundle that reaches the server or the addon.
+// Bundles the client's entry module with its libraries, and refuses a bundle that reaches the server or the addon.
 import { isBuiltin } from 'node:module'
 import { build } from 'esbuild'
-import { entryPoints, manifest, packageRoot } from '../install/package-root.mjs'
+import { entryPoints, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 
-/** Pure JavaScript, and small enough together to keep the installed package under 5 MB. */
-const allowedDependencies = ['flatbuffers', 'prom-client']
+/** Pure JavaScript. They are bundled because, installed with their own dependencies, they take over 4 MB. */
+const allowedPackages = ['flatbuffers', 'prom-client']
+/** prom-client is CommonJS and requires Node's built-in modules. */
+const banner = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
 
-/** @returns {Promise<{ code: string, dependencies: Record<string, string | undefined> }>} */
+/** @returns {Promise<{ code: string, packageFolders: string[] }>} the folders of the bundled packages are relative to the package root */
 export async function bundleClient() {
   const { metafile, outputFiles } = await build({
-    absWorkingDir: packageRoot, entryPoints: [`${entryPoints.client}.ts`], bundle: true, packages: 'external', external: ['#*'],
+    absWorkingDir: packageRoot, entryPoints: [`${entryPoints.client}.ts`], bundle: true, banner: { js: banner },
     format: 'esm', platform: 'node', target: 'node20', keepNames: true, metafile: true, write: false, logLevel: 'warning',
   })
-  /** @type {Record<string, string | undefined>} */
-  const dependencies = {}
+  /** @type {Set<string>} */
+  const packageFolders = new Set()
   for (const [file, { imports }] of Object.entries(metafile.inputs)) {
-    // esbuild also lists its own helpers, and relative imports that it found unused, as external.
-    for (const { path } of imports.filter(({ path, external }) => external && !isBuiltin(path) && !/^[.<]/.test(path))) {
-      if (!allowedDependencies.includes(path)) {
-        throw new SetupError(`the client reaches ${file}, which imports ${path}; a client may depend only on ${allowedDependencies.join(', ')}`)
-      }
-      dependencies[path] = manifest.dependencies[path]
+    const [folder] = /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file) ?? []
+    if (folder !== undefined) {
+      packageFolders.add(folder)
+      continue
+    }
+    for (const { original: name } of imports) {
+      if (name === undefined || name.startsWith('.') || isBuiltin(name) || allowedPackages.includes(name)) continue
+      throw new SetupError(`the client reaches ${file}, which imports ${name}; a client may use only ${allowedPackages.join(', ')}`)
     }
   }
-  return { code: outputFiles[0]?.text ?? '', dependencies }
+  return { code: outputFiles[0]?.text ?? '', packageFolders: [...packageFolders].sort() }
 }

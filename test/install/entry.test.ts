@@ -1,6 +1,6 @@
 /** What the public entry points export, and what they load. */
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { entryPoints, manifest, packageRoot, programPath } from '#package'
@@ -26,8 +26,8 @@ t.test('require() loads both entry points, and only startCluster needs the addon
 })
 
 t.test('the client reaches no server module and no native package', async t => {
-  const { code, dependencies } = await bundleClient()
-  t.same(Object.keys(dependencies).filter(name => !['flatbuffers', 'prom-client'].includes(name)), [])
+  const { code, packageFolders } = await bundleClient()
+  t.same(packageFolders.map(folder => basename(folder)), ['api', 'bintrees', 'flatbuffers', 'prom-client', 'tdigest'])
   t.notMatch(code, /^\/\/ src\/(engine|store|gateway|sim)\//m)
   t.match(code, /^\/\/ src\/client\//m, 'the bundle names its modules')
 })
