@@ -5,8 +5,8 @@ import { build } from 'esbuild'
 import { entryPoints, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 
-/** Pure JavaScript. They are bundled because, installed with their own dependencies, they take over 4 MB. */
-const allowedPackages = ['flatbuffers', 'prom-client']
+/** Pure JavaScript. Bundled because it takes over 4 MB on disk when installed with its own dependencies. */
+const allowedPackages = ['prom-client']
 /** prom-client is CommonJS and requires Node's built-in modules. */
 const banner = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
 

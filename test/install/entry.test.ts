@@ -27,7 +27,7 @@ t.test('require() loads both entry points, and only startCluster needs the addon
 
 t.test('the client reaches no server module and no native package', async t => {
   const { code, packageFolders } = await bundleClient()
-  t.same(packageFolders.map(folder => basename(folder)), ['api', 'bintrees', 'flatbuffers', 'prom-client', 'tdigest'])
+  t.same(packageFolders.map(folder => basename(folder)), ['api', 'bintrees', 'prom-client', 'tdigest'])
   t.notMatch(code, /^\/\/ src\/(engine|store|gateway|sim)\//m)
   t.match(code, /^\/\/ src\/client\//m, 'the bundle names its modules')
 })
