@@ -18,20 +18,19 @@ export interface Manifest {
   readonly version: string
   readonly bin: { readonly karst: string }
   readonly scripts: Readonly<Record<string, string>>
-  readonly exports: Readonly<Record<string, string | { readonly default: string; readonly types: string | readonly string[] }>>
+  readonly exports: Readonly<Record<string, string | { readonly default: string; readonly types: string }>>
 }
 
 export const manifestOf = (root: string): Manifest => JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
 export const programOf = (root: string): string => join(root, manifestOf(root).bin.karst)
 
-export interface EntryPoint { readonly module: string; readonly source: string }
+export interface EntryPoint { readonly module: string; readonly types: string }
 
-/** The modules that the package exports and their TypeScript sources, by the name that a program imports. */
+/** The modules that the package exports and their type declarations, by the name that a program imports. */
 export function entryPointsOf(root: string): Map<string, EntryPoint> {
   return new Map(Object.entries(manifestOf(root).exports).flatMap(([subpath, target]) => {
     if (typeof target === 'string') return []
-    const source = [target.types].flat().find(path => !path.endsWith('.d.ts'))!
-    return [[`karst${subpath.substring(1)}`, { module: join(root, target.default), source: join(root, source) }]]
+    return [[`karst${subpath.substring(1)}`, { module: join(root, target.default), types: join(root, target.types) }]]
   }))
 }
 

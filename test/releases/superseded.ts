@@ -21,6 +21,7 @@ export const transient: readonly RegExp[] = [
   /^json ctl (slow|hot|lock|operator (show|history)|placement check|store progress|explain .*) \$.*\[\]/,
   /^json ctl status \$\.(problems|notes|warnings)\[\]/,
   /(down_peers|pending_peers)\[\]/,
-  /^metric client /,
+  /^json ctl region split .*\.(heard|leader|leaderStore)[.:]/,
+  /^json sim .* \$\.(faults|logged)\./,
   /^metric \w+ karst_(request_errors|txn_errors|slow_requests|pd_store_progress)/,
 ]

@@ -6,17 +6,16 @@ export const kvCommands: readonly string[] = [
   'del d', 'batch-del d e', 'del-range --prefix e', 'txn put t 1', 'txn get t', 'watch t --state --limit 1',
 ]
 
-/** Of `karst ctl`. They change the cluster, so they run once. */
-export const setUpCommands: readonly string[] = [
-  'region split --key m', 'region transfer-leader --region REGION --to-store STORE',
-  'operator add transfer-leader --region REGION --store STORE', 'store label STORE rack=1', 'store limit STORE 20', 'store up STORE',
-  'scheduler pause balance-leader-scheduler', 'scheduler resume balance-leader-scheduler', 'region check REGION',
-]
+/** Of `karst ctl`. Runs once. */
+export const splitCommand = 'region split --key m'
 
+/** Each may be repeated. */
 export const ctlCommands: readonly string[] = [
   'status', 'store', 'store STORE', 'store progress', 'region', 'region list', 'region --key a', 'region --id REGION', 'region show REGION',
   'member', 'tso', 'mvcc t', 'lock', 'slow', 'gc', 'placement show', 'placement check', 'scheduler show', 'explain region REGION',
-  'explain store STORE', 'hot', 'resolved', 'operator show', 'operator history',
+  'explain store STORE', 'hot', 'resolved', 'operator show', 'operator history', 'region transfer-leader --region REGION --to-store STORE',
+  'operator add transfer-leader --region REGION --store STORE', 'store label STORE rack=1', 'store limit STORE 20', 'store up STORE',
+  'scheduler pause balance-leader-scheduler', 'scheduler resume balance-leader-scheduler', 'region check REGION',
 ]
 
 const everyNode = ['/', '/status', '/ready', '/ready?verbose', '/live', '/config', '/metrics']

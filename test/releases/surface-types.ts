@@ -1,4 +1,4 @@
-/** The library's part of the public surface, read from the sources with the TypeScript compiler. */
+/** The library's part of the public surface, read from its declared types with the TypeScript compiler. */
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -41,7 +41,7 @@ class TypeWalker {
       if (type.getConstructSignatures().length === 0) this.walk(`${path}()`, signature.getReturnType(), depth, false)
     }
     for (const member of type.getProperties().filter(isPublic)) {
-      if (member.declarations?.every(declaration => declaration.getSourceFile().isDeclarationFile) === true) continue
+      if (member.declarations?.every(declaration => declaration.getSourceFile().fileName.includes('/typescript/lib/')) === true) continue
       const name = `${path}.${member.name.replace(/^__@(\w+)@\d+$/, '[Symbol.$1]')}`
       this.lines.push(name)
       this.walk(name, checker.getTypeOfSymbol(member), depth + 1, false)
@@ -50,7 +50,7 @@ class TypeWalker {
 }
 
 function typeLines(root: string, isRecording: boolean): string[] {
-  const entries = [...entryPointsOf(root)].map(([name, { source }]) => ({ name, file: source }))
+  const entries = [...entryPointsOf(root)].map(([name, { types }]) => ({ name, file: types }))
   const program = ts.createProgram(entries.map(({ file }) => file), {
     strict: true, module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, types: [], lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
   })

@@ -8,7 +8,7 @@ import type { CliReport } from './cli-preload.js'
 import { Nodes, runCli, startService } from './nodes.js'
 import type { Node } from './nodes.js'
 import { libraryOf } from './releases.js'
-import { ctlCommands, kvCommands, pdPaths, setUpCommands, storePaths } from './surface-requests.js'
+import { ctlCommands, kvCommands, pdPaths, splitCommand, storePaths } from './surface-requests.js'
 import { librarySurface } from './surface-types.js'
 
 /** One line per field, with its type. Keys that are ids or names of stores become `*`. */
@@ -74,26 +74,22 @@ export class SurfaceProbe {
     const { regions } = await (await nodes.pd[0]!.fetch('/pd/api/v1/regions')).json() as { regions: { id: number }[] }
     this.#ids.set('REGION', String(regions[0]!.id)).set('STORE', String(store!.storeId))
     await this.#commands('kv', kvCommands)
-    await this.#commands('ctl', setUpCommands)
+    await this.#commands('ctl', [splitCommand])
     await nodes.untilReplicated(2)
   }
 
   /** What a cluster reports only after a heartbeat or a scheduling round. May be repeated; `found` only grows. */
   async probeCluster(paths: readonly string[] = pdPaths): Promise<void> {
     const nodes = this.#nodes!
-    await this.#useLibrary()
-    await this.#commands('ctl', ctlCommands)
-    for (const path of paths) await this.#http('pd', nodes.pd[0]!, path)
-    for (const store of nodes.stores) for (const path of storePaths) await this.#http('store', store, path)
-  }
-
-  async #useLibrary(): Promise<void> {
-    const library = await libraryOf(this.#root)
-    const client = await library.connect({ pd: [...this.#nodes!.pdAddresses], timeoutMs: patienceMs })
+    const client = await (await libraryOf(this.#root)).connect({ pd: [...nodes.pdAddresses], timeoutMs: patienceMs })
     try {
       await client.raw.put('library', 'value')
       await client.raw.get('library')
-      if ('clientMetrics' in library) this.#add(metricLines('client', await library.clientMetrics(client)))
+      // An open watch holds a GC barrier, so that there is one to report.
+      if ('watch' in client) await client.watch({ key: 't', withState: true, signal: AbortSignal.timeout(patienceMs) })[Symbol.asyncIterator]().next()
+      await this.#commands('ctl', ctlCommands)
+      for (const path of paths) await this.#http('pd', nodes.pd[0]!, path)
+      for (const store of nodes.stores) for (const path of storePaths) await this.#http('store', store, path)
     } finally {
       await client.close()
     }
