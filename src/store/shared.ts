@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import { isUnreadable } from '../common/errors.js'
+import type { StorageError } from '../common/errors.js'
 import { Histogram } from '../common/histogram.js'
 import type { PeerId, RegionId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
@@ -56,13 +57,13 @@ export interface StoreCounters {
   snapshotsRefused: number
 }
 
-/** @returns undefined when the engine cannot read what it should: that costs the region's replica, and nothing else */
+/** A read for background work. @returns undefined if it failed, which is reported as a failed read of a request is */
 export function readOf<T>(shared: StoreShared, regionId: RegionId, read: () => T): T | undefined {
   try {
     return read()
   } catch (error) {
     if (!isUnreadable(error)) throw error
-    shared.onUnreadable(regionId, error.message)
+    shared.onReadFailed(regionId, error)
     return undefined
   }
 }
@@ -113,6 +114,7 @@ export class StoreShared {
   features = 0n
   /** The engine could not read something of this region; see Quarantine. */
   onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
+  onReadFailed: (regionId: RegionId, error: StorageError) => void = () => {}
   /** A read found a bad record; see Quarantine. */
   onBadRecord: (suspect: SuspectReplica) => void = () => {}
   /** The older region whose raft snapshot is on its way here with some of these keys; see SnapshotReceiver. */

@@ -119,6 +119,7 @@ class Store implements StoreApi {
     const reader = new ContainedReader(deps.env, shared.engine)
     this.#source = { reader, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
     this.#replicaReads = new ReplicaReads(shared, this.#loads, (peer, context) => this.#view(peer, context))
+    shared.onReadFailed = this.#source.failed
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
     this.#receiver = new SnapshotReceiver(shared, (bytes, first) => arrivals.refusal(bytes, first), whole => { arrivals.arrived(whole) })

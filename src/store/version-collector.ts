@@ -7,6 +7,7 @@ import { BatchWriter } from '../engine/batch-writer.js'
 import type { VersionedRows } from './api.js'
 import { storeLimits } from './config.js'
 import type { Peer } from './peer.js'
+import { readOf } from './shared.js'
 import type { StoreShared } from './shared.js'
 
 const everything = { start: emptyBytes, end: emptyBytes }
@@ -108,10 +109,13 @@ export class VersionCollector {
     this.#ended = this.#ended.slice(keys.length)
     const cold: Uint8Array[] = []
     for (const key of keys) {
-      if (this.#placeOf(key) === undefined) continue
-      const page = this.#shared.engine.tryScan(this.#olderThanHorizon(key))
-      if (page === 'cold') cold.push(key)
-      else this.#add(writer, page)
+      const peer = this.#placeOf(key)
+      if (peer === undefined) continue
+      readOf(this.#shared, peer.regionId, () => {
+        const page = this.#shared.engine.tryScan(this.#olderThanHorizon(key))
+        if (page === 'cold') cold.push(key)
+        else this.#add(writer, page)
+      })
     }
     this.#fetch(cold, writer)
   }
@@ -127,7 +131,7 @@ export class VersionCollector {
       this.#shared.guarded(() => {
         // A snapshot that came meanwhile may have brought older versions.
         const isSame = this.#placeOf(key) === peer && pins.endedSince(era, peer.region!) === undefined
-        if (result.ok && isSame) this.#add(writer, result.value)
+        if (result.ok && isSame) readOf(this.#shared, peer.regionId, () => { this.#add(writer, result.value) })
         this.#fetch(others, writer)
       })
     })

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
+import { ts } from '../../src/common/ids.js'
 import { singleKey } from '../../src/common/key-range.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { ok } from '../../src/common/result.js'
@@ -10,6 +11,8 @@ import { isTxnValueKey, sharedSpace } from '../../src/common/row-kinds.js'
 import { Cf, wholeValue } from '../../src/engine/api.js'
 import type { Engine } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
+import { versionKey } from '../../src/mvcc/keys.js'
+import { storedValue } from '../../src/rawkv/codec.js'
 import { deleteRawRange } from '../../src/rawkv/range-delete.js'
 import { containedEnv, containedHandler } from '../../src/server/contained-requests.js'
 import type { RegionView } from '../../src/store/api.js'
@@ -188,4 +191,28 @@ t.test('a raw range delete keeps a value that a transaction writes at any moment
     cluster.world.runFor(300)
     t.same([outcome, ...[rawKey, valueKey].map(key => leader.engine!.get(Cf.Default, key) !== undefined)], [true, false, true], `step ${step}`)
   }
+})
+
+t.test('the expiry sweep keeps a transactional value that looks expired', async t => {
+  const cluster = new StoreCluster(1, 1, { ttlCheckMs: 500 })
+  cluster.bootstrap(1)
+  const engine = cluster.elect().engine!
+  const keys = [engineKey('k'), versionKey(engineKey('k'), ts(5n))]
+  for (const key of keys) engine.write(new BatchWriter().put(Cf.Default, key, storedValue(utf8(long), 1)).finish())
+  cluster.world.runFor(3_000)
+  t.same(keys.map(key => engine.get(Cf.Default, key) !== undefined), [false, true])
+})
+
+t.test('version GC passes a key with a malformed commit record', async t => {
+  const cluster = new StoreCluster(1, 1, { gcCheckMs: 500 })
+  cluster.bootstrap(1)
+  const { engine, store } = cluster.elect()
+  const key = engineKey('k', 'x')
+  const garbage = [{ deletes: emptyBytes, ended: [key] }]
+  Object.assign(engine!, { takeGarbage: () => garbage.pop(), tidy: () => true, setHorizon: () => {} })
+  engine!.write(new BatchWriter().put(Cf.Write, versionKey(key, ts(5n)), Uint8Array.of(0xff)).finish())
+  store!.onSafePoint(ts(9n))
+  cluster.world.runFor(3_000)
+  t.same([garbage, cluster.fatal], [[], []])
+  t.match(cluster.world.errors.join(), /store.bad-record/)
 })
