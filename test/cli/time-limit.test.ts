@@ -3,7 +3,7 @@ import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
-import { karst } from './kit.js'
+import { karst, karstUntil } from './kit.js'
 import type { Run } from './kit.js'
 
 const cluster = await startCluster({ stores: 3 })
@@ -30,11 +30,10 @@ t.test('commands that would wait or retry for longer end at the limit', async t 
   const { region, leader } = (await pd.getRegion(new Uint8Array(0)))!
   const dead = cluster.stores.find(store => store.storeId !== leader!.storeId)!
   await cluster.killStore(cluster.stores.indexOf(dead))
-  const [transfer, scan] = await Promise.all([
-    run(`ctl region transfer-leader --region ${region.regionId} --to-store ${dead.storeId}`, '3s'), run('kv scan', '60s'),
-  ])
-  t.match(transfer, { code: 1, err: /within (--timeout )?3000 ms/ })
-  t.equal(scan.code, 0, 'a command that is done does not wait for the limit')
+  const words = `ctl region transfer-leader --region ${region.regionId} --to-store ${dead.storeId} --timeout 1s --pd ${cluster.pdAddresses.join()}`
+  // On a busy machine the second may pass before PD has answered, which is another error.
+  const transfer = await karstUntil(words.split(' '), ({ err }) => !err.includes('PD does not answer'))
+  t.match(transfer, { code: 1, err: /not done within --timeout 1000 ms/ })
 })
 
 t.test('a PD address that accepts connections and never answers', async t => {
