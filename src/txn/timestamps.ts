@@ -108,6 +108,11 @@ export class Timestamps implements RegionObserver {
     return true
   }
 
+  /** A timestamp of PD that another store has passed on. A store that only follows starts from it, so it serves reads when PD fails. */
+  observe(issued: Ts): void {
+    if (this.#known === undefined && issued !== tsZero) this.#learn(issued)
+  }
+
   /** About how long ago PD gave this one out. */
   ageMs(ts: Ts): number {
     if (this.#known === undefined) return 0

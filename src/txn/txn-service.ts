@@ -94,7 +94,10 @@ export function openTxns(ports: TxnPorts): Txns {
 function handlersOf(service: TxnService): RpcHandlers {
   return {
     KvWatch: (request, respond) => { service.hub.watch(request, respond) },
-    TellSafeTs: (request, respond, rpc) => { respond(service.safe.learn(request, storeId(rpc.nodeId))) },
+    TellSafeTs: (request, respond, rpc) => {
+      service.observe(request.closedTs)
+      respond(service.safe.learn(request, storeId(rpc.nodeId)))
+    },
     ReportWaits: (request, respond, rpc) => { respond(service.detector.report(request, storeId(rpc.nodeId))) },
     ListLockWaits: ({ queuesMax, waitersMax }, respond) => {
       respond(ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }))
@@ -198,6 +201,8 @@ class TxnService {
     if (safeTs >= maxTs) this.#resolved.isFree({ region, index }, maxTs, done)
     else done(false)
   }
+
+  observe(issued: Ts): void { this.#timestamps.observe(issued) }
 
   read(at: ReadAt, refuse: Refuse, then: () => void): void { this.inTime(latestOf(at), refuse, then) }
 

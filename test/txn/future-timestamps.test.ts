@@ -93,6 +93,16 @@ t.test('current timestamps are served without waiting for PD', t => {
   t.end()
 })
 
+t.test('a follower that has never requested a timestamp serves stale reads while PD is silent', t => {
+  const stores = new TxnStores()
+  const at = readAt(stores.now())
+  stores.cluster.world.runFor(3_000)
+  stores.timestampMs = 60_000
+  const follower = stores.cluster.machines.find(machine => machine !== stores.cluster.leader())
+  t.same(stores.answerOf(stores.ask('KvGet', { at, keys }, follower, 5_000, { ...noExtras, readMode: 'stale' }), 10).errors, [])
+  t.end()
+})
+
 t.test('after PD has jumped ahead, a read of the latest version in the same batch does not get a valid read rejected', t => {
   const stores = new TxnStores()
   stores.cluster.world.runFor(50)
