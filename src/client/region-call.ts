@@ -173,6 +173,12 @@ export class RegionCall<N extends RpcName> {
   }
 
   #send(channel: RpcChannel, route: Route, peer: PeerRef): void {
+    const window = this.#parts.pool.window(peer.storeId)
+    if (window.isFull) {
+      this.#obstacle = `too many requests to store ${peer.storeId} are in flight`
+      this.#arm()
+      return window.wait(() => { if (!this.#isFinished) this.#attempt() })
+    }
     const { signal } = this.#settings
     let timeoutMs = this.#settings.timeoutMs
     if (this.#timer !== undefined || this.#hops > 0) {
@@ -189,7 +195,9 @@ export class RegionCall<N extends RpcName> {
     channel.send(this.#name, request, signal ? { timeoutMs, signal } : { timeoutMs }, result => {
       this.#isSent = false
       if (!this.#isFinished) this.#take(result, route, peer)
+      window.leave()
     })
+    window.enter()
   }
 
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {

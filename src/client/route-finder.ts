@@ -5,6 +5,7 @@ import { regionContains, sameEpoch } from '../common/region.js'
 import type { Region } from '../common/region.js'
 import { compareBytes } from '../common/bytes.js'
 import type { RegionRoute } from '../wire/messages.js'
+import { Fifo } from './fifo.js'
 import { Route } from './region-cache.js'
 import type { RegionCache } from './region-cache.js'
 
@@ -26,7 +27,7 @@ const questionsMax = 8
 export class RouteFinder {
   readonly #pd: PdClient
   readonly #cache: RegionCache
-  readonly #waiting: Search[] = []
+  readonly #waiting = new Fifo<Search>()
   readonly #refreshing = new Set<RegionId>()
   #asking = 0
 

@@ -6,6 +6,7 @@ import type { Labels } from '../common/labels.js'
 import type { PdClient } from '../pd/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
+import { StoreWindow } from './store-window.js'
 
 export interface StorePoolOptions {
   readonly env: Env
@@ -46,6 +47,7 @@ interface Link {
 export class StorePool {
   readonly #options: StorePoolOptions
   readonly #links = new Map<StoreId, Link>()
+  readonly #windows = new Map<StoreId, StoreWindow>()
   #refresh: Promise<void> | undefined
   #refreshedAtMs = -Infinity
   #isClosed = false
@@ -60,6 +62,12 @@ export class StorePool {
   ready(storeId: StoreId): RpcChannel | undefined {
     const link = this.#links.get(storeId)
     return link !== undefined && link.channel.isConnected ? link.channel : undefined
+  }
+
+  window(storeId: StoreId): StoreWindow {
+    let window = this.#windows.get(storeId)
+    if (window === undefined) this.#windows.set(storeId, window = new StoreWindow())
+    return window
   }
 
   isSuspect(storeId: StoreId): boolean {

@@ -2,7 +2,9 @@
 import t from 'tap'
 import { overlaid, pageRowsOf } from '../../src/client/txn/own-writes.js'
 import { WriteBuffer } from '../../src/client/txn/write-buffer.js'
-import { utf8 } from '../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { transportLimits } from '../../src/transport/limits.js'
+import { ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()
@@ -28,6 +30,31 @@ for (const [size, hotKeys, attemptsMax] of [[16, 1, 2], [17, 1, 2], [40, 4, 3]] 
     t.ok(attempts > 1 && attempts <= attemptsMax, `attempt ${attempts}`)
   })
 }
+
+cluster.test('a loop that pops the first or last row requests a constant number of rows each time', async t => {
+  const keys = Array.from({ length: 20 }, (_, at) => `queue/${10 + at}`)
+  await client.transact(txn => { for (const key of keys) txn.put(key, 'job') })
+  for (const direction of ['scan', 'reverseScan'] as const) {
+    const own = new ObservedClient(cluster)
+    const txn = own.client.begin()
+    const pop = async (): Promise<string> => {
+      const [row] = await txn[direction]({ prefix: 'queue/' }, { limit: 1, pageRows: 2 }).toArray()
+      txn.delete(row!.key)
+      return fromUtf8(row!.key)
+    }
+    for (const key of direction === 'scan' ? keys : [...keys].reverse()) t.equal(await pop(), key)
+    t.equal(own.sent.length, keys.length, 'one page of two rows for each')
+    txn.put(keys[7]!, 'again')
+    t.equal(await pop(), keys[7], 'a row that is put back is found')
+  }
+})
+
+cluster.test('a burst of more calls than a connection takes is queued, not retried', async t => {
+  const own = new ObservedClient(cluster)
+  const calls = transportLimits.requestsInFlightMax + 500
+  await Promise.all(Array.from({ length: calls }, () => own.client.raw.getTtl('burst')))
+  t.equal(own.sent.length, calls)
+})
 
 /** Alternates puts and one-row scans. @returns how many key bytes were read */
 async function keyReadsOf(writes: number): Promise<number> {

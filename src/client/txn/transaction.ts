@@ -25,6 +25,7 @@ import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
+import { withFirstRow } from './scan-starts.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
@@ -158,14 +159,17 @@ export class Transaction {
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options)
-    const scan = { ...settings, ...toTxnRange(this.#services.keyspace, range), isReverse }
+    const whole = { ...settings, ...toTxnRange(this.#services.keyspace, range), isReverse }
     const open = (): Promise<AsyncIterable<Row[]>> => this.#use(settings, async first => {
       const runs = this.#buffer.runs()
+      const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
       const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
       const pages = (await this.#at(first)).pages(asked, pageDeadlines(first, () => this.#deadline(settings)))
-      return this.#activity.pages(runs.length === 0 ? pages : overlaid(pages, runs, scan))
+      if (runs.length === 0) return this.#activity.pages(pages)
+      const merged = overlaid(pages, runs, scan)
+      return this.#activity.pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
     })
-    return new TxnScan(async function* rows() { yield* await open() }, scan.limit, this.#activity.touch)
+    return new TxnScan(async function* rows() { yield* await open() }, settings.limit, this.#activity.touch)
   }
 
   // ---- writes: in memory until commit ----

@@ -5,6 +5,7 @@ import { LimitExceededError } from '../errors.js'
 import { KeyExistsError, userKey } from './errors.js'
 import { withRun } from './own-writes.js'
 import type { Run } from './own-writes.js'
+import { ScanStarts } from './scan-starts.js'
 
 export type Mutation = Requests['KvPrewrite']['mutations'][number]
 
@@ -44,8 +45,10 @@ export class WriteBuffer {
   #runs: readonly Run[] | undefined
   /** Entries that were set since the index was last updated. */
   readonly #unindexed = new Map<string, Entry>()
+  #scanStarts: ScanStarts | undefined
   #bytes = 0
 
+  get scanStarts(): ScanStarts { return this.#scanStarts ??= new ScanStarts() }
   get(key: Uint8Array): Entry | undefined { return this.isEmpty ? undefined : this.#entries.get(textKey(key)) }
   /** In the order in which they came. */
   all(): Entry[] { return [...this.#entries.values()] }
@@ -101,6 +104,7 @@ export class WriteBuffer {
     const name = textKey(entry.key)
     this.#entries.set(name, entry)
     if (this.#runs !== undefined) this.#unindexed.set(name, entry)
+    if (entry.value !== undefined) this.#scanStarts?.onRow(entry.key)
   }
 
   /** What a scan shows instead of the snapshot, as of now. */

@@ -96,6 +96,8 @@ class Run implements Model {
     } else await runTxn(session, step)
     if (!('end' in step)) await session.checkReleased()
     this.#isUnsettled ||= session.observed.hasCrashed
+    // Its last requests may still be on their way.
+    if (session.observed.hasCrashed) await this.cluster.pause(200)
     this.#depth--
   }
 
