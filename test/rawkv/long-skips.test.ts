@@ -34,9 +34,7 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
   for (const kind of ['expired', 'deleted']) {
     for (const edge of ['a', 'z']) writer.put(Cf.Default, engineKeyOf(wire(`${kind}/${edge}`)), live)
     for (let at = 0; at < count; at++) {
-      const key = engineKeyOf(wire(`${kind}/m${at}`))
-      if (kind === 'expired') writer.put(Cf.Default, key, expired)
-      else writer.del(Cf.Default, key)
+      writer.put(Cf.Default, engineKeyOf(wire(`${kind}/m${at}`)), kind === 'expired' ? expired : live)
       if (writer.count > 10_000) engine.write(writer.finish())
     }
   }
@@ -45,7 +43,8 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
   await cluster.startStore(0)
 
   const { client: { raw }, pd } = cluster.connection()
-  await raw.get('k')
+  // Deleted while the store runs: a compaction at its start would remove the tombstones.
+  for (let from = 0; from < count; from += 10_000) await raw.batchDelete(Array.from({ length: 10_000 }, (_, at) => `deleted/m${from + at}`))
   const { region: { regionId, epoch } } = (await pd.getRegion(engineKeyOf(wire('k'))))!
   const context = { regionId: BigInt(regionId), regionEpoch: { version: BigInt(epoch.version) }, apiVersion: 2 }
   const { grpcAddress, statusAddress } = cluster.stores[0]!
