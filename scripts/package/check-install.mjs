@@ -124,7 +124,7 @@ function checkClientPackage(folder, pd) {
   assert.deepEqual(readdirSync(join(folder, 'node_modules'), { recursive: true }).filter(path => /\.(node|gyp|cc)$/.test(String(path))), [])
   must(userShell(folder), process.execPath, 'connect.cjs', 'karst-client', pd)
   checkTypes(folder, 'client-types.mts')
-  console.log(`karst-client takes ${(bytes / 1e6).toFixed(1)} MB on disk with its dependencies`)
+  console.log(`karst-client takes ${(bytes / 1e6).toFixed(1)} MB on disk`)
 }
 
 /** @param {Case} how @param {string} folder */
