@@ -186,12 +186,15 @@ void EngineSession::Close() {
   if (engine_ == nullptr) return;
   StopThreads();
   if (reads != nullptr) reads->Stop();
-  if (compactor != nullptr) compactor->Stop();
   if (stager != nullptr) stager->Stop();
   cursors.clear();
   engine_->ReleaseSnapshotsOf(this);
+  EngineRegistry::Get().Detach(path_, [this](bool isLast) {
+    // Only a shutdown interrupts the compactor's current job.
+    if (isLast) rocksdb::CancelAllBackgroundWork(engine_->db(), false);
+    if (compactor != nullptr) compactor->Stop();
+  });
   engine_ = nullptr;
-  EngineRegistry::Get().Detach(path_);
 }
 
 }  // namespace karst

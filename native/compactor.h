@@ -1,4 +1,7 @@
-// Compactions of ranges that somebody asked for, on a thread of their own, one at a time.
+// Manual compactions of key ranges, one at a time, on a thread of their own.
+//
+// They use CompactFiles, never CompactRange. Before RocksDB 8.1, CompactRange picks the column families for its atomic flush before it stops
+// writers, so the flush can persist half of a batch: an applied index without its rows.
 #pragma once
 #include <atomic>
 #include <condition_variable>
@@ -23,7 +26,7 @@ class Compactor {
    * @param horizonMs, restSeconds  see FindUntidy @returns false: it does so still
    */
   bool Tidy(uint64_t horizonMs, uint64_t restSeconds);
-  /** JS thread. Ends what runs, and joins. Idempotent. */
+  /** JS thread. Waits for the current CompactFiles call, and joins. Idempotent. */
   void Stop();
 
  private:
@@ -32,15 +35,19 @@ class Compactor {
     std::string start;
     std::string end;
   };
+  struct Progress;
   void Loop();
   /** @returns false: it was stopped, or met damage */
   bool Compact(int32_t cf, const std::string& start, const std::string& end);
+  rocksdb::Status CompactNextFiles(rocksdb::ColumnFamilyHandle* family, const std::string& start, const std::string& end, Progress* progress);
   void TidyUp();
 
   Engine* const engine_;
   std::mutex mutex_;
   std::condition_variable wake_;
   std::deque<Job> jobs_;
+  /** A job was added since the last flush, so its deletes may be in memtables. */
+  bool needsFlush_ = false;
   bool isTidying_ = false;
   uint64_t horizonMs_ = 0;
   uint64_t restSeconds_ = 0;

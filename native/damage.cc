@@ -43,12 +43,20 @@ void DamageListener::OnBackgroundError(rocksdb::BackgroundErrorReason reason, ro
 }
 
 void DamageListener::OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& job) {
-  if (!job.status.IsCorruption()) return;
+  if (job.status.IsCorruption()) LookThroughFiles(db, job.input_files);
+}
+
+bool DamageListener::IsDamaged(const std::string& name) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return known_.count(name) > 0;
+}
+
+void DamageListener::LookThroughFiles(rocksdb::DB* db, const std::vector<std::string>& paths) {
   std::vector<rocksdb::LiveFileMetaData> live;
   db->GetLiveFilesMetaData(&live);
   for (const auto& file : live) {
     const std::string path = file.db_path + file.name;
-    if (std::find(job.input_files.begin(), job.input_files.end(), path) != job.input_files.end()) LookThrough(db, file, true);
+    if (std::find(paths.begin(), paths.end(), path) != paths.end()) LookThrough(db, file, true);
   }
 }
 
@@ -59,14 +67,12 @@ void DamageListener::LookThroughAll(rocksdb::DB* db) {
 }
 
 void DamageListener::LookThrough(rocksdb::DB* db, const rocksdb::LiveFileMetaData& file, bool everyBlock) {
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (known_.count(file.name) > 0) return;
-  }
+  if (IsDamaged(file.name)) return;
   rocksdb::SstFileReader reader(db->GetOptions());
   rocksdb::Status status = reader.Open(file.db_path + file.name);
   if (status.ok() && everyBlock) status = reader.VerifyChecksum();
-  if (status.ok()) return;
+  // A compaction may have deleted the file since it was listed.
+  if (status.ok() || (everyBlock && status.IsPathNotFound())) return;
   const std::lock_guard<std::mutex> lock(mutex_);
   if (!known_.insert(file.name).second) return;
   found_.push_back({file.column_family_name, file.name, file.smallestkey, file.largestkey, status.ToString()});

@@ -40,6 +40,10 @@ class DamageListener : public rocksdb::EventListener {
 
   /** After an opening that RocksDB refused in its strict mode: which files cannot even be opened? */
   void LookThroughAll(rocksdb::DB* db);
+  /** After a compaction has failed with Corruption: verifies every block of its input files, given by path. */
+  void LookThroughFiles(rocksdb::DB* db, const std::vector<std::string>& paths);
+  /** @param name  as in RocksDB's file metadata */
+  bool IsDamaged(const std::string& name);
   /** What was found since the last call. Any thread. */
   std::vector<Damage> Take();
 

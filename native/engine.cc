@@ -5,6 +5,7 @@
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/options.h>
 #include <rocksdb/slice_transform.h>
+#include <rocksdb/snapshot.h>
 #include <rocksdb/table.h>
 #include <rocksdb/utilities/table_properties_collectors.h>
 #include <rocksdb/write_buffer_manager.h>
@@ -13,11 +14,14 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "checked_iterator.h"
+#include "discard.h"
 #include "expiry.h"
 #include "memtable.h"
 #include "stager.h"
+#include "table_files.h"
 #include "versions.h"
 #include "write_batch.h"
 
@@ -67,7 +71,17 @@ rocksdb::DBOptions DbOptions(const EngineOptions& options) {
   db.create_missing_column_families = true;
   db.atomic_flush = true;  // without WAL, families that flush apart would disagree after a crash
   db.avoid_flush_during_shutdown = true;  // close flushes by itself, and says so when it fails
+  db.env = TableFiles::Env();
   db.max_background_jobs = options.backgroundJobs;
+  if (kRocksVersion < 807) {
+    // Two concurrent atomic flushes can wait for each other for ever after one has failed.
+    db.max_background_flushes = 1;
+    db.max_background_compactions = std::max(1, options.backgroundJobs - 1);
+  }
+  if (kRocksVersion < 710) {
+    // A second compaction may run within level 0, which can misorder ingested files. One compaction is split across the threads instead.
+    db.max_subcompactions = static_cast<uint32_t>(std::exchange(db.max_background_compactions, 1));
+  }
   db.allow_concurrent_memtable_write = false;  // the tables take one writer at a time
   db.write_buffer_manager = std::make_shared<rocksdb::WriteBufferManager>(options.memtableBytes);
   db.bytes_per_sync = 1 << 20;
@@ -85,7 +99,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
                                            const std::shared_ptr<Versions>& versions) {
   rocksdb::ColumnFamilyOptions cf;
   cf.write_buffer_size = options.memtableBytes;  // the manager's total acts first; this is the ceiling for one family
-  cf.max_write_buffer_number = 4;
+  cf.max_write_buffer_number = kMemtablesMax;
   cf.arena_block_size = 256 << 10;
   cf.memtable_factory = NewTreeMemtables();
   cf.level_compaction_dynamic_level_bytes = true;
@@ -108,6 +122,8 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   table.prepopulate_block_cache = rocksdb::BlockBasedTableOptions::PrepopulateBlockCache::kFlushOnly;
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
   table.format_version = 5;
+  // With exact index keys, the approximate size of a single key is that of the block it ends: store/reclaimer.ts finds large values so.
+  if (family == kFamilyDefault) table.index_shortening = rocksdb::BlockBasedTableOptions::IndexShorteningMode::kNoShortening;
   if (family == kFamilyWrite) {
     cf.prefix_extractor = std::make_shared<WithoutTimestamp>();
     cf.memtable_prefix_bloom_size_ratio = 0.05;
@@ -133,6 +149,16 @@ bool HasLostCurrent(const std::string& path) {
 }  // namespace
 
 Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* result) {
+  if (Failure failure = OpenOnce(options, result); !failure.ok()) return failure;
+  const std::vector<std::string> edits = discard::PendingEdits(**result);
+  if (edits.empty()) return {};
+  result->reset();
+  // After a failure the files are still there, and are reported as damaged again.
+  discard::ApplyEdits(options.path, edits).PermitUncheckedError();
+  return OpenOnce(options, result);
+}
+
+Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* result) {
   if (HasLostCurrent(options.path)) return Failure::Of(Code::corruption, options.path + " holds data, and its file CURRENT is gone");
   const uint64_t rowBytes = options.blockCacheBytes / kRowsPart;
   const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes, 4);
@@ -194,6 +220,9 @@ rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>
   for (const auto& one : files) {
     if (one.column_family == families_[kFamilyLock]) locks.emplace(locks_).Anything();
   }
+  // Before 9.10, a compaction drops keys of sequence number 0 if a snapshot has that number. This snapshot makes the files get a higher one.
+  std::optional<rocksdb::ManagedSnapshot> beforeFirstWrite;
+  if (kRocksVersion < 910 && db_->GetLatestSequenceNumber() == 0) beforeFirstWrite.emplace(db_.get());
   ingests_++;
   const rocksdb::Status status = db_->IngestExternalFiles(files);
   ingests_--;
@@ -218,13 +247,17 @@ rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
   if (status.ok()) locks.Done(db_->GetLatestSequenceNumber());
   if (!status.ok() || tombstones == 0) return status;
   if (damage_->rangeTombstones.fetch_add(tombstones, std::memory_order_relaxed) + tombstones < kRangeTombstonesMax) return status;
-  damage_->rangeTombstones.store(0, std::memory_order_relaxed);
-  rocksdb::FlushOptions flush;
-  flush.wait = false;
-  flush.allow_write_stall = true;
-  // The batch is written. A flush that finds no room is made up for.
-  status = db_->Flush(flush, families_);
-  return status.IsNoSpace() ? rocksdb::Status::OK() : status;
+  // The batch is written, whatever becomes of the flush. If it cannot start, the next range tombstone tries again; if the disk has failed,
+  // the next write says so.
+  if (StartFlush().ok()) damage_->rangeTombstones.store(0, std::memory_order_relaxed);
+  return status;
+}
+
+rocksdb::Status Engine::StartFlush() {
+  rocksdb::FlushOptions options;
+  options.wait = false;
+  options.allow_write_stall = true;
+  return db_->Flush(options, families_);
 }
 
 }  // namespace karst

@@ -2,10 +2,12 @@
 #pragma once
 #include <node_api.h>
 #include <rocksdb/db.h>
+#include <rocksdb/version.h>
 
 #include <atomic>
 #include <condition_variable>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <shared_mutex>
@@ -26,7 +28,12 @@ constexpr size_t kFamilies = 4;  // default, lock, write, raft: engine/api.ts Cf
 constexpr size_t kFamilyDefault = 0;
 constexpr size_t kFamilyLock = 1;
 constexpr size_t kFamilyWrite = 2;
+constexpr size_t kFamilyRaft = 3;
 constexpr size_t kTimestampBytes = 8;
+/** 708 is RocksDB 7.8. */
+constexpr int kRocksVersion = 100 * ROCKSDB_MAJOR + ROCKSDB_MINOR;
+/** With this many unflushed memtables in one family, RocksDB stops writes. */
+constexpr int kMemtablesMax = 4;
 
 struct EngineOptions {
   std::string path;
@@ -61,6 +68,7 @@ class Healer {
  private:
   void Run();
   bool HasRoom() const;
+  void Flush();
   const std::string path_;
   const uint64_t roomBytes_;
   rocksdb::DB* db_ = nullptr;
@@ -88,6 +96,9 @@ class Engine {
 
   /** Packed batch (LAYOUT.md) to the memtables, no WAL, atomic. @param mayStall false: Incomplete instead of waiting */
   rocksdb::Status Write(const uint8_t* data, size_t size, bool mayStall);
+
+  /** Starts a flush of all families without waiting for it. TryAgain while writes are stopped. */
+  rocksdb::Status StartFlush();
 
   /** Moves files with rows of [start, end) in, of all families or of none; durable at once. Waits for the disk: never on a JS thread. */
   rocksdb::Status Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end);
@@ -121,6 +132,7 @@ class Engine {
 
  private:
   Engine() = default;
+  static Failure OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* engine);
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
   std::unique_ptr<Healer> healer_;
   std::unique_ptr<RowCache> rows_;
@@ -147,7 +159,8 @@ class EngineRegistry {
   static EngineRegistry& Get();
   /** Later openers get the engine as it is; their options are not looked at. */
   Failure Attach(const EngineOptions& options, Engine** engine, std::string* path);
-  void Detach(const std::string& path);
+  /** @param release  runs first, while nobody can attach; its argument says whether this is the last attachment */
+  void Detach(const std::string& path, const std::function<void(bool)>& release);
   size_t References(const std::string& path);
 
  private:

@@ -46,11 +46,14 @@ Failure EngineRegistry::Attach(const EngineOptions& options, Engine** engine, st
   return {};
 }
 
-void EngineRegistry::Detach(const std::string& path) {
+void EngineRegistry::Detach(const std::string& path, const std::function<void(bool)>& release) {
   // The DB closes under the lock, so that a concurrent open of the same path waits instead of meeting its LOCK file.
   const std::lock_guard<std::mutex> lock(mutex_);
   const auto found = slots_.find(path);
-  if (found != slots_.end() && --found->second.references == 0) slots_.erase(found);
+  if (found == slots_.end()) return;
+  const bool isLast = --found->second.references == 0;
+  release(isLast);
+  if (isLast) slots_.erase(found);
 }
 
 size_t EngineRegistry::References(const std::string& path) {

@@ -10,6 +10,8 @@ namespace {
 constexpr std::chrono::milliseconds kFirstPause{500};
 /** Each try begins new memtables, of which there may be few: without a sign of room they are far between. */
 constexpr std::chrono::milliseconds kPauseMax{10000};
+/** In effect no limit. It holds only for the moment that it takes to start a flush. */
+constexpr int kMemtablesWhileHealing = 1 << 20;
 
 }  // namespace
 
@@ -46,16 +48,27 @@ void Healer::Run() {
       const auto now = std::chrono::steady_clock::now();
       if (stopping_ || (now < next && !HasRoom())) continue;
       lock.unlock();
-      // Whether it helped, the listener hears.
-      rocksdb::FlushOptions options;
-      options.wait = false;
-      options.allow_write_stall = true;
-      db_->Flush(options, *families_).PermitUncheckedError();
+      Flush();
       lock.lock();
       pause = std::min(2 * pause, kPauseMax);
       next = now + pause;
     }
   }
+}
+
+/** The listener learns whether the flush succeeds. */
+void Healer::Flush() {
+  rocksdb::FlushOptions options;
+  options.wait = false;
+  options.allow_write_stall = true;
+  if (!db_->Flush(options, *families_).IsTryAgain() || !HasRoom()) return;
+  // Failed flushes have used up the memtables. RocksDB has stopped writes until a flush succeeds, and starts none while they are stopped.
+  const auto allowMemtables = [this](int count) {
+    for (auto* family : *families_) db_->SetOptions(family, {{"max_write_buffer_number", std::to_string(count)}}).PermitUncheckedError();
+  };
+  allowMemtables(kMemtablesWhileHealing);
+  db_->Flush(options, *families_).PermitUncheckedError();
+  allowMemtables(kMemtablesMax);
 }
 
 void Healer::Stop() {

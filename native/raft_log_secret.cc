@@ -32,7 +32,8 @@ Failure Unusable(const std::string& path, const std::string& what) {
 Failure WriteDurably(const std::string& dir, const uint8_t* bytes, size_t size) {
   const std::string path = dir + "/" + kName;
   const std::string temporary = dir + "/SECRET-KEY.tmp";
-  const int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+  unlink(temporary.c_str());  // never write through a link
+  const int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (fd < 0) return Failure::OfErrno(errno, "open " + temporary);
   const bool whole = WriteFully(fd, bytes, size, 0) && fsync(fd) == 0;
   const int error = errno;

@@ -93,11 +93,28 @@ Failure SyncFolder(const std::string& dir) {
   return result == 0 ? Failure{} : Failure::OfErrno(error, "fsync " + dir);
 }
 
-void LogWriter::Adopt(uint32_t segment, std::shared_ptr<SegmentFile> file) { files_[segment] = std::move(file); }
+/** Only the newest segments keep their descriptors, so that a long log cannot reach the open-file limit. */
+void LogWriter::Adopt(uint32_t segment, std::shared_ptr<SegmentFile> file) {
+  constexpr uint32_t kOpenSegmentsMax = 4;
+  files_[segment] = std::move(file);
+  const auto old = files_.find(segment - kOpenSegmentsMax);
+  if (old != files_.end()) old->second = std::make_shared<SegmentFile>(-1, old->second->bytes);
+}
+
+/** Replaces `file` with an open one, if it has no descriptor. */
+Failure LogWriter::Reopen(uint32_t segment, std::shared_ptr<SegmentFile>* file) const {
+  if ((*file)->fd >= 0) return {};
+  const std::string path = options_.dir + "/" + SegmentName(segment);
+  const int fd = open(path.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
+  if (fd < 0) return Failure::OfErrno(errno, "open " + path);
+  *file = std::make_shared<SegmentFile>(fd, (*file)->bytes);
+  return {};
+}
 
 Failure LogWriter::Rewrite(Position from, const std::vector<uint8_t>& bytes) {
   const auto found = files_.find(from.segment);
   if (found == files_.end() || bytes.empty()) return {};
+  if (Failure failure = Reopen(from.segment, &found->second); !failure.ok()) return failure;
   const int fd = found->second->fd;
   if (WriteFully(fd, bytes.data(), bytes.size(), from.offset) && fdatasync(fd) == 0) return {};
   return Failure::OfErrno(errno, "write and sync " + options_.dir + "/" + SegmentName(from.segment));
@@ -255,8 +272,10 @@ void LogWriter::OpenSegment(uint32_t segment) {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     const auto known = files_.find(segment);
-    if (known != files_.end()) file = known->second;
-    else if (!spares_.empty()) {
+    if (known != files_.end()) {
+      if (const Failure failure = Reopen(segment, &known->second); !failure.ok()) Die(failure.text, errno);
+      file = known->second;
+    } else if (!spares_.empty()) {
       spare = spares_.front();
       spares_.pop_front();
     }
@@ -268,7 +287,7 @@ void LogWriter::OpenSegment(uint32_t segment) {
     file = std::make_shared<SegmentFile>(fd, spare.bytes);
     if (const Failure failure = SyncFolder(options_.dir); !failure.ok()) Die(failure.text, errno);
     const std::lock_guard<std::mutex> lock(mutex_);
-    files_[segment] = file;
+    Adopt(segment, file);
   }
   openSegment_ = segment;
   file_ = std::move(file);
@@ -331,7 +350,7 @@ bool LogWriter::ExtendSpare(std::unique_lock<std::mutex>& lock) {
   spareCredit_ -= count;
   const std::string path = options_.dir + "/" + making_;
   lock.unlock();
-  const int fd = open(path.c_str(), O_RDWR | O_CREAT | (from == 0 ? O_TRUNC : 0) | O_CLOEXEC, 0644);
+  const int fd = open(path.c_str(), O_RDWR | O_CREAT | (from == 0 ? O_TRUNC : 0) | O_NOFOLLOW | O_CLOEXEC, 0644);
   const bool isWritten = fd >= 0 && WriteZeros(fd, from, from + count) && fdatasync(fd) == 0;
   const int error = errno;
   if (fd >= 0) close(fd);
@@ -387,6 +406,7 @@ Failure LogWriter::Read(Position position, uint8_t* to, uint64_t bytes) {
     if (found == files_.end()) return Failure::Of(Code::corruption, "raft log segment is missing: " + SegmentName(position.segment));
     file = found->second;
   }
+  if (Failure failure = Reopen(position.segment, &file); !failure.ok()) return failure;
   return ReadFully(file->fd, to, bytes, position.offset);
 }
 

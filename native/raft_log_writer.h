@@ -30,7 +30,7 @@ class SegmentFile {
   SegmentFile(int fd, uint64_t bytes) : fd(fd), bytes(bytes) {}
   ~SegmentFile();
   SegmentFile(const SegmentFile&) = delete;
-  const int fd;
+  const int fd;  // -1: an old segment, which is opened for each read
   uint64_t bytes;  // file size, all of it written at least once
 };
 
@@ -97,6 +97,7 @@ class LogWriter {
   void WriteLoop();
   void WriteChunks(std::vector<Chunk>& chunks, bool sync);
   void OpenSegment(uint32_t segment);
+  Failure Reopen(uint32_t segment, std::shared_ptr<SegmentFile>* file) const;
   void EnsureZeroed(uint64_t end);
   void Extend(uint64_t to);
   void Sync();

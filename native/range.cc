@@ -1,7 +1,5 @@
-// About ranges: how big, where is the middle; and files: checkpoint, drop.
-#include <rocksdb/convenience.h>
+// About ranges: how big, where is the middle; and dropping files.
 #include <rocksdb/options.h>
-#include <rocksdb/utilities/checkpoint.h>
 
 #include <algorithm>
 
@@ -9,6 +7,7 @@
 #include "bytes.h"
 #include "checked_iterator.h"
 #include "compactor.h"
+#include "discard.h"
 #include "expiry.h"
 #include "modules.h"
 #include "reader.h"
@@ -24,7 +23,8 @@ constexpr int kBisectSteps = 48;
 
 uint64_t ApproximateBytes(const Reader& reader, const std::string& start, const std::string& end) {
   rocksdb::SizeApproximationOptions options;
-  options.include_memtables = true;
+  // Memtables know only their average row size, which says nothing about a single key.
+  options.include_memtables = end != start + '\0';
   options.include_files = true;
   const rocksdb::Range range(start, end);
   uint64_t bytes = 0;
@@ -261,33 +261,18 @@ napi_value Tidy(napi_env env, napi_callback_info info) {
   return Int(env, reader.session->compactor->Tidy(args.U64(1), args.U64(2)) ? 1 : 0);
 }
 
-/** checkpoint(handle, folder): hard-linked copy of what is flushed and not; the folder must not exist. Disk, slow. */
-napi_value MakeCheckpoint(napi_env env, napi_callback_info info) {
-  const Args<2> args(env, info);
-  Reader reader;
-  if (Failure failure = ReaderOf(env, args.Int(0), 0, 0, &reader); !failure.ok()) return Throw(env, failure);
-  rocksdb::Checkpoint* raw = nullptr;
-  rocksdb::Status status = rocksdb::Checkpoint::Create(reader.engine->db(), &raw);
-  const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
-  if (status.ok()) status = checkpoint->CreateCheckpoint(args.Text(1), 0);
-  if (!status.ok()) return Throw(env, Failure::Of(status));
-  return nullptr;
-}
-
-/** dropFiles(handle, cf, start, end): files that lie in [start, end] as a whole go, damaged ones too. Writes the manifest. */
+/** dropFiles(handle, cf, start, end): deletes the files within [start, end]; throws while a damaged one remains. Writes the manifest. */
 napi_value DropFiles(napi_env env, napi_callback_info info) {
   const Args<4> args(env, info);
   Reader reader;
   std::string start;
   std::string end;
   if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
-  const rocksdb::Slice low(start);
-  const rocksdb::Slice high(end);
   RowCache::Writing rows(reader.engine->rows());
   rows.ForgetAll();
   LiveLocks::Writing locks(reader.engine->locks());
   locks.Anything();
-  const rocksdb::Status status = rocksdb::DeleteFilesInRange(reader.engine->db(), reader.family, &low, &high);
+  const rocksdb::Status status = discard::DropFiles(*reader.engine, reader.family, start, end);
   if (!status.ok()) return Throw(env, Failure::Of(status));
   return nullptr;
 }
@@ -303,7 +288,6 @@ void InitRange(napi_env env, napi_value exports) {
   Export<Horizon>(env, exports, "versionsHorizon");
   Export<TakeGarbage>(env, exports, "versionsGarbage");
   Export<Tidy>(env, exports, "tidy");
-  Export<MakeCheckpoint>(env, exports, "checkpoint");
   Export<DropFiles>(env, exports, "dropFiles");
 }
 

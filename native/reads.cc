@@ -100,6 +100,11 @@ Failure PutValues(const std::vector<Value>& values, const std::vector<rocksdb::S
   return {};
 }
 
+bool HasDuplicate(std::vector<rocksdb::Slice> keys) {
+  std::sort(keys.begin(), keys.end(), [](const rocksdb::Slice& left, const rocksdb::Slice& right) { return left.compare(right) < 0; });
+  return std::adjacent_find(keys.begin(), keys.end()) != keys.end();
+}
+
 /** Rows of the present state, read on an event loop. nullptr: the read is of another kind. */
 RowCache* RowsFor(const Engine& engine, const rocksdb::ReadOptions& options, const rocksdb::ColumnFamilyHandle* family) {
   const bool isServed = options.read_tier == rocksdb::kBlockCacheTier && options.snapshot == nullptr;
@@ -209,10 +214,10 @@ Failure ReadMany(const Engine& engine, rocksdb::ReadOptions& options, rocksdb::C
                  std::vector<rocksdb::Slice>& keys, uint64_t bytesMax, const Sink& sink, int32_t* answer) {
   // Behind the limit RocksDB reads nothing and answers Aborted.
   options.value_size_soft_limit = bytesMax;
-  if (options.read_tier == rocksdb::kBlockCacheTier) {
+  // The batched MultiGet of RocksDB 7.8 reads the disk even in the cache tier, and before 9.0 it can return a wrong value for a duplicate key.
+  if (options.read_tier == rocksdb::kBlockCacheTier || (kRocksVersion < 900 && HasDuplicate(keys))) {
     RowCache* rows = RowsFor(engine, options, family);
     if (Failure failure; rows != nullptr && ReadManyRows(engine, *rows, options, keys, bytesMax, sink, answer, &failure)) return failure;
-    // The batched form below reads the disk in this tier too (7.8); the plain one does not, and sees one state as well.
     const std::vector<rocksdb::ColumnFamilyHandle*> families(keys.size(), family);
     std::vector<std::string> values;
     const std::vector<rocksdb::Status> statuses = engine.db()->MultiGet(options, families, keys, &values);

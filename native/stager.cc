@@ -130,7 +130,10 @@ void SweepStaged(const std::string& path) {
   std::vector<std::string> names;
   if (!rocksdb::Env::Default()->GetChildren(path, &names).ok()) return;
   for (const std::string& name : names) {
-    if (Slice(name).starts_with(kFilePrefix)) unlink((path + "/" + name).c_str());
+    const size_t numberAt = Slice(kFilePrefix).size();
+    const bool isOurs = Slice(name).starts_with(kFilePrefix) && name.size() > numberAt &&
+                        name.find_first_not_of("0123456789", numberAt) == std::string::npos;
+    if (isOurs) unlink((path + "/" + name).c_str());
   }
 }
 

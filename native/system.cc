@@ -39,7 +39,7 @@ napi_value DiskFreeBytes(napi_env env, napi_callback_info info) {
 napi_value LockFile(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   const std::string path = args.Text(0);
-  const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
   if (fd < 0) return Throw(env, Failure::OfErrno(errno, path));
   if (flock(fd, LOCK_EX | LOCK_NB) == 0) return Number(env, fd);
   const int error = errno;

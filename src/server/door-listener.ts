@@ -1,12 +1,11 @@
 import { createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { hostOf, portOf } from './advertise.js'
+import { grpcConnectionsMax, openFilesMax } from './open-files.js'
 import { StartupError } from './startup-error.js'
 
 /** How every client of HTTP/2 begins that knows whom it speaks to. */
 const http2Preface = 'PRI'
-/** Of one door. Clients of TiKV open four to each store, benchmarks a hundred. */
-const connectionsMax = 4_096
 /** Who connects speaks first. */
 const silenceMsMax = 10_000
 
@@ -39,7 +38,7 @@ export async function listenDoor(address: string, { onGrpc, onHttp }: Ends): Pro
       serve(socket)
     })
   })
-  server.maxConnections = connectionsMax
+  server.maxConnections = grpcConnectionsMax(openFilesMax())
   await new Promise<void>((resolve, reject) => {
     server.once('error', error => {
       const reason = `clients of TiKV cannot be served at ${address}: ${error.message}. Choose another --grpc-addr (port 0: any free one)`

@@ -3,8 +3,15 @@ import type { Env } from '../common/env.js'
 import type { DoorLimits } from '../transport/admission.js'
 import { StartupError } from './startup-error.js'
 
-/** Kept for the log, the engine's tables, connections that we make, and pages. */
-const filesReserved = 160
+/** Table files hold at most this share of the limit (native/table_files.h). The others are opened for each read. */
+const tablesShare = 1 / 4
+/** For the runtime, the raft log's newest segments, files being written, outgoing connections and the status server. */
+const otherFiles = 96
+/** gRPC clients get this share of the descriptors that are left for incoming connections. TiKV's clients open four to each store. */
+const grpcShare = 1 / 4
+const grpcConnectionsCap = 4_096
+/** The listener closes while fewer descriptors than this are free. */
+const freeFilesMin = 80
 /** Connections may come faster than they are looked at. */
 const burstShare = 0.05
 /** With fewer a node does not begin: it could serve nobody. */
@@ -23,12 +30,18 @@ export function openFilesMax(): number | undefined {
   }
 }
 
+const incomingMax = (filesMax: number): number => Math.floor(filesMax * (1 - tablesShare)) - otherFiles
+
+/** For one gRPC listener. */
+export const grpcConnectionsMax = (filesMax: number | undefined): number =>
+  Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
+
 /** What was configured, as far as the open files of this process allow. */
 export function connectionLimits(configured: DoorLimits, filesMax: number | undefined): DoorLimits {
   if (filesMax === undefined) return configured
   return {
-    ...configured, connectionsMax: Math.max(1, Math.min(configured.connectionsMax, filesMax - filesReserved)),
-    filesMax: filesMax - Math.max(filesReserved / 2, filesMax * burstShare),
+    ...configured, connectionsMax: Math.max(1, Math.min(configured.connectionsMax, incomingMax(filesMax) - grpcConnectionsMax(filesMax))),
+    filesMax: filesMax - Math.max(freeFilesMin, filesMax * burstShare),
   }
 }
 

@@ -26,7 +26,27 @@ const said: Record<string, unknown> = {}
 const engine = openRocksEngine({ path, onError: error => { said['error'] = error.message } })
 engine.write(put('a'))
 await flushed(engine)
-if (process.argv[4] !== 'tables') {
+if (process.argv[4] === 'stopped') {
+  fail(true)
+  // So many range tombstones start a flush. Each flush that fails keeps its memtable, until RocksDB stops writes.
+  const tombstones = new BatchWriter().put(Cf.Default, key('r'), emptyBytes)
+  for (let i = 0; i < 512; i++) tombstones.deleteRange(Cf.Default, key('r'), key('s'))
+  const batch = tombstones.finish()
+  for (let i = 0; i < 6; i++) engine.submit(batch, () => {})
+  let isWritten = false
+  engine.submit(put('b'), () => { isWritten = true })
+  said['stopped'] = await until(() => engine.stats().isOutOfSpace && engine.stats().stalled)
+  // RocksDB rests for a second after each failed flush. Afterwards none is left in its queue that could succeed by itself.
+  await new Promise(resolve => setTimeout(resolve, 5_500))
+  fail(false)
+  said['written with room'] = await until(() => isWritten)
+  if (isWritten) await flushed(engine)
+  said['kept'] = text(engine.getPersisted(Cf.Default, key('b')))
+  process.stdout.write(JSON.stringify(said))
+  await engine.close()
+  process.exit()
+}
+if (process.argv[4] === 'manifest') {
   fail(true)
   engine.write(put('b'))
   engine.flush(() => { said['flushed'] = true })

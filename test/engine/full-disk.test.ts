@@ -13,7 +13,7 @@ const shim = buildShim(folder.path)
 t.teardown(() => { folder.remove() })
 
 /** @param files  that find no room when the child says so */
-function run(t: Test, scenario: 'tables' | 'manifest', files: string): unknown {
+function run(t: Test, scenario: 'tables' | 'stopped' | 'manifest', files: string): unknown {
   const control = join(folder.path, `${scenario}-control`)
   const result = spawnSync(process.execPath, [child, join(folder.path, scenario), control, scenario], {
     encoding: 'utf8', timeout: 300_000, env: { ...process.env, LD_PRELOAD: shim, KARST_SHIM_PATH: files, KARST_SHIM_CONTROL: control },
@@ -27,6 +27,11 @@ t.test('a flush that finds no room is made up for; reads and writes go on in mem
     'full': true, 'flushed while full': false, 'read while full': 'a! b!', 'removed while full': '-',
     'flushed with room': true, 'room again': true, 'kept': '- b! c!', 'after a close on a full disk': 'b c',
   })
+  t.end()
+})
+
+t.test('writes that failed flushes have stopped resume when there is room', t => {
+  t.same(run(t, 'stopped', '.sst'), { 'stopped': true, 'written with room': true, 'kept': 'b!' })
   t.end()
 })
 

@@ -1,0 +1,120 @@
+// The file system that RocksDB sees. It bounds the descriptors that table files hold, and protects the live MANIFEST.
+//
+// RocksDB's own bound, max_open_files, closes table readers. Before 9.1 a cache-only Get of a key in a closed table returns an empty
+// value, and before 8.7 a cache-only scan skips the rest of the level. So every reader stays open, and only descriptors are closed.
+#pragma once
+#include <rocksdb/env.h>
+#include <rocksdb/file_system.h>
+#include <sys/resource.h>
+
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <memory>
+#include <string>
+#include <thread>
+
+namespace karst {
+
+class TableFiles final : public rocksdb::FileSystemWrapper {
+ public:
+  /** One for the process, as the open-file limit is. Never destroyed: RocksDB's threads may outlive static destructors. */
+  static rocksdb::Env* Env() {
+    static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<TableFiles>()).release();
+    return env;
+  }
+
+  TableFiles() : FileSystemWrapper(rocksdb::FileSystem::Default()), heldMax_(OpenFilesMax() / kLimitShare) {}
+  const char* Name() const override { return "karst.TableFiles"; }
+
+  rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
+                                        std::unique_ptr<rocksdb::FSRandomAccessFile>* file, rocksdb::IODebugContext* debug) override {
+    const rocksdb::IOStatus status = OpenToRead(path, options, file);
+    if (!status.ok()) return status;
+    if (held_.fetch_add(1) < heldMax_) {
+      *file = std::make_unique<HeldFile>(this, std::move(*file));
+    } else {
+      held_--;
+      *file = std::make_unique<ReopenedFile>(this, path, options);
+    }
+    return status;
+  }
+
+  rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                    std::unique_ptr<rocksdb::FSWritableFile>* file, rocksdb::IODebugContext* debug) override {
+    return WithDescriptor([&] { return target()->NewWritableFile(path, options, file, debug); });
+  }
+
+  /** Before 9.5, RocksDB takes the live MANIFEST for obsolete after it has failed to write a new one. */
+  rocksdb::IOStatus DeleteFile(const std::string& path, const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
+    const size_t nameAt = path.rfind('/') + 1;
+    if (path.compare(nameAt, 9, "MANIFEST-") == 0) {
+      std::string current;
+      const rocksdb::IOStatus status = rocksdb::ReadFileToString(target(), path.substr(0, nameAt) + "CURRENT", &current);
+      if (!status.ok() && !status.IsPathNotFound()) return status;
+      if (current == path.substr(nameAt) + "\n") return rocksdb::IOStatus::IOError(path, "is named by CURRENT");
+    }
+    return target()->DeleteFile(path, options, debug);
+  }
+
+ private:
+  /** Table files hold at most a quarter of the open-file limit. src/server/open-files.ts keeps connections out of that share. */
+  static constexpr uint64_t kLimitShare = 4;
+  static constexpr int kOpenTries = 1000;
+  static constexpr std::chrono::milliseconds kOpenPause{10};
+
+  class HeldFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
+   public:
+    HeldFile(TableFiles* files, std::unique_ptr<rocksdb::FSRandomAccessFile> file)
+        : FSRandomAccessFileOwnerWrapper(std::move(file)), files_(files) {}
+    ~HeldFile() override { files_->held_--; }
+
+   private:
+    TableFiles* const files_;
+  };
+
+  /** Opens the file for each read. RocksDB deletes no file that still has a reader. */
+  class ReopenedFile final : public rocksdb::FSRandomAccessFile {
+   public:
+    ReopenedFile(TableFiles* files, std::string path, const rocksdb::FileOptions& options)
+        : files_(files), path_(std::move(path)), options_(options) {}
+
+    rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
+                           rocksdb::IODebugContext* debug) const override {
+      std::unique_ptr<rocksdb::FSRandomAccessFile> file;
+      const rocksdb::IOStatus status = files_->OpenToRead(path_, options_, &file);
+      return status.ok() ? file->Read(offset, bytes, options, result, scratch, debug) : status;
+    }
+
+   private:
+    TableFiles* const files_;
+    const std::string path_;
+    const rocksdb::FileOptions options_;
+  };
+
+  static uint64_t OpenFilesMax() {
+    rlimit limit{};
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
+  }
+
+  /** A burst of connections can take the last descriptor for a moment. That is no disk failure, so wait up to 10 s for one. */
+  template <typename Open>
+  static rocksdb::IOStatus WithDescriptor(Open open) {
+    for (int tries = 1;; tries++) {
+      errno = 0;
+      const rocksdb::IOStatus status = open();
+      if (status.ok() || (errno != EMFILE && errno != ENFILE) || tries == kOpenTries) return status;
+      std::this_thread::sleep_for(kOpenPause);
+    }
+  }
+
+  rocksdb::IOStatus OpenToRead(const std::string& path, const rocksdb::FileOptions& options,
+                               std::unique_ptr<rocksdb::FSRandomAccessFile>* file) {
+    return WithDescriptor([&] { return target()->NewRandomAccessFile(path, options, file, nullptr); });
+  }
+
+  const uint64_t heldMax_;
+  std::atomic<uint64_t> held_{0};
+};
+
+}  // namespace karst
