@@ -1,5 +1,5 @@
 /** `npm run bench:micro -- [suite…] [--seconds N] [--dir FOLDER] [--json FILE]`: the cost of single calls, one table. */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { describe, machineFacts } from '../machine.js'
@@ -22,8 +22,8 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
   const unknown = wanted.find(name => !names.includes(name))
   if (unknown !== undefined) command.error(`error: no suite ${unknown}; there are ${names.join(' ')}`)
   const isWanted = (name: string): boolean => wanted.length === 0 || wanted.includes(name)
-  const folder = join(flags.dir, `micro-${process.pid}`)
-  mkdirSync(folder, { recursive: true })
+  mkdirSync(flags.dir, { recursive: true })
+  const folder = mkdtempSync(join(flags.dir, 'micro-'))
   const figures: MicroFigure[] = []
   try {
     for (const suite of suites) {

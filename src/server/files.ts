@@ -4,7 +4,9 @@ import { dirname, join } from 'node:path'
 /** Whole or not at all, and durable when it returns: temporary file, fsync, rename, fsync of the folder. */
 export function writeFileDurably(path: string, text: string): void {
   const temporary = `${path}.new`
-  const fd = openSync(temporary, 'w', 0o644)
+  // A leftover may be a link, whose target must not be overwritten.
+  removeFile(temporary)
+  const fd = openSync(temporary, 'wx', 0o644)
   try {
     writeSync(fd, text)
     fsyncSync(fd)

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { statSync } from 'node:fs'
+import { lstatSync } from 'node:fs'
 import { join } from 'node:path'
 import { isCode, removeFile } from './files.js'
 import type { DiskSpace } from './files.js'
@@ -46,6 +46,8 @@ export class Placeholder {
 
   #make(): void {
     if (this.#bytes === 0 || this.#isMaking || this.#isImpossible) return
+    // fallocate would follow a link, and karst makes none.
+    if (lstatSync(this.#path, { throwIfNoEntry: false })?.isFile() === false) return
     this.#isMaking = true
     execFile('fallocate', ['-l', String(this.#bytes), this.#path], error => {
       this.#isMaking = false
@@ -58,7 +60,8 @@ export class Placeholder {
 
 function bytesOf(path: string): number {
   try {
-    return statSync(path).size
+    const stats = lstatSync(path)
+    return stats.isFile() ? stats.size : 0
   } catch (error) {
     // Whoever opens the folder says what is wrong with it.
     if (isCode(error, 'ENOENT') || isCode(error, 'ENOTDIR') || isCode(error, 'EACCES')) return 0

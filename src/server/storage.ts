@@ -1,4 +1,3 @@
-import { rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ignore } from '../common/assert.js'
 import { NewerFormatError } from '../common/byte-codec.js'
@@ -11,11 +10,12 @@ import { versionRules } from '../mvcc/gc.js'
 import type { Checksum } from '../store/api.js'
 import { cacheBytesOf } from './cache-size.js'
 import { Closers } from './closers.js'
-import { claimFolder } from './data-folder.js'
+import { claimFolder, folderNames } from './data-folder.js'
 import type { FolderKind } from './data-folder.js'
 import { tooNewError } from './data-version.js'
 import { diskSpace, ensureFolder } from './files.js'
 import type { DiskSpace } from './files.js'
+import { refuseForeignFiles } from './foreign-files.js'
 import { Placeholder } from './placeholder.js'
 import { StartupError } from './startup-error.js'
 
@@ -58,6 +58,7 @@ export async function openLogOnDisk(
 ): Promise<LogStorage> {
   const folder = resolve(path)
   const closers = new Closers()
+  refuseForeignFiles(folder, folderNames[kind][0])
   const lock = claimFolder(kind, folder)
   closers.add(() => { lock.release() })
   try {
@@ -86,8 +87,6 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
   try {
     const { openRocksEngine } = await import('../engine/rocks-engine.js')
     const { fastCrc32c } = await import('../engine/native.js')
-    // Older versions kept raft snapshots there while they arrived.
-    rmSync(resolve(folder, 'snapshots'), { recursive: true, force: true })
     const { memtableBytes, blockCacheBytes, backgroundJobs } = sizes
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'), memtableBytes, blockCacheBytes: cacheBytesOf(blockCacheBytes), backgroundJobs, onError: onDiskError,
