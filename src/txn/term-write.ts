@@ -5,6 +5,10 @@ import { limits } from '../common/limits.js'
 import { Stage } from '../common/request-trace.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import { Cf } from '../engine/api.js'
+import { LockType } from '../mvcc/lock.js'
+import { typeOf } from '../mvcc/record-bytes.js'
+import { WriteType } from '../mvcc/write.js'
 import type { RegionStore } from '../store/api.js'
 import type { RequestContext } from '../wire/messages.js'
 import type { Modify } from './actions/changes.js'
@@ -18,7 +22,7 @@ export interface Decided {
   readonly modifies: readonly Modify[]
   readonly records: Uint8Array
   readonly range: KeyRange
-  /** It ends something: a full disk does not stop it. */
+  /** It finishes a transaction, so it may use the disk reserve. So may any write that stores no value, such as the prewrite of deletes. */
   readonly isRelief: boolean
   /** Is what it was decided on gone? */
   readonly isVoid?: (() => boolean) | undefined
@@ -38,6 +42,9 @@ export interface WriteTools {
 }
 
 type Written = Result<unknown, ServerError>
+
+const storesValue = ({ cf, value }: Modify): boolean =>
+  value !== undefined && (cf === Cf.Default || typeOf(value) === (cf === Cf.Lock ? LockType.Put : WriteType.Put))
 
 /** What was decided in a term, on its way through raft in that term. */
 export class TermWrite {
@@ -68,7 +75,8 @@ export class TermWrite {
   }
 
   #propose(): void {
-    const { context, range, records, term, isRelief, isVoid } = this.#write
+    const { context, range, records, modifies, term, isVoid } = this.#write
+    const isRelief = this.#write.isRelief || !modifies.some(storesValue)
     if (isVoid?.() === true) return this.#finish(err({ kind: 'StaleCommand' }))
     this.#isSettled = false
     this.#store.write(context, range, records, this.#answered, { onSettled: this.#settled, term, isRelief })
