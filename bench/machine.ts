@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process'
-import { closeSync, fdatasyncSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs'
+import { closeSync, fdatasyncSync, mkdirSync, openSync, readdirSync, rmSync, statfsSync, writeSync } from 'node:fs'
 import { availableParallelism, cpus, release, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { isCheckout, manifest, packageRoot } from '#package'
 import { socketLibraryStatus, type SocketLibraryStatus } from '../src/transport/ws-network-library.js'
-import { median } from './figures.js'
+import { BenchError, median } from './figures.js'
 
 /** What figures depend on and a reader cannot guess. */
 export interface Machine {
@@ -27,11 +27,20 @@ const syncProbes = 100
 
 export function machineFacts(folder: string): Machine {
   mkdirSync(folder, { recursive: true })
+  refuseTakenNames(folder)
   return {
     date: new Date().toISOString().substring(0, 16).replace('T', ' '), commit: commitId(), cores: availableParallelism(),
     cpu: cpus()[0]?.model.trim() ?? 'unknown', memoryGib: Math.round(totalmem() / 2 ** 30), kernel: `Linux ${release()}`, node: process.version,
     sockets: socketLibraryStatus(), syncMs: probeSync(folder), isMemoryDisk: statfsSync(folder).type === tmpfsMagic,
   }
+}
+
+/** Every benchmark calls `machineFacts` first, then keeps its data under names like `karst-PID`, and deletes them when it ends. */
+function refuseTakenNames(folder: string): void {
+  const own = new RegExp(`^[a-z0-9-]+-${process.pid}(-|$)`)
+  const taken = readdirSync(folder).find(name => own.test(name))
+  if (taken === undefined) return
+  throw new BenchError(`${join(folder, taken)} exists already, and this run would delete it: move it away, or choose another --dir`)
 }
 
 export function describe(machine: Machine): string {
@@ -55,7 +64,7 @@ function commitId(): string {
 
 function probeSync(folder: string): number {
   const path = join(folder, `sync-probe-${process.pid}`)
-  const file = openSync(path, 'w')
+  const file = openSync(path, 'wx')
   try {
     const page = Buffer.alloc(4096, 1)
     const times = Array.from({ length: syncProbes }, () => {

@@ -55,7 +55,6 @@ export interface Addon {
   versionsHorizon(engine: number, ts: Uint8Array): void
   versionsGarbage(engine: number): readonly [deletes: Uint8Array, ended: Uint8Array] | undefined
   tidy(engine: number, horizonMs: number, restSeconds: number): number
-  checkpoint(engine: number, folder: string): void
 
   logOpen(dir: string, segmentBytes: number, idleMarkMs: number, onDurable: (sequence: number) => void): number
   logClose(log: number): void

@@ -121,7 +121,9 @@ export class ExpirySweeper {
     if (isWorthRewriting(found)) this.#shared.engine.compact(Cf.Default, start, end)
     if (!peer.isLeader || found.freshBytes === 0) return undefined
     this.#sums.waiting += found.freshBytes
-    if (found.freshBytes * storeLimits.expiredShare < found.bytes) return undefined
+    // Swept rows stay in the files, beside their tombstones, until a compaction.
+    const unsweptRows = found.expiredRows - found.deletions
+    if (!isLargeShare(found.freshBytes, found.bytes) && !isLargeShare(unsweptRows, found.rows)) return undefined
     const rowBytes = found.bytes / Math.max(1, found.rows)
     const rowsMax = Math.max(1, Math.min(storeLimits.sweepRows, Math.floor(storeLimits.sweepReadBytes / rowBytes)))
     return { peer, region, start, rowsMax, rowBytes, untilMs: nowMs }
@@ -204,7 +206,14 @@ export class ExpirySweeper {
   }
 }
 
-/** Are there rows that have expired, in plenty, and deletes that may well be theirs? Both go when the files are rewritten. */
-function isWorthRewriting({ bytes, expiredBytes, expiredRows, deletions }: ExpiryEstimate): boolean {
-  return expiredBytes >= storeLimits.expiredBytesMin && expiredBytes * storeLimits.expiredShare >= bytes && deletions * 2 >= expiredRows
+const isLargeShare = (part: number, whole: number): boolean => part * storeLimits.expiredShare >= whole
+
+/** Fewer expired rows than this do not slow a scan enough to pay for a compaction. */
+const expiredRowsMin = 10_000
+
+/** Whether a large share of the bytes or of the rows has expired, and the files have the tombstones that let a compaction drop them. */
+function isWorthRewriting({ rows, bytes, expiredBytes, expiredRows, deletions }: ExpiryEstimate): boolean {
+  const isManyBytes = expiredBytes >= storeLimits.expiredBytesMin && isLargeShare(expiredBytes, bytes)
+  const isManyRows = expiredRows >= expiredRowsMin && isLargeShare(expiredRows, rows)
+  return (isManyBytes || isManyRows) && deletions * 2 >= expiredRows
 }

@@ -27,6 +27,8 @@ export class Quarantine {
   readonly #shared: StoreShared
   readonly #ports: QuarantinePorts
   #files: readonly EngineDamage[] = []
+  /** Files whose failed removal has been logged. */
+  readonly #undropped = new WeakSet<EngineDamage>()
   readonly #damaged = new Set<Peer>()
   #failedReads = 0
   #badRecords = 0
@@ -120,8 +122,10 @@ export class Quarantine {
     try {
       engine.dropFiles(file.cf, file.smallest, file.largest)
     } catch (error) {
-      // A full disk: the next look tries again.
+      // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next patrol tries again.
       if (!(error instanceof StorageError)) throw error
+      if (!this.#undropped.has(file)) env.log('warn', 'store.file-not-dropped', { file: file.file, reason: error.message })
+      this.#undropped.add(file)
       return false
     }
     env.log('info', 'store.file-dropped', { file: file.file })

@@ -97,6 +97,25 @@ t.test('a region without rows that end is not read, and its log rests', async t 
   t.equal(cluster.elect().store!.peers(regionId(1))[0]!.lastIndex, before)
 })
 
+t.test('expired rows are swept when they are many of the rows, or many of the bytes', async t => {
+  const large = (ttl: number): [string, string, number][] => many('r-large', 10, ttl).map(([key]) => [key, 'x'.repeat(100_000), ttl])
+  for (const [expiring, lasting] of [[many('r-small', 500, 2), large(0)], [large(2), many('r-small', 500, 0)]] as const) {
+    const cluster = startWith(t)
+    mustPutAll(cluster, [...expiring, ...lasting])
+    cluster.world.runFor(15_000)
+    for (const machine of cluster.machines) t.same(keysOf(machine), lasting.map(([key]) => key))
+  }
+})
+
+t.test('many expired rows are compacted away, although they are few of the bytes', async t => {
+  const cluster = startWith(t)
+  const engine = cluster.elect().engine!
+  const compactions = t.capture(engine, 'compact', () => true)
+  engine.estimateExpired = () => ({ rows: 50_100, bytes: 1e8, deletions: 50_000, expiredRows: 50_000, expiredBytes: 9e5, freshBytes: 0 })
+  cluster.world.runFor(3_000)
+  t.ok(compactions().length > 0)
+})
+
 t.test('a full disk takes no writes, and still gets its room back', async t => {
   const cluster = startWith(t, { ...quick, reserveDiskBytes: 10_000 })
   mustPutAll(cluster, many('r', 200, 3))

@@ -45,6 +45,21 @@ function start(stores: number): { readonly cluster: StoreCluster; readonly leade
   return { cluster, leader }
 }
 
+t.test('the alarm for a damaged file stays until the engine has removed it', t => {
+  const cluster = new StoreCluster(2)
+  cluster.bootstrap(1)
+  const { engine, store } = cluster.machines[1]!
+  const found = [{ cf: Cf.Default, file: '/000012.sst', smallest: utf8('a'), largest: utf8('b'), reason: 'checksum' }]
+  engine!.damages = () => found.splice(0)
+  engine!.dropFiles = () => { throw new StorageError('io', 'it is in level 0') }
+  cluster.world.runFor(5_000)
+  t.equal(store!.metrics()['engine_damaged_files'], 1)
+  engine!.dropFiles = () => {}
+  cluster.world.runFor(5_000)
+  t.equal(store!.metrics()['engine_damaged_files'], 0)
+  t.end()
+})
+
 t.test('a leader that cannot read what a condition asks for gives way; its replica is reported, replaced and whole again', t => {
   const { cluster, leader } = start(3)
   const id = regionId(cluster.at('x'))
