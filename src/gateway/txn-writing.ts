@@ -1,6 +1,6 @@
 import type { Ts } from '../common/ids.js'
 import type { Assertion } from '../common/key-error.js'
-import type { Mutation } from '../txn/actions/prewrite-key.js'
+import type { Mutation } from '../mvcc/commands.js'
 import { LockResult, Op } from './generated/kvrpcpb.js'
 import type * as kvrpcpb from './generated/kvrpcpb.js'
 import type { TikvService } from './generated/tikvpb.js'

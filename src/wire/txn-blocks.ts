@@ -1,5 +1,5 @@
 import type { Ts } from '../common/ids.js'
-import type { Mutation } from '../txn/actions/prewrite-key.js'
+import type { Mutation } from '../mvcc/commands.js'
 import { checkCount, checkEnd, readCount } from './blocks.js'
 import { BodyDamage } from './body-reader.js'
 import type { BodyReader } from './body-reader.js'

@@ -1,16 +1,12 @@
 import type { KeyError, LockInfo, WaitForEntry } from '../common/key-error.js'
 import type { RegionId, Ts } from '../common/ids.js'
 import type { PackedRows } from '../common/rows.js'
+import type {
+  AcquirePessimisticLockRequest, BatchRollbackRequest, CheckSecondaryLocksRequest, CheckTxnStatusRequest, CleanupRequest,
+  CommitRequest, FlushRequest, PessimisticRollbackRequest, PrewriteRequest, PrewriteResult, SecondaryLocks, TxnHeartBeatRequest,
+  TxnStatus,
+} from '../mvcc/commands.js'
 import type { ReadAt, ReadStatistics } from '../mvcc/read.js'
-import type { AcquirePessimisticLockRequest } from '../txn/actions/acquire-pessimistic-lock.js'
-import type { CheckSecondaryLocksRequest, SecondaryLocks } from '../txn/actions/check-secondary-locks.js'
-import type { CheckTxnStatusRequest, TxnStatus } from '../txn/actions/check-txn-status.js'
-import type { BatchRollbackRequest, CleanupRequest } from '../txn/actions/cleanup.js'
-import type { CommitRequest } from '../txn/actions/commit.js'
-import type { FlushRequest } from '../txn/actions/flush.js'
-import type { PessimisticRollbackRequest } from '../txn/actions/pessimistic-rollback.js'
-import type { PrewriteRequest, PrewriteResult } from '../txn/actions/prewrite.js'
-import type { TxnHeartBeatRequest } from '../txn/actions/txn-heart-beat.js'
 import type { Explainable, RequestContext } from './context.js'
 
 /**

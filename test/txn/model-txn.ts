@@ -1,12 +1,12 @@
 import type { Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/key-error.js'
 import { laterTs, tsZero } from '../../src/common/ts-codec.js'
+import type { Mutation } from '../../src/mvcc/commands.js'
 import { bytesText, parseBytes } from '../../src/mvcc/text.js'
 import { acquirePessimisticLock } from '../../src/txn/actions/acquire-pessimistic-lock.js'
 import { batchRollback } from '../../src/txn/actions/cleanup.js'
 import { commit } from '../../src/txn/actions/commit.js'
 import { prewrite } from '../../src/txn/actions/prewrite.js'
-import type { Mutation } from '../../src/txn/actions/prewrite-key.js'
 import { byRegion, resolve, snapshot } from './model-client.js'
 import type { Client, Reply, World } from './model-world.js'
 

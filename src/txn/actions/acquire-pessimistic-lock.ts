@@ -2,6 +2,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
+import type { AcquirePessimisticLockRequest } from '../../mvcc/commands.js'
 import type { KeyView, Version } from '../../mvcc/key-view.js'
 import { lockInfo, LockType, longerTtl, newLock } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -9,22 +10,6 @@ import type { Changes } from './changes.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { abort, writeConflict } from './key-errors.js'
-
-export interface AcquirePessimisticLockRequest {
-  readonly keys: readonly { readonly key: Uint8Array; readonly shouldNotExist: boolean }[]
-  readonly primary: Uint8Array
-  readonly startTs: Ts
-  /** The statement reads here: whoever committed later is a conflict. */
-  readonly forUpdateTs: Ts
-  readonly lockTtl: bigint
-  readonly minCommitTs: Ts
-  readonly returnValues: boolean
-  readonly checkExistence: boolean
-  /** Absent keys are not locked. Needs returnValues. */
-  readonly lockOnlyIfExists: boolean
-  /** Fair locking, one key a request: a conflict is told, not refused. Also for a waiter whose turn has come. */
-  readonly allowLockWithConflict: boolean
-}
 
 /** What was asked for of a key, in the state that is locked. Values are borrowed. */
 export interface LockedKey {

@@ -2,26 +2,13 @@ import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/key-error.js'
 import { ok } from '../../common/result.js'
 import { tsZero } from '../../common/ts-codec.js'
+import type { CheckSecondaryLocksRequest, SecondaryLocks } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { lockInfo, LockType } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { collapsePrevious, putRollback, remindLock } from './rollback-records.js'
-
-export interface CheckSecondaryLocksRequest {
-  readonly keys: readonly Uint8Array[]
-  readonly startTs: Ts
-}
-
-/**
- * All prewritten: their locks, and commitTs 0. Else no locks, and the commit ts; 0: it is rolled back, and what was
- * missing cannot be prewritten any more.
- */
-export interface SecondaryLocks {
-  readonly locks: readonly LockInfo[]
-  readonly commitTs: Ts
-}
 
 /** Decides an async commit whose client is gone: it is committed if, and only if, all its keys were prewritten. */
 export const checkSecondaryLocks: Action<CheckSecondaryLocksRequest, SecondaryLocks> = {

@@ -1,9 +1,10 @@
 import { equalBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError, LockInfo } from '../../common/key-error.js'
+import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { laterTs, tsMax, tsNext, tsZero } from '../../common/ts-codec.js'
+import type { CheckTxnAction, CheckTxnStatusRequest, TxnStatus } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { lockInfo, LockType } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -12,34 +13,6 @@ import { isExpired } from './cleanup.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { putRollback, remindLock, rollbackLock } from './rollback-records.js'
-
-export interface CheckTxnStatusRequest {
-  readonly primary: Uint8Array
-  /** start_ts of the transaction that is asked about. */
-  readonly lockTs: Ts
-  /** Who asks reads here; tsMax: "the latest", 0: it does not read. */
-  readonly callerStartTs: Ts
-  /** For the ttl; tsMax: it has expired. */
-  readonly currentTs: Ts
-  /** If nothing is known, roll it back; else TxnNotFound, as its prewrite may be on its way. */
-  readonly rollbackIfNotExist: boolean
-  /** It is known to have fallen back from async commit. */
-  readonly forceSyncCommit: boolean
-  /** Who asks has met a pessimistic lock: the transaction may still be anywhere. */
-  readonly resolvingPessimisticLock: boolean
-  readonly verifyIsPrimary: boolean
-}
-
-export type CheckTxnAction =
-  'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing'
-
-/** lockTtl > 0: it lives. Else commitTs > 0: it is committed. Else it is rolled back, or `LockNotExistDoNothing`. */
-export interface TxnStatus {
-  readonly action: CheckTxnAction
-  readonly lockTtl: bigint
-  readonly commitTs: Ts
-  readonly lock: LockInfo | undefined
-}
 
 type Status = Result<TxnStatus, readonly KeyError[]>
 

@@ -2,6 +2,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { tsZero } from '../../common/ts-codec.js'
+import type { BatchRollbackRequest, CleanupRequest } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { lockInfo } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -9,13 +10,6 @@ import type { Changes } from './changes.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { collapsePrevious, putRollback, remindLock, rollbackLock } from './rollback-records.js'
-
-export interface CleanupRequest {
-  readonly key: Uint8Array
-  readonly startTs: Ts
-  /** The lock stays if it has not expired by then; 0: whatever its ttl says. */
-  readonly currentTs: Ts
-}
 
 /** Rolls one key back, usually a primary, for others who have met the transaction. */
 export const cleanup: Action<CleanupRequest, undefined> = {
@@ -28,11 +22,6 @@ export const cleanup: Action<CleanupRequest, undefined> = {
     const error = rollbackKey(view!, { startTs, currentTs, isProtected: true }, changes)
     return error === undefined ? ok(undefined) : err([error])
   },
-}
-
-export interface BatchRollbackRequest {
-  readonly keys: readonly Uint8Array[]
-  readonly startTs: Ts
 }
 
 /** The client gives its transaction up. */

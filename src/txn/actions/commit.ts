@@ -2,6 +2,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
+import type { CommitRequest } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { LockType, writeTypeOf } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -10,12 +11,6 @@ import type { Changes } from './changes.js'
 import { readLock } from './decide.js'
 import type { Action } from './decide.js'
 import { abort } from './key-errors.js'
-
-export interface CommitRequest {
-  readonly keys: readonly Uint8Array[]
-  readonly startTs: Ts
-  readonly commitTs: Ts
-}
 
 /** Second phase of commit (Percolator §2.2): locks become commit records. For the primary key this is the decision. */
 export const commit: Action<CommitRequest, undefined> = {

@@ -1,6 +1,6 @@
-import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
+import type { FlushRequest, Mutation, PrewriteTxn } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { LockType, longerTtl } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -10,18 +10,7 @@ import type { Action } from './decide.js'
 import { abort } from './key-errors.js'
 import { checkMutations, keepValue, lockTypes } from './prewrite.js'
 import { requiresAbsence } from './prewrite-key.js'
-import type { Free, Mutation, PrewriteTxn } from './prewrite-key.js'
-
-export interface FlushRequest {
-  readonly mutations: readonly Mutation[]
-  readonly primary: Uint8Array
-  readonly startTs: Ts
-  /** Grows with each flush of the transaction, from 1: a later one overwrites, an earlier one that comes late does not. */
-  readonly generation: bigint
-  readonly lockTtl: bigint
-  readonly assertionLevel: PrewriteTxn['assertionLevel']
-  readonly txnSource: bigint
-}
+import type { Free } from './prewrite-key.js'
 
 /** Nobody knows yet how large it will be: large enough that its locks are resolved by region. */
 const unknownTxnSize = 0xffff_ffff_ffff_ffffn

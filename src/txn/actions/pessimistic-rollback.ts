@@ -1,17 +1,9 @@
-import type { Ts } from '../../common/ids.js'
 import { ok } from '../../common/result.js'
 import { tsZero } from '../../common/ts-codec.js'
+import type { PessimisticRollbackRequest } from '../../mvcc/commands.js'
 import { LockType } from '../../mvcc/lock.js'
 import { readLock } from './decide.js'
 import type { Action } from './decide.js'
-
-export interface PessimisticRollbackRequest {
-  /** From the client; without any, those that a LockScan with this startTs and forUpdateTsMax has found. */
-  readonly keys: readonly Uint8Array[]
-  readonly startTs: Ts
-  /** Locks of later statements stay. */
-  readonly forUpdateTs: Ts
-}
 
 /** Gives back locks that a statement took in vain. No record: the transaction goes on. */
 export const pessimisticRollback: Action<PessimisticRollbackRequest, undefined> = {

@@ -1,42 +1,12 @@
-import type { Ts } from '../../common/ids.js'
-import type { Assertion, KeyError } from '../../common/key-error.js'
+import type { KeyError } from '../../common/key-error.js'
 import { tsZero } from '../../common/ts-codec.js'
+import type { Mutation, PrewriteTxn } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import type { LastChange } from '../../mvcc/last-change.js'
 import { lockInfo, LockType } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
 import { abort, writeConflict } from './key-errors.js'
-
-export interface Mutation {
-  /** Insert: a Put that requires absence. CheckNotExists: requires absence and writes nothing. */
-  readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists'
-  readonly key: Uint8Array
-  /** Of Put and Insert. */
-  readonly value: Uint8Array
-  readonly assertion: Assertion
-  /**
-   * Of pessimistic transactions. Check: the key was locked before. Constraint: it was not, look for conflicts now (lazy
-   * uniqueness). Skip: it was not, and another key's lock protects it.
-   */
-  readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck'
-  /** The pessimistic lock must have this one: another may stem from a late copy of a request. undefined: any. */
-  readonly expectedForUpdateTs: Ts | undefined
-}
-
-/** What all keys of a prewrite share. */
-export interface PrewriteTxn {
-  readonly startTs: Ts
-  readonly primary: Uint8Array
-  /** 0: optimistic */
-  readonly forUpdateTs: Ts
-  /** Of optimistic transactions: the caller knows that nothing newer is there. */
-  readonly skipConstraintCheck: boolean
-  readonly isRetryRequest: boolean
-  readonly assertionLevel: 'Off' | 'Fast' | 'Strict'
-  /** Of a flush; 0: an ordinary prewrite */
-  readonly generation: bigint
-}
 
 /**
  * What prewrite has found out about a key.

@@ -3,6 +3,7 @@ import { compareBytes, equalBytes } from '../../common/bytes.js'
 import type { KeyError } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
+import type { Mutation, PrewriteRequest, PrewriteResult, PrewriteTxn } from '../../mvcc/commands.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -12,28 +13,7 @@ import type { Changes } from './changes.js'
 import { readLock, readVersions } from './decide.js'
 import type { Action, Outcome } from './decide.js'
 import { prewritable, requiresAbsence } from './prewrite-key.js'
-import type { Free, Mutation, Prewritable, PrewriteTxn } from './prewrite-key.js'
-
-export interface PrewriteRequest extends PrewriteTxn {
-  readonly mutations: readonly Mutation[]
-  readonly lockTtl: bigint
-  readonly txnSize: bigint
-  readonly minCommitTs: Ts
-  /** Async commit and 1PC may not come out above it; 0: no bound. */
-  readonly maxCommitTs: Ts
-  /** Async commit. With the primary key come all other keys of the transaction, else none. */
-  readonly secondaries: readonly Uint8Array[] | undefined
-  readonly tryOnePc: boolean
-  readonly txnSource: bigint
-}
-
-/** Both 0: plain two-phase commit, also where more was asked for. */
-export interface PrewriteResult {
-  /** Async commit: when all keys are prewritten, the transaction is committed at the greatest of these. */
-  readonly minCommitTs: Ts
-  /** The transaction is committed. */
-  readonly onePcCommitTs: Ts
-}
+import type { Free, Prewritable } from './prewrite-key.js'
 
 /** First phase of commit (Percolator §2.2) in all of TiKV's varieties. Nothing is written unless all keys can be. */
 export const prewrite: Action<PrewriteRequest, PrewriteResult> = {

@@ -1,18 +1,10 @@
-import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/key-error.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs } from '../../common/ts-codec.js'
+import type { TxnHeartBeatRequest } from '../../mvcc/commands.js'
 import { lockInfo, longerTtl } from '../../mvcc/lock.js'
 import { readLock } from './decide.js'
 import type { Action } from './decide.js'
-
-export interface TxnHeartBeatRequest {
-  readonly primary: Uint8Array
-  readonly startTs: Ts
-  readonly adviseLockTtl: bigint
-  /** Of a transaction in flushes: keeps readers from being in its way. 0: leave it. */
-  readonly minCommitTs: Ts
-}
 
 /** The client lives: its primary lock must not expire. */
 export const txnHeartBeat: Action<TxnHeartBeatRequest, LockInfo> = {
