@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { BenchError } from './figures.js'
 import { parse, type BenchOptions } from './options.js'
+import type { RunContext } from './run-context.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads.js'
 
 interface Special {
@@ -8,16 +9,6 @@ interface Special {
   readonly about: string
   /** Loaded when asked for. */
   readonly run: (options: BenchOptions, context: RunContext) => Promise<void>
-}
-
-export interface RunContext {
-  /** As it was typed, for the report. */
-  readonly command: string
-  /** Aborted by Ctrl-C. */
-  readonly signal: AbortSignal
-  readonly print: (text: string) => void
-  /** Was the option typed, or is it the default? */
-  readonly isGiven: (option: keyof BenchOptions) => boolean
 }
 
 /** 128 + SIGINT, as shells have it. */

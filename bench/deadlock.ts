@@ -1,11 +1,11 @@
 import { DeadlockError } from '../src/client/txn/errors.js'
 import type { Transaction } from '../src/client/txn/transaction.js'
 import { emptyBytes, fromUtf8 } from '../src/common/bytes.js'
-import type { RunContext } from './bench-command.js'
 import { BenchError, median } from './figures.js'
 import type { KarstCluster } from './karst-cluster.js'
 import type { BenchOptions } from './options.js'
 import { pause } from './processes.js'
+import type { RunContext } from './run-context.js'
 import { onOwnCluster } from './section.js'
 import type { Section } from './section.js'
 

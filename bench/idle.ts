@@ -1,11 +1,11 @@
 import { join, resolve } from 'node:path'
-import type { RunContext } from './bench-command.js'
 import { median } from './figures.js'
 import { KarstCluster } from './karst-cluster.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { cpuSeconds, pause } from './processes.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 import { keyOf } from './workloads.js'
 
 const settleMs = 15_000

@@ -1,9 +1,9 @@
 import type { KarstClient } from '../src/client/client.js'
-import type { RunContext } from './bench-command.js'
 import { BenchError, figuresOf } from './figures.js'
 import type { LoadFigures } from './figures.js'
 import type { BenchOptions } from './options.js'
 import { inParallel, pause } from './processes.js'
+import type { RunContext } from './run-context.js'
 import { onOwnCluster } from './section.js'
 import type { Section } from './section.js'
 

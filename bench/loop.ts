@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { RunContext } from './bench-command.js'
 import { BenchError, metric, type LoadFigures } from './figures.js'
 import { KarstSystem } from './karst-system.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { pause } from './processes.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 import { stampOf } from './templates.js'
 import { findWorkload, keyOf } from './workloads.js'
 

@@ -1,10 +1,10 @@
 import { regionId } from '../src/common/ids.js'
-import type { RunContext } from './bench-command.js'
 import { writeEach } from './failover.js'
 import { BenchError } from './figures.js'
 import { figureOf, untilReady, type KarstCluster } from './karst-cluster.js'
 import type { BenchOptions } from './options.js'
 import { pause, until } from './processes.js'
+import type { RunContext } from './run-context.js'
 import { onOwnCluster } from './section.js'
 import { keyOf } from './workloads.js'
 

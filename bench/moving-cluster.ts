@@ -5,12 +5,12 @@ import { noLog } from '../src/server/logging.js'
 import { spreadOf } from '../src/sim/pd-model/model.js'
 import { ProcessCluster, type LaunchOptions } from '../src/verify/process-cluster.js'
 import type { StoreStatus } from '../src/wire/schedule-messages.js'
-import type { RunContext } from './bench-command.js'
 import { BenchError, figuresOf } from './figures.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { pause, temporaryFolder } from './processes.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 import { keyOf } from './workloads.js'
 
 const waitMsMax = 3_600_000

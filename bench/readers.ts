@@ -1,6 +1,5 @@
 import { join, resolve } from 'node:path'
 import type { SnapshotOptions } from '../src/client/txn/snapshot.js'
-import type { RunContext } from './bench-command.js'
 import { ClientProcess } from './client-process.js'
 import { BenchError, median } from './figures.js'
 import { KarstCluster } from './karst-cluster.js'
@@ -8,6 +7,7 @@ import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { cpuSeconds, pause } from './processes.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 
 interface Figures {
   readonly perSecond: number

@@ -1,12 +1,12 @@
 /** What many regions cost on three stores, each of which has all of them: one row of a table a run. */
 import { join, resolve } from 'node:path'
-import type { RunContext } from './bench-command.js'
 import { karstOutage, writeEach } from './failover.js'
 import { median } from './figures.js'
 import { KarstCluster } from './karst-cluster.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 import { idleOf, type Idle } from './startup.js'
 import { keyOf } from './workloads.js'
 

@@ -1,10 +1,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { RunContext } from './bench-command.js'
 import { KarstCluster } from './karst-cluster.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 
 /** The result of a benchmark that stands alone. */
 export interface Section {

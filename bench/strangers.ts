@@ -5,13 +5,13 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { wireKeyOfText } from '../src/rawkv/codec.js'
 import type { RequestContext } from '../src/wire/messages.js'
-import type { RunContext } from './bench-command.js'
 import { BenchError } from './figures.js'
 import { KarstCluster, smallCache } from './karst-cluster.js'
 import { describe, machineFacts } from './machine.js'
 import type { BenchOptions } from './options.js'
 import { pause, residentBytes } from './processes.js'
 import { asTable, markdownTable } from './report.js'
+import type { RunContext } from './run-context.js'
 
 /** What strangers do to one server. */
 export interface Siege {

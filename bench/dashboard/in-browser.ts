@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { launch, playground, repeat, splitAt, Viewer } from '../../test/dashboard/browser.js'
+import { launch, playground, repeat, splitAt, Viewer } from './browser.js'
 import { KarstCluster } from '../karst-cluster.js'
 import { cpuSeconds, pause } from '../processes.js'
 import { keyOf } from '../workloads.js'

@@ -2,7 +2,7 @@ import { HeatRecorder } from '../../src/pd/core/heat/heat-recorder.js'
 import { minutesKeptMs } from '../../src/pd/core/heat/heat-history.js'
 import { evenly, PdModel } from '../../src/sim/pd-model/model.js'
 import { cpuMs } from '../../src/sim/pd-model/scale.js'
-import { ModelBoard } from '../../test/dashboard/model-board.js'
+import { ModelBoard } from './model-board.js'
 import type { Trial } from './trial.js'
 
 const busyRegions = 10_000

@@ -16,7 +16,7 @@ import { defaultDoorLimits } from '../../src/transport/admission.js'
 import type { DoorLimits } from '../../src/transport/admission.js'
 import { createWsNetwork } from '../../src/transport/ws-network.js'
 import type { Hello } from '../../src/wire/messages.js'
-import { context } from '../../test/wire/samples.js'
+import { context } from './samples.js'
 
 const timeoutMs = 10_000
 const keyBytes = 20

@@ -6,7 +6,7 @@ import { FrameDecoder, encodeRaft, encodeRequest, encodeResponse } from '../../s
 import { crc32c } from '../../src/wire/crc32c.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
-import { appendEnvelope, context, envelope } from '../../test/wire/samples.js'
+import { appendEnvelope, context } from './samples.js'
 import { sink, type MicroCase, type MicroSuite } from './micro-case.js'
 
 const framesPerMessage = 16
@@ -34,7 +34,7 @@ function wireCases(): MicroCase[] {
   const value = new Uint8Array(256).fill(9)
   const get = { context, key }
   const put = { context, key, value, ttlSeconds: 0 }
-  const heartbeat = [{ ...envelope, startKey: key, endKey: key }]
+  const heartbeat = [{ ...appendEnvelope(0, 0), startKey: key, endKey: key }]
   const append1 = [appendEnvelope(1, 300)]
   const append16 = [appendEnvelope(16, 256)]
   const rows = PackedRows.of(Array.from({ length: 100 }, () => ({ key, value })))

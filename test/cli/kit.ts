@@ -1,15 +1,12 @@
 import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { programPath as program } from '#package'
 import { sleep } from '../../src/verify/waiting.js'
 
-export const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
-const runMsMax = 120_000
+export { folder, serve } from '../../bench/cli-service.js'
+export type { Owner, Service } from '../../bench/cli-service.js'
+export { program }
 
-/** A test, or whoever else ends what it has started: the last first. */
-export interface Owner { teardown(end: () => unknown): void }
+const runMsMax = 120_000
 
 export interface Run { readonly code: number | null; readonly out: string; readonly err: string }
 
@@ -38,47 +35,6 @@ export async function karstUntil(args: readonly string[], isWanted: (run: Run) =
 
 /** Flags of stores and playgrounds: a leader that stalls for two seconds stays. One whose process ends is replaced as fast as ever. */
 export const patientElections = ['--set', 'raftstore.raft-election-timeout-ticks=50']
-
-export interface Service {
-  readonly pid: number
-  /** The first line of standard output. */
-  readonly line: Promise<Record<string, unknown>>
-  readonly text: { out: string; err: string }
-  readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>
-  signal(signal: NodeJS.Signals): void
-}
-
-/** Starts a command that stays up; ended with the test, by pid. */
-export function serve(t: Owner, args: readonly string[], options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {}): Service {
-  const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
-  const text = { out: '', err: '' }
-  child.stderr.setEncoding('utf8').on('data', (chunk: string) => { text.err += chunk })
-  const ended = new Promise<{ code: number | null; signal: NodeJS.Signals | null }>(resolve => {
-    child.on('close', (code, signal) => { resolve({ code, signal }) })
-  })
-  const line = new Promise<Record<string, unknown>>((resolve, reject) => {
-    child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-      text.out += chunk
-      const end = text.out.indexOf('\n')
-      if (end >= 0) resolve(JSON.parse(text.out.substring(0, end)) as Record<string, unknown>)
-    })
-    void ended.then(({ code, signal }) => { reject(new Error(`ended with ${code ?? signal}: ${text.out}${text.err}`)) })
-  })
-  line.catch(() => {})
-  t.teardown(async () => {
-    if (child.exitCode === null && child.signalCode === null) child.kill('SIGTERM')
-    const timer = setTimeout(() => child.kill('SIGKILL'), 30_000)
-    await ended
-    clearTimeout(timer)
-  })
-  return { pid: child.pid ?? 0, line, text, ended, signal: signal => { child.kill(signal) } }
-}
-
-export function folder(t: Owner): string {
-  const path = mkdtempSync(join(tmpdir(), 'karst-cli-'))
-  t.teardown(() => { rmSync(path, { recursive: true, force: true }) })
-  return path
-}
 
 export function isRunning(pid: number): boolean {
   try {

@@ -13,7 +13,7 @@ import { evenly } from '../../src/sim/pd-model/model.js'
 import { fc } from '../fast-check.js'
 import { sum } from '../pd/heat-kit.js'
 import { Model } from '../pd/model-kit.js'
-import { ModelBoard } from './model-board.js'
+import { ModelBoard } from '../../bench/dashboard/model-board.js'
 
 async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
   const model = new Model(stores)

@@ -12,7 +12,7 @@ import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import type { HotRegion, OperatorRecord } from '../../src/wire/schedule-messages.js'
 import type { SlowRequest } from '../../src/wire/vitals-messages.js'
 import { folder, isRunning, karst, patientElections } from '../cli/kit.js'
-import { launch, playground, repeat, splitAt, Viewer } from './browser.js'
+import { launch, playground, repeat, splitAt, Viewer } from '../../bench/dashboard/browser.js'
 
 const hostile = 'k5<img src=x onerror=alert(1)>\x1b[2J\u202e'
 const hotRange = 'raw k4 … k5<img src=x onerror=alert(1)>\\x1b[2J\\u{202e}'

@@ -1,5 +1,5 @@
 /**
- * Is an acknowledged write on disk? Each process runs with a preloaded library (test/engine/shim/fault-io.c) that counts its
+ * Is an acknowledged write on disk? Each process runs with a preloaded library (bench/native/fault-io.c) that counts its
  * syncs, slows them or lets them fail.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { exitOf, ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
-import { buildShim } from '../engine/shim.js'
+import { buildShim } from '../../bench/fault-io.js'
 import { median, operationMsMax, pauseLeaderSchedulers, readyMsMax, startLoad, untilWhole } from './kit.js'
 
 interface Audited {

@@ -1,10 +1,9 @@
-// Compiles shim/fault-io.c: a preloaded library that makes syncs and writes fail or slow. Its header says how to ask.
+// Compiles fault-io.c, a preloaded library that makes syncs and writes slow or makes them fail. Its header describes the controls.
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { packageRoot } from '#package'
 
-/** From dist/test/engine/. */
-const source = fileURLToPath(new URL('../../../test/engine/shim/fault-io.c', import.meta.url))
+const source = join(packageRoot, 'bench/native/fault-io.c')
 
 /** @returns the path to name in LD_PRELOAD */
 export function buildShim(folder: string): string {
