@@ -4,7 +4,6 @@ import { Histogram } from '../../src/common/histogram.js'
 import { ok } from '../../src/common/result.js'
 import type { Answers } from '../../src/dashboard/api.js'
 import { Dashboard } from '../../src/dashboard/dashboard.js'
-import { Query } from '../../src/dashboard/query.js'
 import type { StoreChannel } from '../../src/dashboard/store-probe.js'
 import type { PdModel } from '../../src/sim/pd-model/model.js'
 
@@ -32,7 +31,7 @@ export class ModelBoard {
     return { call: call as StoreChannel['call'], close: () => { this.channelsOpen-- } }
   }
 
-  async bytes(path: string, query = ''): Promise<Uint8Array> { return (await this.dashboard.answer(path, new Query(new URLSearchParams(query))))! }
+  async bytes(path: string, query = ''): Promise<Uint8Array> { return (await this.dashboard.answer(path, new URLSearchParams(query)))! }
   async ask<P extends keyof Answers>(path: P, query = ''): Promise<Answers[P]> { return JSON.parse(fromUtf8(await this.bytes(path, query))) as Answers[P] }
 
   /** @param each  before each second */

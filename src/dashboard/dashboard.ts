@@ -1,14 +1,13 @@
 import { utf8 } from '../common/bytes.js'
+import { notFound } from '../common/http/api-error.js'
 import type { Timer } from '../common/env.js'
 import { stepMs } from '../pd/core/heat/heat-history.js'
 import type { Overview } from './api.js'
 import { overviewOf } from './overview.js'
-import { QueryError } from './query.js'
-import type { Query } from './query.js'
 import { Readings } from './readings.js'
 import { Survey } from './survey.js'
 import type { DashboardPort } from './survey.js'
-import { explanationOf, heatMapOf, regionMapOf } from './views.js'
+import { explanationOf, heatMapOf, periodOf, regionMapOf } from './views.js'
 
 /** An overview grows with the stores, and so does the time between two. */
 const refreshMsMin = 1_500
@@ -35,22 +34,22 @@ export class Dashboard {
   get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
   get #refreshMs(): number { return Math.max(refreshMsMin, refreshMsPerStore * (this.#survey?.probes.size ?? 0)) }
 
-  /** @returns JSON, as api.ts has it; undefined: this member does not lead. Rejects with QueryError */
-  async answer(path: string, query: Query): Promise<Uint8Array | undefined> {
+  /** @returns JSON, as api.ts has it; undefined: this member does not lead. Rejects with ApiError */
+  async answer(path: string, query: URLSearchParams): Promise<Uint8Array | undefined> {
     const survey = this.#currentSurvey()
     if (survey === undefined) return undefined
     const { leadership } = survey
-    const question = `${path}?${String(query.given)}`
+    const question = `${path}?${String(query)}`
     switch (path) {
       case 'overview': return await this.#shared(path, () => this.#overview(survey))
       case 'series': return await this.#shared(question, () => {
-        const { fromMs, toMs } = query.period(leadership.heat.nowMs)
+        const { fromMs, toMs } = periodOf(query, leadership.heat.nowMs)
         return this.#readings.series(fromMs, toMs)
       })
       case 'heat': return await this.#shared(`${question}@${leadership.heat.history.untilMs}`, () => heatMapOf(leadership, query), stepMs)
       case 'regions': return await this.#shared(question, () => regionMapOf(leadership, query))
       case 'explain': return await this.#shared(question, () => explanationOf(leadership, query))
-      default: throw new QueryError('there are overview, series, heat, regions, explain and playground', 404)
+      default: throw notFound('there are overview, series, heat, regions, explain and playground')
     }
   }
 

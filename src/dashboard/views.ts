@@ -1,23 +1,38 @@
-/** The answers that depend on a query. Each throws QueryError. */
+/** The responses that depend on a query. Each throws ApiError. */
+import { invalid, notFound } from '../common/http/api-error.js'
+import { parameter } from '../common/http/input.js'
 import { regionId } from '../common/ids.js'
 import { measures } from '../common/traffic.js'
-import { floorTo, stepMs } from '../pd/core/heat/heat-history.js'
+import { floorTo, minutesKeptMs, stepMs, stepsKeptMs } from '../pd/core/heat/heat-history.js'
 import { heatMatrix } from '../pd/core/heat/heat-matrix.js'
-import { afterAllKeys, keyBytes } from '../pd/core/key-text.js'
+import { afterAllKeys, keyBytes, keyText } from '../pd/core/key-text.js'
 import type { Leadership } from '../pd/leadership.js'
 import { explain } from '../pd/schedule-views.js'
 import type { Explained, HeatMap, RegionMap } from './api.js'
 import { borderLabel, rangeLabel } from './key-label.js'
-import { QueryError } from './query.js'
-import type { Query } from './query.js'
 
 const heatRowsMax = 128
 const tilesMax = 240
 
-export function heatMapOf({ heat, routes: { tree } }: Leadership, query: Query): HeatMap {
-  const measure = query.choice('measure', measures)
-  const period = query.period(heat.history.untilMs || floorTo(heat.nowMs, stepMs))
-  const { borders, columns, ...time } = heatMatrix(heat.history, tree, { measure, ...query.keys(), ...period, rowsMax: heatRowsMax })
+/** The `seconds` that end at `until`. */
+export function periodOf(query: URLSearchParams, latestMs: number): { readonly fromMs: number; readonly toMs: number } {
+  const toMs = Math.min(latestMs, parameter(query, 'until').or(latestMs).integer(0))
+  const seconds = parameter(query, 'seconds').or(stepsKeptMs / 1_000).integer(stepMs / 1_000, minutesKeptMs / 1_000)
+  return { fromMs: toMs - 1_000 * seconds, toMs }
+}
+
+/** `start` and `end` are engine keys in hex. */
+function keysOf(query: URLSearchParams): { readonly start: string; readonly end: string } {
+  const key = (name: string): string => keyText(parameter(query, name).or('').hex())
+  const [start, end] = [key('start'), key('end') || afterAllKeys]
+  if (start >= end) throw invalid('start must be below end; an empty end is no bound')
+  return { start, end }
+}
+
+export function heatMapOf({ heat, routes: { tree } }: Leadership, query: URLSearchParams): HeatMap {
+  const measure = parameter(query, 'measure').choice(measures)
+  const period = periodOf(query, heat.history.untilMs || floorTo(heat.nowMs, stepMs))
+  const { borders, columns, ...time } = heatMatrix(heat.history, tree, { measure, ...keysOf(query), ...period, rowsMax: heatRowsMax })
   const regionIds = borders.slice(1).map((end, row) => {
     const region = tree.byKey(keyBytes(borders[row]!))
     return region !== undefined && (region.end || afterAllKeys) >= end ? region.regionId : 0
@@ -28,8 +43,8 @@ export function heatMapOf({ heat, routes: { tree } }: Leadership, query: Query):
   }
 }
 
-export function regionMapOf({ tree, health }: Leadership, query: Query): RegionMap {
-  const { start, end } = query.keys()
+export function regionMapOf({ tree, health }: Leadership, query: URLSearchParams): RegionMap {
+  const { start, end } = keysOf(query)
   const tiles = tree.sample(start, end, tilesMax).map(({ first, count }) => ({
     regionId: first.regionId, count, start: borderLabel(first.start), leader: health.leaderOf(first)?.storeId ?? 0,
     stores: first.peers().map(peer => peer.storeId),
@@ -37,9 +52,9 @@ export function regionMapOf({ tree, health }: Leadership, query: Query): RegionM
   return { tiles, end: borderLabel(end) }
 }
 
-export function explanationOf(leadership: Leadership, query: Query): Explained {
-  const [subject, name] = [query.choice('subject', ['region', 'store', 'scheduler']), query.given.get('name') ?? '']
+export function explanationOf(leadership: Leadership, query: URLSearchParams): Explained {
+  const [subject, name] = [parameter(query, 'subject').choice(['region', 'store', 'scheduler']), query.get('name') ?? '']
   const found = explain(leadership, subject, name)
-  if (!found.ok) throw 'reason' in found.error ? new QueryError(found.error.reason) : new QueryError(`PD knows no ${subject} ${name}`, 404)
+  if (!found.ok) throw 'reason' in found.error ? invalid(found.error.reason) : notFound(`PD knows no ${subject} ${name}`)
   return subject === 'region' ? { ...found.value, range: rangeLabel(leadership.tree.byId(regionId(Number(name)))!) } : found.value
 }

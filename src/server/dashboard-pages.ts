@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { packageRoot } from '#package'
+import { ApiError } from '../common/http/api-error.js'
+import { parameter } from '../common/http/input.js'
 import { actions, apiPrefix } from '../dashboard/api.js'
 import type { Playground } from '../dashboard/api.js'
 import { Dashboard } from '../dashboard/dashboard.js'
-import { Query, QueryError } from '../dashboard/query.js'
 import type { PdNode } from '../pd/pd-node.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import { protocolVersion } from '../wire/messages.js'
@@ -50,22 +51,22 @@ export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playgrou
     try {
       return await data(request, dashboard, playground)
     } catch (error) {
-      if (!(error instanceof QueryError)) throw error
-      return { kind: 'json', code: error.code, body: { error: error.message } }
+      if (!(error instanceof ApiError)) throw error
+      return { kind: 'json', code: error.status, body: { error: error.message } }
     }
   },
 })
 
 async function data(request: StatusRequest, dashboard: Dashboard, playground: Playground | undefined): Promise<StatusPage> {
-  const [path, query] = [request.path.substring(apiPrefix.length), new Query(request.query)]
+  const [path, query] = [request.path.substring(apiPrefix.length), request.query]
   if (request.trust === 'none') {
-    throw new QueryError('the dashboard is shown on the machine of PD, or with the token of security.status-token-file', 401)
+    throw new ApiError('Unauthenticated', 'the dashboard is shown on the machine of PD, or with the token of security.status-token-file')
   }
   if (request.method === 'POST' && path === 'playground' && playground !== undefined) {
-    await playground.act({ action: query.choice('action', actions), id: query.integer('id', { min: 1 }) })
-      .catch((error: unknown) => { throw new QueryError((error as Error).message, 409) })
+    await playground.act({ action: parameter(query, 'action').choice(actions), id: parameter(query, 'id').id() })
+      .catch((error: unknown) => { throw new ApiError('Conflict', (error as Error).message) })
   } else if (request.method !== 'GET') {
-    throw new QueryError(`the dashboard is read with GET; only a playground takes POST ${apiPrefix}playground`, 405)
+    throw new ApiError('MethodNotAllowed', `the dashboard is read with GET; only a playground takes POST ${apiPrefix}playground`)
   }
   if (path === 'playground') return { kind: 'json', body: await playground?.state() ?? null }
   const body = await dashboard.answer(path, query)

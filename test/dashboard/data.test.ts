@@ -129,11 +129,11 @@ t.test('readings are kept for an hour; a peak outlives thinning, and time withou
 
 t.test('a wrong question is told what is allowed', async t => {
   const board = await boardOf(3, 3)
-  for (const [path, query, code, message] of [
+  for (const [path, query, status, message] of [
     ['heat', 'measure=x', 400, /one of reads, readBytes/], ['heat', 'measure=reads&seconds=3601', 400, /from 10 to 3600/],
     ['series', 'until=-1', 400, /whole number/], ['regions', 'start=zz', 400, /hex/], ['regions', 'start=02&end=01', 400, /below end/],
     ['explain', 'subject=region&name=x', 400, /whole number/], ['explain', 'subject=region&name=999', 404, /no region 999/],
     ['constructor', '', 404, /there are overview/],
-  ] as const) await t.rejects(board.bytes(path, query), { code, message })
+  ] as const) await t.rejects(board.bytes(path, query), { status, message })
   t.equal((await board.ask('heat', 'measure=reads&until=0&seconds=3600')).columns.length, 60)
 })

@@ -12,8 +12,8 @@ import type { RpcHandler } from '../../transport/api.js'
 import { ownFeatures } from '../../wire/features.js'
 import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../../wire/messages.js'
 import type { StatusRequest } from '../status-http.js'
-import { ApiError, apiErrorOf, invalid, notFound } from './errors.js'
-import { Input, unescaped } from './input.js'
+import { ApiError, apiErrorOf, invalid, notFound } from '../../common/http/api-error.js'
+import { Input, unescaped } from '../../common/http/input.js'
 import { ClientKeys } from './keys.js'
 
 /** What the API needs of the member that serves it. */

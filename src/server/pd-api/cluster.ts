@@ -8,10 +8,10 @@ import { quoted } from '../../pd/core/schedule/wishes.js'
 import { viewStatus } from '../../pd/status-views.js'
 import { karstVersion } from '../version.js'
 import type { Call, Handler } from './call.js'
-import { notFound } from './errors.js'
+import { notFound } from '../../common/http/api-error.js'
 import { clusterFields } from './first-release.js'
 import { secondsOf } from './go-json.js'
-import { Input } from './input.js'
+import { Input } from '../../common/http/input.js'
 import { byStore, liveStores } from './stores.js'
 
 export const ping: Handler = () => null

@@ -14,9 +14,9 @@ import { runtimeFields } from '../config/runtime-keys.js'
 import type { RuntimeField } from '../config/runtime-keys.js'
 import { karstVersion } from '../version.js'
 import type { Call, Handler } from './call.js'
-import { invalid } from './errors.js'
+import { invalid } from '../../common/http/api-error.js'
 import { durationText, mebibyte, mibOf } from './go-json.js'
-import { Input } from './input.js'
+import { Input } from '../../common/http/input.js'
 import { limits } from './stores.js'
 
 type Settings = Record<string, Setting | null>

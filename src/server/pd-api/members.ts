@@ -2,7 +2,7 @@ import { listText } from '../../common/error-text.js'
 import { quoted } from '../../pd/core/schedule/wishes.js'
 import type { Member } from '../../wire/messages.js'
 import type { Call, Handler } from './call.js'
-import { apiErrorOf, invalid, notFound } from './errors.js'
+import { apiErrorOf, invalid, notFound } from '../../common/http/api-error.js'
 
 /** With the URLs that gRPC tells, where a member has a door for TiKV's clients. */
 async function membersOf({ host, node }: Call): Promise<readonly Member[]> {

@@ -10,9 +10,9 @@ import { operatorRecords } from '../../pd/schedule-views.js'
 import type { Operator } from '../../wire/messages.js'
 import type { OperatorRecord } from '../../wire/schedule-messages.js'
 import type { Call, Handler } from './call.js'
-import { ApiError, invalid, notFound } from './errors.js'
+import { ApiError, invalid, notFound } from '../../common/http/api-error.js'
 import { durationText, timeText } from './go-json.js'
-import type { Input } from './input.js'
+import type { Input } from '../../common/http/input.js'
 import { splitKeys, splitRegion } from './splits.js'
 
 /** pdpb.OperatorStatus; the others are CANCEL. */

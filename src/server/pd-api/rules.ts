@@ -7,8 +7,8 @@ import { ruleLimits, ruleName } from '../../pd/core/rules/rule.js'
 import type { PlacementRule } from '../../pd/core/rules/rule.js'
 import { quoted } from '../../pd/core/schedule/wishes.js'
 import type { Call, Handler } from './call.js'
-import { invalid, notFound } from './errors.js'
-import type { Input } from './input.js'
+import { invalid, notFound } from '../../common/http/api-error.js'
+import type { Input } from '../../common/http/input.js'
 
 const rulesOf = ({ node, leader }: Call): readonly PlacementRule[] => node.state.placement.effective(leader.config)
 const emptyBundle = (id: string): BundleJson => ({ group_id: id, group_index: 0, group_override: false, rules: [] })

@@ -8,9 +8,9 @@ import type { SchedulerEntry, SchedulingChange } from '../../pd/core/schedule/sc
 import { quoted } from '../../pd/core/schedule/wishes.js'
 import { schedulingStatus } from '../../pd/schedule-views.js'
 import type { Call, Handler } from './call.js'
-import { invalid, notFound } from './errors.js'
+import { invalid, notFound } from '../../common/http/api-error.js'
 import { secondsOf, timeText } from './go-json.js'
-import { unescaped } from './input.js'
+import { unescaped } from '../../common/http/input.js'
 import { allKeys } from './keys.js'
 
 const delaySecondsMax = 2 ** 31

@@ -11,8 +11,8 @@ import { scatterQueueMax } from '../../pd/core/schedule/scatterer.js'
 import { openChannel } from '../../transport/rpc-channel.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Call, Handler } from './call.js'
-import { ApiError, invalid } from './errors.js'
-import type { Input } from './input.js'
+import { ApiError, invalid } from '../../common/http/api-error.js'
+import type { Input } from '../../common/http/input.js'
 
 const timeoutMs = 10_000
 const pauseMs = 100

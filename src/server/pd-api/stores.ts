@@ -6,7 +6,7 @@ import { isOwnLabel } from '../../pd/core/store-labels.js'
 import { schedulingStatus } from '../../pd/schedule-views.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import type { Call, Handler } from './call.js'
-import { invalid, notFound } from './errors.js'
+import { invalid, notFound } from '../../common/http/api-error.js'
 import { durationText, mibOf, secondsOf, sizeText, timeText } from './go-json.js'
 
 /** In the order of metapb's StoreState and NodeState. */

@@ -1,9 +1,12 @@
 import { errorText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 
-const statusCodes = { InvalidArgument: 400, PermissionDenied: 403, NotFound: 404, MethodNotAllowed: 405, NotLeader: 503, Unavailable: 503 }
+const statusCodes = {
+  InvalidArgument: 400, Unauthenticated: 401, PermissionDenied: 403, NotFound: 404, MethodNotAllowed: 405, Conflict: 409, NotLeader: 503,
+  Unavailable: 503,
+}
 
-/** Ends a request of PD's HTTP API. `NotLeader` is never sent: the request goes to the leader instead. */
+/** Fails a request to PD's HTTP API or the dashboard. `NotLeader` is never sent: the request is forwarded to the leader instead. */
 export class ApiError extends Error {
   override readonly name = 'ApiError'
   constructor(readonly code: keyof typeof statusCodes, message: string) { super(message) }

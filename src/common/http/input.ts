@@ -1,7 +1,7 @@
 import { fromHex } from '../../common/bytes.js'
 import { isObject } from '../../common/json.js'
-import { invalid } from './errors.js'
-import type { ApiError } from './errors.js'
+import { invalid } from './api-error.js'
+import type { ApiError } from './api-error.js'
 
 /** Undoes Go's url.QueryEscape. URLSearchParams would not do: keys are not UTF-8. */
 export function unescaped(text: string): Buffer {
@@ -70,3 +70,5 @@ export class Input {
   field(name: string): Input { return new Input(name, this.object()[name]) }
   fields(): readonly Input[] { return Object.keys(this.object()).map(name => this.field(name)) }
 }
+
+export const parameter = (query: URLSearchParams, name: string): Input => new Input(name, query.get(name))
