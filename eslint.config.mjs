@@ -1,7 +1,25 @@
 import tseslint from 'typescript-eslint'
+import { exempt } from './scripts/lint/exempt.mjs'
+
+/** The rules that need no type information. */
+const plainRules = {
+  'no-empty': ['error', { allowEmptyCatch: false }],
+  'no-var': 'error',
+  'prefer-const': 'error',
+  eqeqeq: 'error',
+  'no-debugger': 'error',
+  '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_', caughtErrorsIgnorePattern: '^_' }],
+}
 
 export default tseslint.config(
-  { ignores: ['dist/**', 'build/**', 'node_modules/**'] },
+  { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
+  {
+    files: ['{scripts,entry,bin,examples}/**/*.{js,mjs,cjs,mts}', '*.mjs'],
+    plugins: { '@typescript-eslint': tseslint.plugin },
+    languageOptions: { parser: tseslint.parser },
+    linterOptions: { reportUnusedDisableDirectives: 'error' },
+    rules: plainRules,
+  },
   {
     files: ['src/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts'],
     ignores: ['src/wire/generated/**'],
@@ -9,15 +27,10 @@ export default tseslint.config(
     languageOptions: { parser: tseslint.parser, parserOptions: { project: './tsconfig.json' } },
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
-      'no-empty': ['error', { allowEmptyCatch: false }],
-      'no-var': 'error',
-      'prefer-const': 'error',
-      eqeqeq: 'error',
-      'no-debugger': 'error',
+      ...plainRules,
       '@typescript-eslint/no-explicit-any': 'error',
       '@typescript-eslint/no-floating-promises': 'error',
       '@typescript-eslint/no-misused-promises': ['error', { checksVoidReturn: false }],
-      '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_', caughtErrorsIgnorePattern: '^_' }],
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
       '@typescript-eslint/consistent-type-imports': 'error',
     },
