@@ -2,7 +2,7 @@ import type { PeerId } from '../common/ids.js'
 import { keepsVote } from '../common/region.js'
 import type { StoreStats } from '../wire/messages.js'
 import { storeLimits } from './config.js'
-import type { Peer } from './peer.js'
+import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
 export interface Leaving {

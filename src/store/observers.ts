@@ -3,8 +3,8 @@ import type { Region } from '../common/region.js'
 import type { Entry } from '../raft/types.js'
 import type { BeforeEvent, RegionObserver } from './api.js'
 import { storeLimits } from './config.js'
-import { entryHeaderBytes } from './entry.js'
-import type { Peer } from './peer.js'
+import { entryHeaderBytes } from './apply/entry.js'
+import type { Peer } from './peer/peer.js'
 
 interface ObservedStore {
   readonly peers: ReadonlyMap<RegionId, Peer>

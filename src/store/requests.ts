@@ -8,7 +8,7 @@ import type { Result } from '../common/result.js'
 import { tsZero } from '../common/ts-codec.js'
 import type { RequestContext, RequestExtras } from '../wire/messages.js'
 import type { KeyRange } from './api.js'
-import type { Peer } from './peer.js'
+import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
 /** Regions told beside the one asked for, when an epoch is stale: a split leaves its new regions to the left. */

@@ -10,7 +10,7 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { storedValue } from '../../src/rawkv/codec.js'
 import { folder } from '../cli/kit.js'
 
-/** In this order each death leaves the store in need of another snapshot; `written` may not, and is in test/store/snapshots.test.ts. */
+/** In this order each death leaves the store in need of another snapshot; `written` may not, and is in test/store/snapshot/snapshots.test.ts. */
 const steps = ['staged', 'marked', 'cleared', 'vacant', 'ingested', 'flushed']
 
 t.test('a store that is killed at each step of a snapshot ends with the rows of the last one, and no others', async t => {

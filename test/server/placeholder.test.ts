@@ -7,7 +7,7 @@ import { Placeholder } from '../../src/server/placeholder.js'
 import { storeId } from '../../src/common/ids.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
-import { DiskWatch } from '../../src/store/disk-watch.js'
+import { DiskWatch } from '../../src/store/health/disk-watch.js'
 import { peer, region } from '../pd/samples.js'
 import { folder } from '../cli/kit.js'
 

@@ -4,7 +4,7 @@ import type { MergeWish } from '../../pd/core/merge-checker.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
 import { engineKeyOf as engineKeyOfTxn } from '../../verify/transactions/txn-keys.js'
 import type { Operator } from '../../wire/messages.js'
-import { touches } from '../../store/merge-rules.js'
+import { touches } from '../../store/merge/merge-rules.js'
 import type { Scene } from './scene.js'
 
 /** Splits regions, moves leaders and replicas at drawn moments: by PD's operators, or by asking a store. */

@@ -1,6 +1,6 @@
 import { compareBytes } from '../../common/bytes.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
-import { decodeLogRecord, decodeRaftKey, raftKeysEnd, raftKeysStart } from '../../store/state-records.js'
+import { decodeLogRecord, decodeRaftKey, raftKeysEnd, raftKeysStart } from '../../store/apply/state-records.js'
 import { userCfs } from './region-audit.js'
 import type { StoreHost } from './store-host.js'
 import { leakedValue } from './version-book.js'

@@ -1,0 +1,201 @@
+import { assert } from '../../common/assert.js'
+import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import { StorageError } from '../../common/errors.js'
+import { logIndex, peerId, regionId, term, ts } from '../../common/ids.js'
+import type { LogIndex, PeerId, RegionId, Term, Ts } from '../../common/ids.js'
+import { readRegion, writeRegion } from '../../common/region-codec.js'
+import type { Region } from '../../common/region.js'
+import { tsZero } from '../../common/ts-codec.js'
+import { writeBigU32, writeF64 } from '../../common/u32.js'
+import { noMerges, readMergeFacts, writeMergeFacts } from '../merge/merge-records.js'
+import type { MergeFacts } from '../merge/merge-records.js'
+
+/**
+ * What a store remembers of a region.
+ *
+ *   engine, CF raft   applyKey  → ApplyState       in the same batch as the data it speaks of
+ *                     regionKey → Region           in the batch of the entry that changed it
+ *                     mergeKey  → MergeFacts       the same; only where there are any
+ *   raft log          LogStateKind.Region → LogRecord    life and death of the peer
+ */
+export interface ApplyState {
+  readonly index: LogIndex
+  readonly term: Term
+}
+
+/**
+ * `created`: there is a peer with this id (perhaps without data). `initial`: as `created`, and the region it began with
+ * (bootstrap), in case the engine forgets it. `applying`: a raft snapshot is being written; what the engine has of the
+ * region is not to be trusted unless it is at `index`; `swallowed`: peers of regions that are part of it by now, and go with its old rows.
+ * `tombstone`: this peer id, and all before it, are gone for ever; `into`: because another region has taken theirs. `invited`: a message
+ * called it into being, from a region whose members had this `confVer`, and no rows have come yet. `ending`: new regions are about
+ * to take its rows (salvage.ts); it lives as long as the engine has its records.
+ */
+export type LogRecord =
+  | { readonly state: 'created' | 'ending'; readonly peerId: PeerId }
+  | { readonly state: 'initial'; readonly peerId: PeerId; readonly region: Region }
+  | { readonly state: 'applying'; readonly peerId: PeerId; readonly index: LogIndex; readonly term: Term
+      readonly region: Region; readonly swallowed?: readonly Swallowed[] }
+  | { readonly state: 'tombstone'; readonly peerId: PeerId; readonly into?: RegionId | undefined }
+  | { readonly state: 'invited'; readonly peerId: PeerId; readonly confVer: number }
+
+export type Swallowed = Pick<Doomed, 'regionId' | 'peerId'>
+
+/** A peer that is gone for ever, of which something is still there. */
+export interface Doomed {
+  readonly regionId: RegionId
+  readonly peerId: PeerId
+  readonly region: Region | undefined
+  /** Which region has taken its rows, or was told to have. */
+  readonly into?: RegionId | undefined
+}
+
+/** What `RaftSnapshot.data` says: the region at the snapshot's index and the stream that brings the rows. */
+export interface SnapshotData {
+  readonly snapshotId: string
+  readonly region: Region
+  /** Below it versions may be missing among the rows; 0: none are. */
+  readonly safePoint: Ts
+  readonly merge: MergeFacts
+}
+
+const recordVersion = 1
+/** With a safe point. Of feature `gc`. */
+const gcSnapshotVersion = 2
+/** With what merges have made of the region. Of feature `merge`, as the states merged and swallowing. */
+const snapshotVersion = 3
+const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merged', 'swallowing', 'ending'] as const
+
+const applyKind = 1
+const regionKind = 2
+const keyPrefix = 1
+/** 2 is what a store says of itself (server/identity.ts). */
+const mergePrefix = 3
+
+function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {
+  const key = new Uint8Array(10)
+  key[0] = prefix
+  writeBigU32(key, 1, Math.floor(id / 2 ** 32))
+  writeBigU32(key, 5, id % 2 ** 32)
+  key[9] = kind
+  return key
+}
+
+export const applyKey = (id: RegionId): Uint8Array => raftKey(id, applyKind)
+export const regionKey = (id: RegionId): Uint8Array => raftKey(id, regionKind)
+export const mergeKey = (id: RegionId): Uint8Array => raftKey(id, 1, mergePrefix)
+/** All keys of CF raft that each region has. */
+export const raftKeysStart: Uint8Array = Uint8Array.of(keyPrefix)
+export const raftKeysEnd: Uint8Array = Uint8Array.of(keyPrefix + 1)
+export const mergeKeysStart: Uint8Array = Uint8Array.of(mergePrefix)
+export const mergeKeysEnd: Uint8Array = Uint8Array.of(mergePrefix + 1)
+
+/** @throws StorageError('corruption') */
+export function decodeRaftKey(key: Uint8Array): { readonly regionId: RegionId; readonly isApply: boolean } {
+  if (key.length !== 10 || (key[0] !== keyPrefix && key[0] !== mergePrefix)) throw new StorageError('corruption', 'foreign key in CF raft')
+  const view = new DataView(key.buffer, key.byteOffset, key.length)
+  return { regionId: regionId(view.getUint32(1) * 2 ** 32 + view.getUint32(5)), isApply: key[9] === applyKind }
+}
+
+export function encodeApplyState(state: ApplyState): Uint8Array {
+  const bytes = new Uint8Array(16)
+  writeF64(bytes, writeF64(bytes, 0, state.index), state.term)
+  return bytes
+}
+
+/** @throws StorageError('corruption') */
+export function decodeApplyState(bytes: Uint8Array): ApplyState {
+  if (bytes.length !== 16) throw new StorageError('corruption', 'apply state of a wrong length')
+  const view = new DataView(bytes.buffer, bytes.byteOffset, 16)
+  return { index: logIndex(view.getFloat64(0, true)), term: term(view.getFloat64(8, true)) }
+}
+
+export function encodeRegion(region: Region): Uint8Array {
+  return writeRegion(new ByteWriter('wide').u8(recordVersion), region).finish()
+}
+
+/** @throws StorageError('corruption') */
+export function decodeRegion(bytes: Uint8Array): Region {
+  const reader = new ByteReader(bytes, 'region record', 'wide')
+  reader.version(recordVersion)
+  const region = readRegion(reader)
+  reader.end()
+  return region
+}
+
+export function encodeLogRecord(record: LogRecord): Uint8Array {
+  const { state, peerId } = record
+  const swallowed = state === 'applying' ? record.swallowed ?? [] : []
+  const into = state === 'tombstone' ? record.into : undefined
+  const written = into !== undefined ? 'merged' : swallowed.length > 0 ? 'swallowing' : state
+  const writer = new ByteWriter('wide').u8(recordVersion).u8(states.indexOf(written)).uint(peerId)
+  if (state === 'applying') writer.uint(record.index).uint(record.term)
+  if (state === 'invited') writer.uint(record.confVer)
+  if (state === 'initial' || state === 'applying') writeRegion(writer, record.region)
+  if (into !== undefined) writer.uint(into)
+  if (swallowed.length > 0) writer.uint(swallowed.length)
+  for (const one of swallowed) writer.uint(one.regionId).uint(one.peerId)
+  return writer.finish()
+}
+
+/** @returns undefined when there is no record @throws StorageError('corruption') */
+export function decodeLogRecord(bytes: Uint8Array | undefined): LogRecord | undefined {
+  if (bytes === undefined || bytes.length === 0) return undefined
+  const reader = new ByteReader(bytes, 'peer record of the raft log', 'wide')
+  reader.version(recordVersion)
+  const state = states[reader.u8()]
+  const id = peerId(reader.uint())
+  const record = readRest(reader, state, id)
+  reader.end()
+  return record
+}
+
+function readRest(reader: ByteReader, state: (typeof states)[number] | undefined, id: PeerId): LogRecord {
+  switch (state) {
+    case 'created':
+    case 'ending':
+    case 'tombstone': return { state, peerId: id }
+    case 'invited': return { state, peerId: id, confVer: reader.uint() }
+    case 'initial': return { state, peerId: id, region: readRegion(reader) }
+    case 'merged': return { state: 'tombstone', peerId: id, into: regionId(reader.uint()) }
+    case 'applying':
+    case 'swallowing': {
+      const record = {
+        state: 'applying', peerId: id, index: logIndex(reader.uint()), term: term(reader.uint()), region: readRegion(reader),
+      } as const
+      return state === 'applying' ? record : { ...record, swallowed: readSwallowed(reader) }
+    }
+    default: throw new StorageError('corruption', 'peer record of an unknown state')
+  }
+}
+
+function readSwallowed(reader: ByteReader): Swallowed[] {
+  const all: Swallowed[] = []
+  for (let left = reader.uint(); left > 0; left--) all.push({ regionId: regionId(reader.uint()), peerId: peerId(reader.uint()) })
+  return all
+}
+
+export function encodeSnapshotData({ snapshotId, region, safePoint, merge }: SnapshotData): Uint8Array {
+  const version = merge !== noMerges ? snapshotVersion : safePoint !== tsZero ? gcSnapshotVersion : recordVersion
+  const writer = writeRegion(new ByteWriter('wide').u8(version).text(snapshotId), region)
+  if (version >= gcSnapshotVersion) writer.u64(safePoint)
+  if (version >= snapshotVersion) writeMergeFacts(writer, merge)
+  return writer.finish()
+}
+
+/** @returns undefined when the bytes, which another store sent, are malformed */
+export function decodeSnapshotData(bytes: Uint8Array): SnapshotData | undefined {
+  try {
+    const reader = new ByteReader(bytes, 'snapshot data', 'wide')
+    const version = reader.version(snapshotVersion)
+    const snapshotId = reader.text()
+    const region = readRegion(reader)
+    const safePoint = version < gcSnapshotVersion ? tsZero : ts(reader.u64())
+    const merge = version < snapshotVersion ? noMerges : readMergeFacts(reader)
+    reader.end()
+    return { snapshotId, region, safePoint, merge }
+  } catch (error) {
+    assert(error instanceof StorageError, 'decoding fails in one way only')
+    return undefined
+  }
+}

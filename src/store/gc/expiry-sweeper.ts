@@ -1,0 +1,219 @@
+import { compareBytes } from '../../common/bytes.js'
+import type { Region } from '../../common/region.js'
+import { Cf } from '../../engine/api.js'
+import type { ExpiryEstimate, ScanPage } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import type { ExpiringRows } from '../api.js'
+import { storeLimits } from '../config.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import { noOptions } from '../write/write-ledger.js'
+import { WriteWatch } from '../write/write-watch.js'
+
+export interface SweeperPorts {
+  readonly markDirty: (peer: Peer) => void
+  /** Then a sweep waits: clients come first. */
+  readonly isBusy: () => boolean
+}
+
+interface Sweep {
+  readonly peer: Peer
+  readonly region: Region
+  readonly rowsMax: number
+  readonly rowBytes: number
+  readonly untilMs: number
+  start: Uint8Array
+}
+
+const never: ExpiryEstimate = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0, expiredBytes: 0, freshBytes: 0 }
+
+/**
+ * Takes expired rows away, so that their space comes back:
+ *
+ *   leader       files say that much has expired ─► reads the region, a page at a time ─► proposes plain deletes
+ *   every store  files hold expired rows, and the deletes for them ─► has the engine rewrite them
+ *
+ * The log says which rows go, and where between the writes; nothing depends on a replica's clock, and a replay does the same
+ * again. One region at a time, one page under way; a region is read only when its files promise that it pays.
+ */
+export class ExpirySweeper {
+  readonly #shared: StoreShared
+  readonly #rows: ExpiringRows
+  readonly #ports: SweeperPorts
+  /** Up to when a region's rows were looked at, by whoever leads it here. */
+  readonly #sweptMs = new WeakMap<Peer, number>()
+  #round: Iterator<Peer> | undefined
+  #clock: { readonly atMs: number; readonly wallMs: number } | undefined
+  #waitingBytes = 0
+  #expiredBytes = 0
+  #sums = { waiting: 0, expired: 0 }
+  #rowsSwept = 0
+  #bytesSwept = 0
+
+  constructor(shared: StoreShared, rows: ExpiringRows, ports: SweeperPorts) {
+    this.#shared = shared
+    this.#rows = rows
+    this.#ports = ports
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    return {
+      store_expired_rows_swept_total: this.#rowsSwept, store_expired_bytes_swept_total: Math.round(this.#bytesSwept),
+      store_expired_bytes_unswept: this.#waitingBytes, store_expired_bytes: this.#expiredBytes,
+    }
+  }
+
+  run(): void {
+    if (!this.#shared.ttlClock.isConfirmed) return
+    const nowMs = this.#nowMs()
+    if (this.#round !== undefined) return
+    const { start, end } = this.#rows
+    const all = this.#shared.engine.estimateExpired(start, end, 0, nowMs)
+    // One question for all regions, of which there may be thousands.
+    if (all.expiredRows === 0 && all.deletions === 0) {
+      this.#waitingBytes = this.#expiredBytes = 0
+      return
+    }
+    this.#round = this.#shared.peers.values()
+    this.#sums = { waiting: 0, expired: 0 }
+    this.#slice(nowMs)
+  }
+
+  /**
+   * The cluster's time, followed at no more than twice the speed of the monotonic clock. Deletes cannot be undone, so an operator gets
+   * time to react even when most clocks step ahead together.
+   */
+  #nowMs(): number {
+    const { clock } = this.#shared.env
+    const atMs = clock.monotonicMs()
+    const wallMs = this.#shared.ttlClock.nowMs()
+    const believedMs = this.#clock === undefined ? wallMs : Math.min(wallMs, this.#clock.wallMs + 2 * (atMs - this.#clock.atMs))
+    this.#clock = { atMs, wallMs: believedMs }
+    return believedMs
+  }
+
+  #slice(nowMs: number): void {
+    for (let looked = 0; looked < storeLimits.sweepSliceRegions; looked++) {
+      const next = this.#round!.next()
+      if (next.done === true) {
+        this.#round = undefined
+        this.#waitingBytes = this.#sums.waiting
+        this.#expiredBytes = this.#sums.expired
+        return
+      }
+      const sweep = this.#look(next.value, nowMs)
+      if (sweep !== undefined) return this.#page(sweep)
+    }
+    this.#next()
+  }
+
+  #next(): void { this.#shared.later(storeLimits.sweepRestMsMin, () => { this.#slice(this.#nowMs()) }) }
+
+  /** @returns what is to be swept */
+  #look(peer: Peer, nowMs: number): Sweep | undefined {
+    const { region } = peer
+    if (region === undefined || peer.isRemoved || peer.isInstalling) return undefined
+    const { start, end } = this.#clip(region)
+    const isEmpty = end.length > 0 && compareBytes(start, end) >= 0
+    const sinceMs = peer.isLeader ? this.#sweptMs.get(peer) ?? 0 : nowMs
+    const found = isEmpty ? never : this.#shared.engine.estimateExpired(start, end, sinceMs, nowMs)
+    this.#sums.expired += found.expiredBytes
+    if (isWorthRewriting(found)) this.#shared.engine.compact(Cf.Default, start, end)
+    if (!peer.isLeader || found.freshBytes === 0) return undefined
+    this.#sums.waiting += found.freshBytes
+    // Swept rows stay in the files, beside their tombstones, until a compaction.
+    const unsweptRows = found.expiredRows - found.deletions
+    if (!isLargeShare(found.freshBytes, found.bytes) && !isLargeShare(unsweptRows, found.rows)) return undefined
+    const rowBytes = found.bytes / Math.max(1, found.rows)
+    const rowsMax = Math.max(1, Math.min(storeLimits.sweepRows, Math.floor(storeLimits.sweepReadBytes / rowBytes)))
+    return { peer, region, start, rowsMax, rowBytes, untilMs: nowMs }
+  }
+
+  #clip({ startKey, endKey }: Region): { readonly start: Uint8Array; readonly end: Uint8Array } {
+    const { start, end } = this.#rows
+    return {
+      start: compareBytes(startKey, start) > 0 ? startKey : start,
+      end: endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end,
+    }
+  }
+
+  /** Reads a page as soon as the engine has all that was proposed before the watch. */
+  #page(sweep: Sweep): void {
+    const { peer } = sweep
+    if (this.#ports.isBusy()) return this.#shared.later(storeLimits.sweepBusyMs, () => { this.#page(sweep) })
+    const sinceMs = this.#shared.env.clock.monotonicMs()
+    const watch = new WriteWatch(peer)
+    const read = (): void => {
+      if (peer.isRemoved || !watch.isGoodFor(peer)) return this.#end(sweep)
+      if ((peer.state?.visibleIndex ?? 0) < watch.floor) return this.#shared.later(1, read)
+      const asked = this.#shared.engine.scanLater({
+        cf: Cf.Default, start: sweep.start, end: this.#clip(sweep.region).end, rowsMax: sweep.rowsMax,
+        bytesMax: storeLimits.sweepKeyBytes, valueTailBytes: this.#rows.tailBytes, isOnce: true,
+      }, result => {
+        this.#shared.guarded(() => {
+          // Damage is for those to report who ask for rows; here it only keeps them.
+          if (result.ok) this.#sweep(sweep, watch, result.value, sinceMs)
+          else this.#end(sweep)
+        })
+      })
+      if (asked === undefined) this.#end(sweep)
+    }
+    read()
+  }
+
+  #sweep(sweep: Sweep, watch: WriteWatch, page: ScanPage, sinceMs: number): void {
+    const { peer, region } = sweep
+    const nowMs = this.#nowMs()
+    const expired = page.rows.filter(row => this.#rows.isExpired(row, nowMs)).map(({ key }) => key)
+    const keys = watch.untouched(expired)
+    const goOn = (): void => { this.#rest(sweep, page, sinceMs) }
+    if (keys.length === 0) return goOn()
+    const writer = new BatchWriter()
+    for (const key of keys) writer.del(Cf.Default, key)
+    const records = writer.finish()
+    const isProposed = peer.proposeWatched(watch, {
+      records, bytes: records.length, version: region.epoch.version, options: noOptions,
+      done: result => {
+        if (!result.ok) return this.#end(sweep)
+        this.#rowsSwept += keys.length
+        this.#bytesSwept += keys.length * sweep.rowBytes
+        goOn()
+      },
+    })
+    if (!isProposed) return this.#end(sweep)
+    this.#ports.markDirty(peer)
+  }
+
+  /** The next page, after a rest that leaves most of the time to others. */
+  #rest(sweep: Sweep, page: ScanPage, sinceMs: number): void {
+    sweep.peer.watch = undefined
+    const last = page.rows[page.rows.length - 1]
+    if (page.resume !== undefined) sweep.start = page.resume
+    else if (page.more && last !== undefined) sweep.start = new Uint8Array([...last.key, 0])
+    else {
+      this.#sweptMs.set(sweep.peer, sweep.untilMs)
+      return this.#end(sweep)
+    }
+    const tookMs = this.#shared.env.clock.monotonicMs() - sinceMs
+    const restMs = Math.max(storeLimits.sweepRestMsMin, storeLimits.sweepRest * tookMs)
+    this.#shared.later(restMs, () => { this.#page(sweep) })
+  }
+
+  /** What was not done comes in another round, or from another leader. */
+  #end({ peer }: Sweep): void {
+    peer.watch = undefined
+    this.#next()
+  }
+}
+
+const isLargeShare = (part: number, whole: number): boolean => part * storeLimits.expiredShare >= whole
+
+/** Fewer expired rows than this do not slow a scan enough to pay for a compaction. */
+const expiredRowsMin = 10_000
+
+/** Whether a large share of the bytes or of the rows has expired, and the files have the tombstones that let a compaction drop them. */
+function isWorthRewriting({ rows, bytes, expiredBytes, expiredRows, deletions }: ExpiryEstimate): boolean {
+  const isManyBytes = expiredBytes >= storeLimits.expiredBytesMin && isLargeShare(expiredBytes, bytes)
+  const isManyRows = expiredRows >= expiredRowsMin && isLargeShare(expiredRows, rows)
+  return (isManyBytes || isManyRows) && deletions * 2 >= expiredRows
+}

@@ -1,0 +1,134 @@
+import { copyBytes } from '../../common/bytes.js'
+import { afterKey } from '../../common/key-range.js'
+import type { Region } from '../../common/region.js'
+import { readU32 } from '../../common/u32.js'
+import { BatchOp, batchRecordHeaderBytes, Cf } from '../../engine/api.js'
+import type { Engine } from '../../engine/api.js'
+import { entryHeaderBytes } from '../apply/entry.js'
+import type { Peer } from '../peer/peer.js'
+import { dataFamilies, sizeOf } from '../split/region-size.js'
+import { Sample } from './sample.js'
+
+/** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */
+const deadShare = 4
+const splitShare = 32
+/** While the deleting goes on, only when large values or ranges have left half of its bytes dead, and a quarter of the split size. */
+const busyDeadShare = 2
+const busySplitShare = 4
+/** Of each kind of write, for one region between two runs. */
+const samplesMax = 256
+/** Each is a call into the engine on the event loop. The remaining regions wait for the next run. */
+const measurementsPerRun = 1_024
+const regionsPerRun = 256
+/** A put counts as freeing space if it is small and its key's older value is large. A key's size is only known to a block of 16 KiB. */
+const smallValueBytesMax = 16 << 10
+const largeValueBytesMin = 64 << 10
+
+interface Span {
+  readonly cf: Cf
+  readonly start: Uint8Array
+  /** undefined: `start` alone. */
+  readonly end?: Uint8Array
+}
+
+/** What has been deleted or overwritten in a region since it was last compacted. */
+class Dead {
+  tombstones = 0
+  rangeRows = 0
+  bytes = 0
+  /** The part of `bytes` in large values and ranges. */
+  largeBytes = 0
+  /** Not yet measured. */
+  readonly deletes = new Sample<Span>(samplesMax)
+  readonly ranges = new Sample<Span>(samplesMax)
+  readonly puts = new Sample<Span>(samplesMax)
+  /** Something was deleted since the last run. */
+  isGoingOn = false
+}
+
+/**
+ * Compacts a region in which many rows or many bytes are dead. Tombstones are too small to trigger the engine's own compactions, so the
+ * dead rows would keep their space and count towards the region's size, and it would never be merged. The counts do not survive a restart.
+ */
+export class Reclaimer {
+  readonly #dead = new WeakMap<Peer, Dead>()
+  readonly #due = new Set<Peer>()
+
+  constructor(readonly engine: Engine, readonly config: { readonly regionSplitBytes: number }) {}
+
+  // hot path: bench put
+  onApplied(peer: Peer, data: Uint8Array): void {
+    let dead: Dead | undefined
+    for (let at = entryHeaderBytes; at < data.length;) {
+      const op = data[at]
+      const cf = data[at + 1] as Cf
+      const keyAt = at + batchRecordHeaderBytes
+      const valueAt = keyAt + readU32(data, at + 4)
+      at = valueAt + readU32(data, at + 8)
+      // Conditional writes count as puts.
+      const isPut = op !== BatchOp.Delete && op !== BatchOp.DeleteRange
+      if (cf === Cf.Lock || (isPut && (cf !== Cf.Default || at - valueAt > smallValueBytesMax))) continue
+      dead ??= this.#deadOf(peer)
+      if (!isPut) dead.isGoingOn = true
+      if (op === BatchOp.Delete) dead.tombstones++
+      const sample = isPut ? dead.puts : op === BatchOp.Delete ? dead.deletes : dead.ranges
+      if (!sample.takesNext()) continue
+      const start = copyBytes(data.subarray(keyAt, valueAt))
+      sample.add(op === BatchOp.DeleteRange ? { cf, start, end: copyBytes(data.subarray(valueAt, at)) } : { cf, start })
+    }
+  }
+
+  #deadOf(peer: Peer): Dead {
+    let dead = this.#dead.get(peer)
+    if (dead === undefined) this.#dead.set(peer, dead = new Dead())
+    this.#due.add(peer)
+    return dead
+  }
+
+  run(): void {
+    let measurements = 0
+    for (const peer of [...this.#due].slice(0, regionsPerRun)) {
+      if (measurements >= measurementsPerRun) return
+      this.#due.delete(peer)
+      if (peer.isRemoved || peer.region === undefined) continue
+      const dead = this.#dead.get(peer)!
+      measurements += dead.deletes.size + dead.ranges.size + dead.puts.size
+      this.#measure(dead)
+      if (!this.#settle(peer.region, dead)) this.#due.add(peer)
+    }
+  }
+
+  /** The engine's files still hold the dead rows, so its estimates include them. */
+  #measure(dead: Dead): void {
+    const { engine } = this
+    const count = ({ cf, start, end }: Span, weight: number, bytesMin = 0): void => {
+      const bytes = engine.approximateBytes(cf, start, end ?? afterKey(start))
+      if (bytes >= bytesMin) dead.bytes += weight * bytes
+      if (bytes >= largeValueBytesMin) dead.largeBytes += weight * bytes
+    }
+    dead.deletes.drain(count)
+    dead.puts.drain((key, weight) => { count(key, weight, largeValueBytesMin) })
+    dead.ranges.drain((range, weight) => {
+      count(range, weight)
+      dead.rangeRows += weight * engine.approximateRows(range.cf, range.start, range.end!)
+    })
+  }
+
+  /** @returns false: look again in the next run */
+  #settle(region: Region, dead: Dead): boolean {
+    const { engine, config } = this
+    const { isGoingOn, tombstones, rangeRows } = dead
+    dead.isGoingOn = false
+    const bytes = isGoingOn ? dead.largeBytes : dead.bytes
+    const least = config.regionSplitBytes / (isGoingOn ? busySplitShare : splitShare)
+    const rows = isGoingOn ? 0 : tombstones + rangeRows
+    if (bytes < least && rows === 0) return !isGoingOn
+    const size = sizeOf(engine, region)
+    // `size.keys` counts a tombstone as a row, beside the one that it hides.
+    const bytesByRows = size.bytes * rows / Math.max(1, rows, size.keys - tombstones)
+    if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare))) return !isGoingOn
+    if (!dataFamilies.every(cf => engine.compact(cf, region.startKey, region.endKey))) return false
+    dead.tombstones = dead.rangeRows = dead.bytes = dead.largeBytes = 0
+    return true
+  }
+}

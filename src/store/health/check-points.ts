@@ -1,0 +1,61 @@
+import { emptyBytes } from '../../common/bytes.js'
+import type { Ts } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import { laterTs, readTs, tsBytes, writeTs } from '../../common/ts-codec.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { CheckPoint, StoreChecks, SuspectReplica } from '../api.js'
+import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../apply/entry.js'
+import type { Quarantine } from './quarantine.js'
+import { leaderFor } from '../requests.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+
+/** The store's part of a consistency check: an entry that changes nothing, and at which each replica pins its rows. */
+export class CheckPoints implements StoreChecks {
+  readonly #shared: StoreShared
+  readonly #turn: Turn
+  readonly #quarantine: Quarantine
+
+  constructor(shared: StoreShared, turn: Turn, quarantine: Quarantine) {
+    this.#shared = shared
+    this.#turn = turn
+    this.#quarantine = quarantine
+  }
+
+  onBadRecord(listener: (suspect: SuspectReplica) => void): void { this.#shared.onBadRecord = listener }
+
+  markDamaged({ region, peerId, reason }: SuspectReplica): void {
+    const peer = this.#shared.peers.get(region.regionId)
+    if (peer?.peerId === peerId) this.#shared.guarded(() => { this.#quarantine.take(peer, reason) })
+  }
+
+  propose(context: RequestContext, safePoint: Ts, done: Parameters<StoreChecks['propose']>[2]): void {
+    const shared = this.#shared
+    const busy = (reason: string): void => { done(err({ kind: 'ServerIsBusy', reason, backoffMs: 100 })) }
+    if (!shared.supports('consistencyCheck')) return busy('not every node has said that its version can check regions')
+    const found = leaderFor(shared, context, { start: emptyBytes, end: emptyBytes, single: false, isWhole: true })
+    if (!found.ok) return done(found)
+    const peer = found.value
+    if (shared.isStopped || peer.isHandingOver) return busy('the region is changing hands')
+    const data = new Uint8Array(entryHeaderBytes + tsBytes)
+    writeEntryHeader(data, { kind: EntryKind.Check, flags: 0, requests: 1, epoch: peer.region!.epoch, wallMs: shared.ttlClock.nowMs() })
+    writeTs(data, entryHeaderBytes, laterTs(safePoint, shared.safePoint.ts))
+    const isProposed = peer.proposeAdmin(data, outcome => {
+      if (!outcome.ok) done(outcome)
+      else done(outcome.value.kind === 'check' ? ok({ region: outcome.value.region, index }) : err({ kind: 'StaleCommand' }))
+    })
+    const index = peer.node.lastIndex
+    if (isProposed) this.#turn.markDirty(peer)
+    else done(err(peer.dropReason()))
+  }
+
+  listen(listener: (point: CheckPoint) => void): void {
+    const { safePoint, pins } = this.#shared
+    this.#shared.onCheckPoint = (region, { index, data }) => {
+      const horizon = readTs(data, entryHeaderBytes)
+      const pin: CheckPoint['pin'] = safePoint.ts > horizon ? err({ kind: 'BelowSafePoint', safeTs: safePoint.ts })
+        : pins.take(region, index, { readTs: horizon })
+      listener({ region, index, horizon, wallMs: readEntryHeader(data).wallMs, pin })
+    }
+  }
+}

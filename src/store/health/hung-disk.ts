@@ -1,0 +1,26 @@
+import { HungDiskError } from '../../common/errors.js'
+import { storeLimits } from '../config.js'
+import type { HandOver } from '../peer/hand-over.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+
+const handOverMs = 3_000
+const endMs = 45_000
+
+/**
+ * A disk that hangs reports no error, and raft's heartbeats need no disk: its leaders would stay for ever. So a store whose log syncs
+ * nothing gives its regions away, without PD, and later ends. Patrols are counted, not time: a paused process has no hung disk.
+ * @returns to be called once a patrol; throws HungDiskError when the store has to end
+ */
+export function watchForHungDisk({ counters, peers, env }: StoreShared, turn: Turn, handOver: HandOver): () => void {
+  let waitingAt: number | undefined
+  return () => {
+    counters.diskHungMs = waitingAt === counters.syncs ? counters.diskHungMs + storeLimits.patrolMs : 0
+    waitingAt = turn.isSyncing ? counters.syncs : undefined
+    const ms = counters.diskHungMs
+    if (ms < handOverMs) return
+    if (ms >= endMs) throw new HungDiskError('io', `a sync of the raft log has not returned for ${ms / 1_000} s`)
+    if (ms % handOverMs === 0) env.log('warn', 'store.disk-hangs', { seconds: ms / 1_000, endsAfterSeconds: endMs / 1_000 })
+    for (const peer of peers.values()) if (peer.isLeader && peer.node.leadTransferee === 0) handOver.handOverToAny(peer)
+  }
+}

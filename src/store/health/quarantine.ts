@@ -1,0 +1,139 @@
+import { compareBytes } from '../../common/bytes.js'
+import { BadRecordError, isUnreadable, StorageError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
+import { afterKey } from '../../common/key-range.js'
+import { votes } from '../../common/region.js'
+import { Cf } from '../../engine/api.js'
+import type { EngineDamage } from '../../engine/api.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+
+/** The shortest interval between two log lines about bad records. */
+const badRecordLogMs = 1_000
+
+export interface QuarantinePorts {
+  /** To a voter whose rows are good; `orAny`: better to a damaged one than to nobody. */
+  readonly handOver: (peer: Peer, orAny: boolean) => boolean
+}
+
+/**
+ * Replicas with rows in damaged blocks of the engine. Their raft logs are whole: they go on voting and keeping entries, and
+ * answer what they can read. One that leads gives its leadership away; one that follows says so in its answers to heartbeats.
+ * The leader tells PD, who has it replaced: by a good copy elsewhere if there is another store, else by a new one in its place.
+ * The last copy stays, and says that it is the last.
+ */
+export class Quarantine {
+  readonly #shared: StoreShared
+  readonly #ports: QuarantinePorts
+  #files: readonly EngineDamage[] = []
+  /** Files whose failed removal has been logged. */
+  readonly #undropped = new WeakSet<EngineDamage>()
+  readonly #damaged = new Set<Peer>()
+  #failedReads = 0
+  #badRecords = 0
+  #badRecordLoggedAtMs = -Infinity
+
+  constructor(shared: StoreShared, ports: QuarantinePorts) {
+    this.#shared = shared
+    this.#ports = ports
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    this.#forgetHealed()
+    const damaged = this.#damaged.size
+    return {
+      engine_damaged_files: this.#files.length, store_peers_damaged: damaged, store_reads_failed_total: this.#failedReads,
+      store_bad_record_reads_total: this.#badRecords,
+    }
+  }
+
+  /** @returns what the reader is told */
+  readFailed(regionId: RegionId, error: StorageError): ServerError {
+    this.#failedReads++
+    if (error instanceof BadRecordError) return this.#badRecord(regionId, error.message)
+    if (error.code === 'closed') return { kind: 'ServerIsBusy', reason: 'the store stops', backoffMs: 100 }
+    this.#shared.env.log('error', 'store.read-failed', { region: regionId, code: error.code, reason: error.message })
+    if (isUnreadable(error)) this.take(this.#shared.peers.get(regionId), error.message)
+    return { kind: 'ServerIsBusy', reason: `rows of this replica cannot be read (${error.code})`, backoffMs: 500 }
+  }
+
+  /**
+   * A new copy of the replica would probably have the same record, so only the request fails. The replica is replaced only if a
+   * consistency check shows that it differs from the others (server/bad-records.ts).
+   */
+  #badRecord(regionId: RegionId, reason: string): ServerError {
+    const { env, peers } = this.#shared
+    const advice = 'overwrite or delete the key; other keys are not affected'
+    this.#badRecords++
+    const nowMs = env.clock.monotonicMs()
+    if (nowMs - this.#badRecordLoggedAtMs >= badRecordLogMs) {
+      this.#badRecordLoggedAtMs = nowMs
+      env.log('error', 'store.bad-record', { region: regionId, reason, advice })
+    }
+    const peer = peers.get(regionId)
+    if (peer?.region !== undefined && !peer.isDamaged) {
+      this.#shared.onBadRecord({ region: peer.region, peerId: peer.peerId, leader: peer.leaderRef?.storeId, reason })
+    }
+    return { kind: 'OtherFailure', reason: `a stored record in region ${regionId} is invalid (${reason}): ${advice}` }
+  }
+
+  patrol(): void {
+    for (const damage of this.#shared.engine.damages()) this.#found(damage)
+    this.#forgetHealed()
+    for (const peer of this.#damaged) this.treat(peer)
+    if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file))
+  }
+
+  /** Those that are gone, or have got good rows. */
+  #forgetHealed(): void { for (const peer of this.#damaged) if (peer.isRemoved || !peer.isDamaged) this.#damaged.delete(peer) }
+
+  #found(damage: EngineDamage): void {
+    const { file, cf, reason } = damage
+    this.#shared.env.log('error', 'store.file-damaged', { file, cf, reason })
+    this.#files = [...this.#files, damage]
+    if (cf !== Cf.Raft) for (const peer of this.#inside(damage)) this.take(peer, reason)
+  }
+
+  take(peer: Peer | undefined, reason: string): void {
+    if (peer === undefined || peer.isRemoved || peer.isDamaged) return
+    peer.isDamaged = true
+    this.#damaged.add(peer)
+    const copies = peer.region?.peers.filter(votes).length ?? 0
+    const advice = copies > 1 ? 'it is replaced by a copy of the others'
+      : 'it is the only copy: what can be read is served; copy it out with `karst kv scan`, or restore a backup'
+    this.#shared.env.log('error', 'peer.damaged', { region: peer.regionId, peer: peer.peerId, reason, advice })
+    this.treat(peer)
+    this.#shared.timetable.plan(peer)
+  }
+
+  /** A damaged replica that leads shall not. */
+  treat(peer: Peer): void {
+    if (peer.isLeader && !peer.isSoleVoter && peer.node.leadTransferee === 0) this.#ports.handOver(peer, peer.isStuck)
+  }
+
+  /** A damaged file of which nobody needs a row any more goes, and compactions run again. */
+  #dropped(file: EngineDamage): boolean {
+    const { engine, env, leaving, peers, pins } = this.#shared
+    if (file.cf === Cf.Raft || this.#inside(file).length > 0 || leaving.size > 0) return false
+    // The files of a raft snapshot are in the engine before their replica has its range.
+    if ([...peers.values()].some(peer => peer.isInstalling)) return false
+    if (pins.isHeld({ start: file.smallest, end: afterKey(file.largest) })) return false
+    try {
+      engine.dropFiles(file.cf, file.smallest, file.largest)
+    } catch (error) {
+      // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next patrol tries again.
+      if (!(error instanceof StorageError)) throw error
+      if (!this.#undropped.has(file)) env.log('warn', 'store.file-not-dropped', { file: file.file, reason: error.message })
+      this.#undropped.add(file)
+      return false
+    }
+    env.log('info', 'store.file-dropped', { file: file.file })
+    return true
+  }
+
+  #inside({ smallest, largest }: EngineDamage): Peer[] {
+    return [...this.#shared.peers.values()].filter(({ region }) => region !== undefined &&
+      compareBytes(region.startKey, largest) <= 0 && (region.endKey.length === 0 || compareBytes(region.endKey, smallest) > 0))
+  }
+}

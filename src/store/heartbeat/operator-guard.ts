@@ -1,0 +1,102 @@
+import type { Operator } from '../../wire/messages.js'
+import type { PeerId } from '../../common/ids.js'
+import { isJoint, keepsVote, votes } from '../../common/region.js'
+import type { PeerRef } from '../../common/region.js'
+import { storeLimits } from '../config.js'
+import type { Peer } from '../peer/peer.js'
+
+const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
+
+/**
+ * The leader knows best who answers and who has what: it looks again at what PD wishes, with the rules of PD's checker.
+ * @param silentMsMax  a replica that was not heard for longer does not count
+ * @returns why the wish is not carried out, this time
+ */
+export function operatorMistake(peer: Peer, operator: Operator, nowMs: number, silentMsMax: number): string | undefined {
+  if (operator.kind === 'transferLeader') return transferMistake(peer, operator.peer.peerId, nowMs, silentMsMax)
+  return membersMistake(peer, operator, one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId))
+}
+
+/** @param isReady  who counts as one that answers and has what the leader has */
+export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady): string | undefined {
+  if (operator.kind === 'splitRegion' || operator.kind === 'mergeRegion') return undefined
+  const { peers } = peer.region!
+  if (isJoint(peers)) return 'a joint change of members is under way'
+  if (operator.kind === 'changePeers') return jointMistake(peer, operator, isReady)
+  const subject = peers.find(one => one.peerId === operator.peer.peerId)
+  const voters = peers.filter(votes)
+  const isForced = operator.isForced === true
+  switch (operator.kind) {
+    case 'transferLeader': return undefined
+    case 'addLearner': {
+      const there = peers.find(one => one.storeId === operator.peer.storeId)
+      return there === undefined && subject === undefined ? undefined : 'the store, or the region, has such a peer already'
+    }
+    case 'promoteLearner': {
+      const mistake = promotionMistake(subject, isReady)
+      return mistake ?? (isForced ? undefined : minorityText([...voters, subject!], isReady))
+    }
+    case 'removePeer': {
+      if (subject === undefined || !votes(subject)) return undefined
+      const rest = voters.filter(one => one !== subject)
+      if (rest.length === 0) return 'it is the last copy'
+      // What is rotten here may be whole there.
+      if (peer.isDamaged && !isForced) return 'rows of the leader are damaged: no other copy goes'
+      return isForced ? undefined : minorityText(rest, isReady)
+    }
+  }
+}
+
+/** Does it decide whose votes make a majority? Who forces it answers for that. */
+export function changesVoters(peer: Peer, operator: Operator): boolean {
+  switch (operator.kind) {
+    case 'promoteLearner': case 'changePeers': return operator.isForced !== true
+    case 'removePeer':
+      return operator.isForced !== true && peer.region!.peers.some(one => one.peerId === operator.peer.peerId && votes(one))
+    default: return false
+  }
+}
+
+type IsReady = (one: PeerRef) => boolean
+
+/** Who votes afterwards must be able to go on alone; who votes now has to agree first. */
+function jointMistake(
+  peer: Peer, { peers: wanted, isForced }: Extract<Operator, { kind: 'changePeers' }>, isReady: IsReady,
+): string | undefined {
+  const { peers } = peer.region!
+  const next = new Set(peers.filter(votes))
+  for (const { peerId, role } of wanted) {
+    const subject = peers.find(one => one.peerId === peerId)
+    const mistake = role === 'voter' ? promotionMistake(subject, isReady)
+      : subject?.role === 'voter' ? undefined : 'who shall not vote does not'
+    if (mistake !== undefined) return mistake
+    if (role === 'voter') next.add(subject!)
+    else next.delete(subject!)
+  }
+  if (next.size === 0) return 'nobody would vote'
+  if (peer.isDamaged && isForced !== true && wanted.some(one => !votes(one))) return 'rows of the leader are damaged: no other copy goes'
+  return isForced === true ? undefined : minorityText([...next], isReady) ?? minorityText(peers.filter(votes), isReady)
+}
+
+function promotionMistake(subject: PeerRef | undefined, isReady: IsReady): string | undefined {
+  if (subject?.role !== 'learner') return 'it is no learner'
+  return isReady(subject) ? undefined : 'the learner does not answer, or has not caught up'
+}
+
+function minorityText(voters: readonly PeerRef[], isReady: IsReady): string | undefined {
+  const left = voters.filter(isReady).length
+  return left >= majorityOf(voters.length) ? undefined : `of ${voters.length} voters ${left} would answer`
+}
+
+export function transferMistake(peer: Peer, to: PeerId, nowMs: number, silentMsMax: number): string | undefined {
+  const target = peer.region?.peers.find(one => one.peerId === to)
+  if (target === undefined || !keepsVote(target)) return 'the target does not vote, or soon will not'
+  return peer.answers(to, nowMs, silentMsMax) ? undefined : 'the target does not answer'
+}
+
+function isCaughtUp(peer: Peer, id: PeerId): boolean {
+  if (id === peer.peerId) return true
+  const status = peer.node.status()
+  const progress = status.progress.get(id)
+  return progress !== undefined && progress.state !== 'snapshot' && progress.match + storeLimits.pendingLagEntries >= status.commit
+}

@@ -1,0 +1,119 @@
+import { keepsVote, sameEpoch, votes } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import type { Operator, ReceivedOperator } from '../../wire/messages.js'
+import { storeLimits } from '../config.js'
+import type { HandOver } from '../peer/hand-over.js'
+import type { MemberChange } from '../membership/members.js'
+import { changesVoters, membersMistake, operatorMistake } from './operator-guard.js'
+import type { Merges } from '../merge/merges.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import type { Splits } from '../split/splits.js'
+import type { Turn } from '../turn.js'
+
+export interface OperatorTools {
+  readonly turn: Turn
+  readonly splits: Splits
+  readonly handOver: HandOver
+  readonly merges: Merges
+  /** PD has to hear of this region soon. */
+  readonly changed: (peer: Peer) => void
+}
+
+/** Carries out what PD wishes, unless the region's leader knows better. */
+export class Operators {
+  readonly #shared: StoreShared
+  readonly #tools: OperatorTools
+
+  constructor(shared: StoreShared, tools: OperatorTools) {
+    this.#shared = shared
+    this.#tools = tools
+  }
+
+  carryOut(operator: ReceivedOperator): void {
+    if (operator.kind === 'other') {
+      const reason = 'this version of karst does not know its kind'
+      this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, reason })
+      const asked = this.#shared.peers.get(operator.regionId)
+      if (asked !== undefined) {
+        asked.hasUnknownWish = true
+        this.#tools.changed(asked)
+      }
+      return
+    }
+    const peer = this.#shared.peers.get(operator.regionId)
+    const { region } = peer ?? {}
+    if (peer === undefined || region === undefined || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)) return
+    const mistake = this.#mistake(peer, operator)
+    if (mistake !== undefined) return this.#refused(operator, mistake)
+    this.#shared.env.log('info', 'operator', { region: operator.regionId, kind: operator.kind })
+    if (changesVoters(peer, operator)) this.#whenAnswered(peer, operator)
+    else this.#do(peer, region, operator)
+  }
+
+  /**
+   * Who was heard a second ago may be dead by now, and without that vote nobody could undo the change. So whoever counts has to
+   * have an entry first that was proposed after the wish came.
+   */
+  #whenAnswered(peer: Peer, operator: Operator): void {
+    if (peer.isCountingVotes) return
+    const mark = peer.proposeMark()
+    if (mark === undefined) return this.#refused(operator, 'the leader takes no proposals now')
+    peer.isCountingVotes = true
+    this.#tools.turn.markDirty(peer)
+    const deadlineMs = this.#shared.env.clock.monotonicMs() + this.#tools.handOver.silentMsMax
+    const look = (): void => {
+      const { region } = peer
+      const isOver = region === undefined || peer.isRemoved || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)
+      const mistake = isOver ? undefined : membersMistake(peer, operator, one => peer.hasEntry(one.peerId, mark))
+      const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
+      if (mistake !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, look)
+      peer.isCountingVotes = false
+      if (mistake !== undefined) this.#refused(operator, mistake)
+      else if (!isOver) this.#do(peer, region, operator)
+    }
+    this.#shared.later(storeLimits.votesPollMs, look)
+  }
+
+  #do(peer: Peer, region: Region, operator: Operator): void {
+    switch (operator.kind) {
+      case 'addLearner': return this.#change(peer, [{ type: 'addLearner', peer: { ...operator.peer, role: 'learner' } }])
+      case 'promoteLearner': return this.#change(peer, [{ type: 'addNode', peer: { ...operator.peer, role: 'voter' } }])
+      case 'removePeer': return this.#change(peer, [{ type: 'removeNode', peer: operator.peer }])
+      case 'changePeers': return this.#change(peer, operator.peers.map(asWished))
+      case 'transferLeader':
+        // A hand-over to somebody else would be broken off. PD asks again.
+        if (operator.peer.peerId !== peer.peerId && peer.node.leadTransferee === 0) this.#tools.handOver.handOver(peer, operator.peer)
+        return
+      case 'mergeRegion':
+        return this.#tools.merges.begin(peer, operator.target, mistake => { if (mistake !== undefined) this.#refused(operator, mistake) })
+      case 'splitRegion': return this.#tools.splits.splitSeen(peer, region, operator.keys, () => {})
+    }
+  }
+
+  #refused(operator: Operator, reason: string): void {
+    this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, kind: operator.kind, reason })
+  }
+
+  #mistake(peer: Peer, operator: Operator): string | undefined {
+    // PD asks for it only when all know it; a wish of people may be faster.
+    if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers')) return 'some node of the cluster is too old for it'
+    // It would come to nothing, after writes have waited for it.
+    if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer)) return 'its neighbour becomes part of it just now'
+    return operatorMistake(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
+  }
+
+  /**
+   * A leader that takes its own vote away may be the last to know of it: it hands over first, and its heir is asked again. Where
+   * nobody stays who could lead, the joint configuration has to come first; who leads it out of there sees to the rest.
+   */
+  #change(peer: Peer, changes: readonly MemberChange[]): void {
+    const leaving = new Set(changes.filter(({ type }) => type !== 'addNode').map(one => one.peer.peerId))
+    const stays = peer.region!.peers.some(one => keepsVote(one) && !leaving.has(one.peerId))
+    const isGoing = leaving.has(peer.peerId)
+    if (isGoing && (stays || changes.length === 1)) this.#tools.handOver.handOverToAny(peer, true, leaving)
+    else if (peer.proposeMembers(changes)) this.#tools.turn.markDirty(peer)
+  }
+}
+
+const asWished = (peer: PeerRef): MemberChange => ({ type: votes(peer) ? 'addNode' : 'addLearner', peer })

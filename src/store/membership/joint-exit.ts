@@ -1,0 +1,47 @@
+import { isJoint } from '../../common/region.js'
+import { storeLimits } from '../config.js'
+import type { HandOver } from '../peer/hand-over.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+
+/**
+ * Nobody stays between two sets of voters: who leads a region there leads it out, whoever led it in, and whether PD is heard or
+ * not. A leader that will not vote afterwards hands over to one that will, which then goes on from here.
+ */
+export class JointExit {
+  readonly #shared: StoreShared
+  readonly #turn: Turn
+  readonly #handOver: HandOver
+  readonly #open = new Set<Peer>()
+
+  constructor(shared: StoreShared, turn: Turn, handOver: HandOver) {
+    this.#shared = shared
+    this.#turn = turn
+    this.#handOver = handOver
+  }
+
+  /** Members of this region have changed, or it has a new leader. */
+  look(peer: Peer): void {
+    if (!this.#isOpen(peer) || this.#open.has(peer)) return
+    this.#open.add(peer)
+    if (this.#open.size === 1) this.#shared.later(0, this.#run)
+  }
+
+  #isOpen(peer: Peer): boolean { return peer.isLeader && !peer.isRemoved && isJoint(peer.region?.peers ?? []) }
+
+  /** Again and again: a transfer may fail, and nothing is proposed while one runs or before the entry behind us is visible. */
+  readonly #run = (): void => {
+    for (const peer of this.#open) {
+      if (this.#isOpen(peer)) this.#leave(peer)
+      else this.#open.delete(peer)
+    }
+    if (this.#open.size > 0) this.#shared.later(storeLimits.jointExitMs, this.#run)
+  }
+
+  #leave(peer: Peer): void {
+    if (peer.isPreparing || peer.node.leadTransferee !== 0) return
+    if (peer.self.role === 'demotingVoter') this.#handOver.handOverToAny(peer)
+    else if (peer.proposeMembers([])) this.#turn.markDirty(peer)
+  }
+}

@@ -1,0 +1,405 @@
+import { assert } from '../../common/assert.js'
+import { copyBytes, emptyBytes } from '../../common/bytes.js'
+import type { RegionId } from '../../common/ids.js'
+import { isJoint, peerOnStore } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import { LogStateKind } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import { message as raftMessage } from '../../raft/message.js'
+import { MessageType } from '../../raft/types.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import { deleteRecords } from '../apply/applier.js'
+import type { Applied, ChildFate } from '../apply/applier.js'
+import { storeLimits } from '../config.js'
+import { StalePeers } from './stale-peers.js'
+import { changeText } from './members.js'
+import { freshHardState, Peer } from '../peer/peer.js'
+import type { PeerContext } from '../peer/peer.js'
+import { birthHardState } from '../recovery/recovery.js'
+import type { StoreShared } from '../shared.js'
+import { decodeLogRecord, encodeLogRecord } from '../apply/state-records.js'
+import type { Doomed, LogRecord } from '../apply/state-records.js'
+import type { Turn } from '../turn.js'
+
+/** Messages that a store may get for a region it does not know, and that are reason enough to be born. */
+const births: ReadonlySet<MessageType> = new Set<MessageType>([
+  MessageType.Append, MessageType.Heartbeat, MessageType.Snapshot, MessageType.Vote, MessageType.PreVote,
+])
+/** Votes kept for one child. */
+const parkedPerRegionMax = 8
+const votes: ReadonlySet<MessageType> = new Set<MessageType>([MessageType.Vote, MessageType.PreVote])
+
+/** Birth and death of peers: by a split, by a message of a leader or candidate, by removal. */
+export class Lifecycle {
+  readonly #shared: StoreShared
+  readonly #context: PeerContext
+  readonly #turn: Turn
+  readonly #onChanged: (peer: Peer) => void
+  /** Votes for children whose split is not applied here yet. */
+  readonly #parked = new Map<RegionId, { readonly envelope: RaftEnvelope; readonly atMs: number }[]>()
+  #parkedCount = 0
+  /** Regions of peers that messages called into being; cleared now and then of those that have a region since. */
+  readonly #unborn = new Set<RegionId>()
+  readonly #ghosts: StalePeers
+
+  constructor(shared: StoreShared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
+    this.#shared = shared
+    this.#context = context
+    this.#turn = turn
+    this.#onChanged = onChanged
+    this.#ghosts = new StalePeers(shared, turn)
+  }
+
+  #tombstoneOf(id: RegionId): Extract<LogRecord, { state: 'tombstone' }> | undefined {
+    const record = decodeLogRecord(this.#shared.log.state(id, LogStateKind.Region))
+    return record?.state === 'tombstone' ? record : undefined
+  }
+
+  // --- messages -----------------------------------------------------------------------------------------------------
+
+  /**
+   * @param isFree  whoever has a part of the range will go
+   * @returns the peer that shall step the message, or undefined when it ends here
+   */
+  receiver(envelope: RaftEnvelope, isFree = false): Peer | undefined {
+    const { regionId, to } = envelope
+    const { peers, leaving, deps } = this.#shared
+    if (to.storeId !== deps.storeId) return undefined
+    const peer = peers.get(regionId)
+    if (envelope.isTombstone) {
+      if (peer !== undefined) this.#onTombstone(peer, envelope)
+      return undefined
+    }
+    if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
+    if (peer === undefined) return leaving.has(regionId) ? this.#hurryBurial(envelope) : this.#birth(envelope, isFree)
+    if (peer.isTaken) return undefined
+    if (to.peerId === peer.peerId) return this.#isFromStranger(peer, envelope) ? undefined : peer
+    // The group has given this store a new peer: ours is of the past, even if nobody told it.
+    if (to.peerId > peer.peerId && !peer.isInstalling && births.has(envelope.message.type)) {
+      this.destroy(peer, 'replaced by a newer peer')
+    }
+    return undefined
+  }
+
+  /** A successor waits for the end of a burial, and so does whoever asks what has become of the region. */
+  #hurryBurial({ regionId, to, message }: RaftEnvelope): undefined {
+    if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0)) this.#shared.flushes.hurry()
+  }
+
+  /** The group has gone on without the lost one: what is left of it goes, and then its successor may come. */
+  #succeedLost({ regionId, to }: RaftEnvelope): undefined {
+    const { lost, leaving } = this.#shared
+    const peerId = lost.get(regionId)!
+    if (to.peerId <= peerId) return
+    lost.delete(regionId)
+    leaving.add(regionId)
+    this.bury({ regionId, peerId, region: undefined })
+  }
+
+  /** A removed peer that has not heard of it campaigns for ever; it is told, by whoever knows better. */
+  #isFromStranger(peer: Peer, envelope: RaftEnvelope): boolean {
+    const { region } = peer
+    const { from, epoch, message } = envelope
+    if (region === undefined) return false
+    if (region.peers.some(one => one.peerId === from.peerId) || epoch.confVer >= region.epoch.confVer) return false
+    if (!votes.has(message.type)) return false
+    this.#tellGone(peer, from, { ...message, context: emptyBytes })
+    return true
+  }
+
+  #tellGone(peer: Peer, to: PeerRef, asked = raftMessage({
+    type: MessageType.Heartbeat, from: peer.peerId, to: to.peerId, term: peer.node.term,
+  })): void {
+    this.#shared.deps.links.send(to.storeId, { ...peer.envelope(asked, to), isTombstone: true })
+    this.#turn.schedule()
+  }
+
+  #onTombstone(peer: Peer, envelope: RaftEnvelope): void {
+    if (envelope.to.peerId !== peer.peerId || peer.isInstalling || envelope.epoch.confVer <= peer.confVerKnown) return
+    const { type, context } = envelope.message
+    // Older versions send a vote back as it came, and that of a transfer has a context.
+    if (context.length === 0 || votes.has(type)) this.destroy(peer, 'told that it was removed')
+    else if (this.#ghosts.isFree(peer, context)) this.destroy(peer, 'told that its region is part of another')
+  }
+
+  #birth(envelope: RaftEnvelope, isFree: boolean): Peer | undefined {
+    const { regionId, to, message, startKey, endKey, epoch: { confVer } } = envelope
+    const tombstone = this.#tombstoneOf(regionId)
+    const inTheWay = this.#shared.table.overlapping(startKey, endKey)
+    if (this.#ghosts.answer(envelope, tombstone?.into, inTheWay)) return undefined
+    if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
+    if (!births.has(message.type)) return undefined
+    if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
+      // Most likely a split that we have not applied yet: it will bear this peer.
+      if (votes.has(message.type)) this.#park(envelope)
+      return undefined
+    }
+    if (!this.#hasRoomForUnborn()) return undefined
+    this.#unborn.add(regionId)
+    const batch = this.#shared.log.batch()
+    batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'invited', peerId: to.peerId, confVer }))
+    this.#shared.log.append(batch, false, () => {})
+    const hardState = this.#shared.log.region(regionId)?.hardState ?? freshHardState
+    const peer = new Peer(this.#context, { regionId, self: to, state: undefined, invitedAt: confVer, hardState, guardVotes: false })
+    this.#shared.adopt(peer)
+    this.#shared.env.log('info', 'peer.created', { region: regionId, peer: to.peerId, by: envelope.from.storeId })
+    return peer
+  }
+
+  #park(envelope: RaftEnvelope): void {
+    if (this.#parkedCount >= storeLimits.parkedMessagesMax) return
+    const { env } = this.#shared
+    const { message } = envelope
+    // Its own memory: what came lies in a received frame.
+    const kept = { ...envelope, startKey: emptyBytes, endKey: emptyBytes, message: { ...message, context: copyBytes(message.context) } }
+    const one = { envelope: kept, atMs: env.clock.monotonicMs() }
+    const parked = this.#parked.get(envelope.regionId)
+    if (parked === undefined) this.#parked.set(envelope.regionId, [one])
+    else if (parked.length < parkedPerRegionMax) parked.push(one)
+    else return
+    this.#parkedCount++
+  }
+
+  get parkedCount(): number { return this.#parkedCount }
+
+  /** Whoever needed these votes has asked again, or has given up. */
+  patrol(nowMs: number): void {
+    for (const [id, parked] of this.#parked) {
+      const left = parked.filter(one => nowMs - one.atMs < storeLimits.parkedMsMax)
+      this.#parkedCount -= parked.length - left.length
+      if (left.length === 0) this.#parked.delete(id)
+      else if (left.length < parked.length) this.#parked.set(id, left)
+    }
+  }
+
+  #hasRoomForUnborn(): boolean {
+    if (this.#unborn.size < storeLimits.unbornMax) return true
+    for (const id of this.#unborn) {
+      const peer = this.#shared.peers.get(id)
+      if (peer === undefined || peer.state !== undefined) this.#unborn.delete(id)
+    }
+    return this.#unborn.size < storeLimits.unbornMax
+  }
+
+  #takeParked(id: RegionId): readonly RaftEnvelope[] {
+    const parked = this.#parked.get(id) ?? []
+    this.#parked.delete(id)
+    this.#parkedCount -= parked.length
+    return parked.map(one => one.envelope)
+  }
+
+  // --- split --------------------------------------------------------------------------------------------------------
+
+  onSplit(parent: Peer, regions: readonly Region[]): void {
+    const { table, env, counters } = this.#shared
+    counters.splits++
+    const shrunk = regions[regions.length - 1]
+    assert(shrunk?.regionId === parent.regionId, 'the old region keeps the rightmost part')
+    table.set(shrunk)
+    for (const region of regions.slice(0, -1)) {
+      env.log('info', 'region.split', { region: parent.regionId, new: region.regionId, version: region.epoch.version })
+      const self = peerOnStore(region, this.#shared.deps.storeId)
+      if (self !== undefined && this.fateOf(region) === 'create') this.#bear(parent, region, self)
+    }
+    this.#onChanged(parent)
+  }
+
+  /** Is a region that a split makes still ours? Not if its peer here is gone, or has a successor. */
+  fateOf(child: Region): ChildFate {
+    const self = peerOnStore(child, this.#shared.deps.storeId)
+    if (self === undefined) return 'gone'
+    const tombstone = this.#tombstoneOf(child.regionId)
+    // A replay that comes by here comes to the merge, too, which needs these rows.
+    const goneId = tombstone === undefined || tombstone.into !== undefined ? 0 : tombstone.peerId
+    const later = Math.max(goneId, (this.#shared.peers.get(child.regionId)?.peerId ?? 1) - 1)
+    return self.peerId <= later ? 'gone' : 'create'
+  }
+
+  #bear(parent: Peer, region: Region, self: PeerRef): void {
+    const { log, table } = this.#shared
+    const { regionId } = region
+    const isGuarded = this.#replaceUnborn(regionId)
+    const batch = log.batch()
+    const hardState = birthHardState(log, batch, region, self.peerId)
+    const born = this.#turn.bear(batch)
+    const state = this.#shared.applier.bear(region, parent.state!.merge)
+    const peer = new Peer(this.#context, { regionId, self, state, hardState, guardVotes: isGuarded })
+    born(peer)
+    table.set(region)
+    this.#shared.adopt(peer)
+    // Who led the parent serves its last part now; the others get a chance when it does not.
+    if (parent.isLeader) peer.node.campaign()
+    for (const envelope of this.#takeParked(regionId)) {
+      if (envelope.to.peerId === self.peerId) peer.step(envelope)
+    }
+    this.#onChanged(peer)
+    this.#turn.markDirty(peer)
+  }
+
+  /**
+   * A message may have called the peer into being before the split that fills it. Its vote is in the log; what it may have
+   * said to a leader, who reads by it, goes over to its successor.
+   * @returns has it answered a leader lately?
+   */
+  #replaceUnborn(id: RegionId): boolean {
+    const unborn = this.#shared.peers.get(id)
+    if (unborn === undefined) return false
+    assert(unborn.state === undefined && !unborn.isInstalling, () => `region ${id} exists before its split`)
+    unborn.isRemoved = true
+    this.#shared.peers.delete(id)
+    this.abandon(unborn, 'replaced')
+    return unborn.node.guardTicksLeft > 0
+  }
+
+  // --- merge --------------------------------------------------------------------------------------------------------
+
+  /**
+   * Another region has taken this one's rows. What else is left of the peer goes as with a removal: its log last, when the engine has
+   * flushed, since replaying it brings the rows that the other takes.
+   */
+  onTaken(id: RegionId, by: Peer): void {
+    const { table, applier, log } = this.#shared
+    const { peerId } = this.dissolve(id)
+    table.set(by.region!)
+    const batch = log.batch()
+    batch.state(id, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into: by.regionId }))
+    log.append(batch, true, () => {})
+    applier.whenVisible(() => { this.#forgetLog(id) })
+    this.#onChanged(by)
+  }
+
+  /** A raft snapshot takes the rows of another region's peer with those of its own; see SnapshotInstaller. */
+  swallow(id: RegionId, into: RegionId): Doomed {
+    const { peerId, region } = this.dissolve(id)
+    return { regionId: id, peerId, region, into }
+  }
+
+  /** The peer ends in memory; the caller sees to its rows and its log. */
+  dissolve(id: RegionId): Peer {
+    const { peers, leaving, table, observers } = this.#shared
+    const peer = peers.get(id)!
+    peer.isRemoved = true
+    peers.delete(id)
+    leaving.add(id)
+    table.delete(id)
+    this.abandon(peer, 'the region is part of another now')
+    observers.destroyed(id)
+    return peer
+  }
+
+  /** The snapshot is flushed, and their tombstones are durable. */
+  onSwallowed(peer: Peer): void {
+    for (const { regionId } of peer.swallowed) this.#forgetLog(regionId)
+    peer.swallowed = []
+  }
+
+  // --- members ------------------------------------------------------------------------------------------------------
+
+  onConfChange(peer: Peer, { change, peers }: Extract<Applied, { kind: 'conf' }>): void {
+    if (change === undefined) return
+    const { region } = peer
+    assert(region !== undefined, 'a change of members is applied to a region')
+    const wasLeader = peer.isLeader
+    peer.node.applyConfChange(change)
+    this.#shared.table.set(region)
+    this.#shared.env.log('info', 'region.members', {
+      region: peer.regionId, change: changeText(change, peers), confVer: region.epoch.confVer, joint: isJoint(region.peers),
+    })
+    if (isJoint(region.peers)) this.#shared.env.failpoint('store.joint-entered')
+    peer.onMembers()
+    this.#shared.timetable.plan(peer)
+    for (const [at, { type }] of change.changes.entries()) {
+      if (type === 'removeNode') this.#onRemoved(peer, peers[at]!, wasLeader)
+      else peer.heardFrom.set(peers[at]!.peerId, this.#shared.env.clock.monotonicMs())
+    }
+    this.#onChanged(peer)
+  }
+
+  /**
+   * A leader that has removed itself (another one began it) may be the only one who knows: the others still need its vote. It stays
+   * until whoever leads next, or PD, tells it to go.
+   */
+  #onRemoved(peer: Peer, gone: PeerRef, wasLeader: boolean): void {
+    if (gone.peerId === peer.peerId) {
+      if (wasLeader) this.#shared.env.log('info', 'peer.removed-itself', { region: peer.regionId, peer: peer.peerId })
+      else this.#shared.applier.whenVisible(() => { this.destroy(peer, 'removed') })
+      // Raft has no more words for it.
+    } else if (peer.isLeader) this.#tellGone(peer, gone)
+  }
+
+  /** PD, who asks leaders, was asked about a peer that hears of none. */
+  onVerdict(peer: Peer, current: Region | undefined): void {
+    if (peer.isRemoved || peer.isInstalling) return
+    if (current === undefined) return this.#ghosts.ask(peer)
+    const isMember = current.peers.some(one => one.peerId === peer.peerId)
+    // What PD knows may be older than we are.
+    if (!isMember && current.epoch.confVer > peer.confVerKnown) this.destroy(peer, 'PD says so')
+  }
+
+  // --- death --------------------------------------------------------------------------------------------------------
+
+  /**
+   * The tombstone is durable first. The log goes last, when the engine has flushed: after a crash before that, replaying
+   * it again makes the children of its splits, whose own logs begin there.
+   */
+  destroy(peer: Peer, reason: string): void {
+    if (peer.isRemoved) return
+    const { peers, leaving, env } = this.#shared
+    env.log('info', 'peer.destroyed', { region: peer.regionId, peer: peer.peerId, reason })
+    peer.isRemoved = true
+    peers.delete(peer.regionId)
+    leaving.add(peer.regionId)
+    this.abandon(peer, 'this peer was removed')
+    this.#shared.observers.destroyed(peer.regionId)
+    if (peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
+    this.bury(peer)
+    // The snapshot that was to take their place was not begun.
+    for (const one of peer.swallowed) this.bury(one)
+  }
+
+  /** The tombstone, then the rows: for `destroy`, and again after a restart that finds something left. */
+  bury({ regionId, peerId, region, into }: Doomed): void {
+    const { log } = this.#shared
+    const batch = log.batch()
+    batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))
+    log.append(batch, true, () => { this.#shared.guarded(() => { this.#deleteData(regionId, region) }) })
+  }
+
+  #deleteData(id: RegionId, region: Region | undefined): void {
+    const { applier, env, table } = this.#shared
+    env.failpoint('store.tombstone-durable')
+    const forget = (): void => { this.#forgetLog(id) }
+    if (region === undefined) applier.whenVisible(forget)
+    else {
+      this.#shared.pins.end({ start: region.startKey, end: region.endKey }, { kind: 'RegionNotFound', regionId: id })
+      const writer = new BatchWriter()
+      applier.deleteRows(writer, region)
+      deleteRecords(writer, id)
+      applier.write(writer.finish(), forget)
+    }
+    // Whoever takes the range from now on writes behind the batch that clears it.
+    table.delete(id)
+    applier.flush()
+  }
+
+  #forgetLog(id: RegionId): void {
+    const { flushes, log, leaving } = this.#shared
+    flushes.soon(() => {
+      // Only now may a successor be born: it would take this log for its own.
+      leaving.delete(id)
+      if (this.#shared.peers.has(id)) return // Born again by a split meanwhile, with a log of its own.
+      const batch = log.batch()
+      batch.remove(id)
+      log.append(batch, false, () => {})
+    })
+  }
+
+  /** Whoever waits for this peer gets an answer. */
+  abandon(peer: Peer, reason: string): void {
+    peer.pending.giveUp(reason, this.#turn.answers)
+    const error = { kind: 'RegionNotFound', regionId: peer.regionId } as const
+    for (const write of peer.queue) this.#turn.answer(() => { this.#shared.ledger.end(write, { ok: false, error }) })
+    peer.queue = []
+    this.#turn.refuseReads(peer)
+  }
+}

@@ -1,0 +1,55 @@
+import { logIndex, plus } from '../../common/ids.js'
+import type { LogIndex, RegionId } from '../../common/ids.js'
+import type { RaftLog } from '../../engine/api.js'
+import { decodeConfChange } from '../../raft/confchange/conf-change.js'
+import { EntryType } from '../../raft/types.js'
+import type { Message, NodeId } from '../../raft/types.js'
+import { storeLimits } from '../config.js'
+
+/** What has to be known of the leader that speaks. */
+export interface Speaker {
+  readonly regionId: RegionId
+  readonly state: { readonly appliedIndex: LogIndex } | undefined
+  readonly isLeader: boolean
+  readonly node: { readonly pendingConfIndex: LogIndex }
+}
+
+/**
+ * Who is removed goes for ever when it hears of it, and its vote with it. So it does not hear of it by a commit index that is
+ * on its way to our disk: a leader that forgot the commit would need that vote. When our log proves the commit, the change is
+ * applied, and lifecycle.ts tells it.
+ */
+export class Removals {
+  readonly #log: RaftLog
+  #seenTo = logIndex(0)
+  #found: { readonly peerId: NodeId; readonly index: LogIndex }[] = []
+
+  constructor(log: RaftLog) { this.#log = log }
+
+  /** What `message` may say to its receiver. */
+  // hot path: bench put
+  withheld(peer: Speaker, message: Message): Message {
+    const applied = peer.state?.appliedIndex ?? logIndex(0)
+    // A leader that has just stepped down knows no pending change any more, and its last words are still to be sent.
+    const isPending = !peer.isLeader || peer.node.pendingConfIndex > applied
+    if (!isPending || message.commit <= applied) return message
+    this.#look(peer, applied, message.commit)
+    const own = this.#found.find(one => one.peerId === message.to && one.index <= message.commit)
+    return own === undefined ? message : { ...message, commit: logIndex(own.index - 1) }
+  }
+
+  /** Committed changes that are not applied yet. */
+  #look(peer: Speaker, applied: LogIndex, commit: LogIndex): void {
+    this.#found = this.#found.filter(one => one.index > applied)
+    let low = plus(logIndex(Math.max(applied, this.#seenTo)), 1)
+    while (low <= commit) {
+      const page = this.#log.entries(peer.regionId, low, plus(commit, 1), storeLimits.replayBytes)
+      for (const { type, data, index } of page) {
+        const change = type === EntryType.Normal ? undefined : decodeConfChange(type, data)
+        for (const one of change?.changes ?? []) if (one.type === 'removeNode') this.#found.push({ peerId: one.nodeId, index })
+      }
+      low = plus(low, page.length)
+    }
+    this.#seenTo = logIndex(Math.max(commit, this.#seenTo))
+  }
+}

@@ -1,0 +1,93 @@
+import { equalBytes } from '../../common/bytes.js'
+import type { RegionId } from '../../common/ids.js'
+import { isJoint, sameEpoch } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import type { Entry } from '../../raft/types.js'
+import { EntryKind, readEntryHeader } from '../apply/entry.js'
+import type { EntryHeader } from '../apply/entry.js'
+import { decodeCommitMerge, decodePrepareMerge, decodeRollbackMerge, hasTaken, isCommitMerge, takingFacts } from './merge-records.js'
+import type { MergeFacts, Merging } from './merge-records.js'
+
+/** A region as the entries of its log have made it so far. */
+export interface Shaped {
+  readonly region: Region
+  readonly merge: MergeFacts
+}
+
+/** What an entry of a merge makes of the region in whose log it is; undefined: it is void. */
+export type Reshaped = Shaped & { readonly kind: 'frozen' | 'thawed' | 'grown' } | undefined
+
+/**
+ * The state machine of both regions, the same on every replica:
+ *
+ *   source   ── PrepareMerge ──► frozen ── taken by the target's CommitMerge ──► gone
+ *                                   └───── RollbackMerge ──► as before, one version later
+ *
+ * The target's log decides. Its commit counts in the one epoch that prepare has named, so whatever else ends that epoch has
+ * decided, too, and only then may the source be rolled back.
+ * @param source  the region that a commit brings, as it is on this store
+ */
+export function reshaped(state: Shaped, entry: Entry, { kind, epoch, wallMs }: EntryHeader, source: Shaped | undefined): Reshaped {
+  const { region, merge } = state
+  if (!sameEpoch(epoch, region.epoch)) return undefined
+  const { confVer, version } = epoch
+  if (kind === EntryKind.RollbackMerge) {
+    if (merge.merging?.index !== decodeRollbackMerge(entry.data)) return undefined
+    return { kind: 'thawed', region: { ...region, epoch: { confVer, version: version + 1 } }, merge: { ...merge, merging: undefined } }
+  }
+  if (merge.merging !== undefined) return undefined
+  if (kind === EntryKind.PrepareMerge) {
+    const merging = { ...decodePrepareMerge(entry.data), index: entry.index, term: entry.term, wallMs }
+    // Whatever was proposed before that and comes behind it finds another epoch: writes as well as changes of members.
+    return { kind: 'frozen', region: { ...region, epoch: { confVer: confVer + 1, version: version + 1 } }, merge: { ...merge, merging } }
+  }
+  if (source === undefined) return undefined
+  const facts = takingFacts(merge, { by: region.regionId, version, source })
+  return { kind: 'grown', region: grown(region, source.region), merge: facts }
+}
+
+function grown(target: Region, source: Region): Region {
+  const epoch = { confVer: target.epoch.confVer, version: Math.max(target.epoch.version, source.epoch.version) + 1 }
+  const isOnLeft = touches(source, target)
+  return { ...target, epoch, startKey: isOnLeft ? source.startKey : target.startKey, endKey: isOnLeft ? target.endKey : source.endKey }
+}
+
+/** Does `left` end where `right` begins? */
+export const touches = (left: Region, right: Region): boolean => left.endKey.length > 0 && equalBytes(left.endKey, right.startKey)
+
+/** Does this entry of the target's log take the source? Then nothing can keep it from it any more. */
+export const takes = ({ region, merge }: Shaped, entry: Entry): boolean =>
+  isCommitMerge(entry) && merge.merging === undefined && sameEpoch(readEntryHeader(entry.data).epoch, region.epoch)
+
+/** Is the source, as it is here, what the commit speaks of? */
+export const isAttempt = (source: Shaped | undefined, entry: Entry): boolean =>
+  source?.merge.merging !== undefined && source.merge.merging.index === decodeCommitMerge(entry.data).prepare.index
+
+/**
+ * What became of an attempt, as one replica of the target can tell. `open`: nothing yet, as far as it has come. `taken`, `void`: for ever.
+ * `unknown`: it was too long ago.
+ */
+export type MergeFate = 'open' | 'taken' | 'void' | 'unknown'
+
+export function mergeFate({ epoch }: Merging, source: RegionId, { region, merge }: Shaped): MergeFate {
+  if (hasTaken(merge, source)) return 'taken'
+  const { confVer, version } = region.epoch
+  if (confVer <= epoch.confVer && version <= epoch.version) return 'open'
+  return merge.takenSince <= epoch.version ? 'void' : 'unknown'
+}
+
+/** The same by the word of a region that has taken the target itself, or was cut from who did; undefined: it has not. */
+export function mergeFateOfHeir({ target }: Merging, source: RegionId, { merge }: Shaped): MergeFate | undefined {
+  if (hasTaken(merge, source)) return 'taken'
+  const death = merge.taken.find(one => one.regionId === target)
+  return death === undefined ? undefined : merge.takenSince <= death.version ? 'void' : 'unknown'
+}
+
+/** Why these two regions cannot become one now; undefined: as far as their records say, they can. */
+export function unequalText(source: Region, target: Region): string | undefined {
+  if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is no neighbour`
+  if (isJoint(source.peers) || isJoint(target.peers)) return 'members are being changed'
+  const homesOf = ({ peers }: Region): string => peers.map(({ storeId, role }) => `${storeId} ${role}`).sort().join()
+  return homesOf(source) === homesOf(target) ? undefined : 'their replicas are not on the same stores'
+}
+

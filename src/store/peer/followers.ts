@@ -1,0 +1,35 @@
+import { damagedDownSeconds } from '../../common/region.js'
+import type { PeerRef } from '../../common/region.js'
+import { storeLimits } from '../config.js'
+import type { Peer } from './peer.js'
+
+/** Followers and learners that lag behind, as their leader tells PD. */
+export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
+  const status = node.status()
+  return (region?.peers ?? []).filter(one => {
+    const progress = status.progress.get(one.peerId)
+    if (progress === undefined || one.peerId === peerId) return false
+    const needsSnapshot = progress.state === 'snapshot' || progress.match + 1 < node.firstIndex
+    return needsSnapshot || progress.match + storeLimits.pendingLagEntries < status.commit
+  })
+}
+
+/** Those that do not answer, or have damaged rows. */
+export function downPeersOf(
+  { region, peerId, heardFrom, damaged, isAsleep }: Peer, nowMs: number,
+): { peer: PeerRef; downSeconds: number }[] {
+  return (region?.peers ?? []).filter(peer => peer.peerId !== peerId).flatMap(peer => {
+    const heard = heardFrom.get(peer.peerId)
+    if (heard === undefined) heardFrom.set(peer.peerId, nowMs)
+    if (damaged.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
+    const silentMs = isAsleep ? 0 : nowMs - (heard ?? nowMs)
+    return silentMs > storeLimits.peerDownMs ? [{ peer, downSeconds: Math.floor(silentMs / 1_000) }] : []
+  })
+}
+
+export function hasDownPeers({ peerId, heardFrom, damaged, isAsleep }: Peer, nowMs: number): boolean {
+  if (damaged.size > 0) return true
+  if (isAsleep) return false
+  for (const [id, heardMs] of heardFrom) if (id !== peerId && nowMs - heardMs > storeLimits.peerDownMs) return true
+  return false
+}

@@ -1,0 +1,108 @@
+import type { ServerError } from '../../common/errors.js'
+import { logIndex } from '../../common/ids.js'
+import type { PeerId, StoreId, Term } from '../../common/ids.js'
+import { keepsVote, peerOnStore } from '../../common/region.js'
+import type { PeerRef } from '../../common/region.js'
+import type { RequestContext } from '../../wire/messages.js'
+import { storeLimits } from '../config.js'
+import { LogWarming } from './log-warming.js'
+import { transferMistake } from '../heartbeat/operator-guard.js'
+import type { Peer } from './peer.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+
+const nobody: ReadonlySet<PeerId> = new Set()
+const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+
+/** Gives leadership away: because somebody asks, or to whoever is best. */
+export class HandOver {
+  readonly #shared: StoreShared
+  readonly #turn: Turn
+  readonly warming: LogWarming
+
+  constructor(shared: StoreShared, turn: Turn) {
+    this.#shared = shared
+    this.#turn = turn
+    this.warming = new LogWarming(shared)
+  }
+
+  /** A replica that was not heard for longer does not count. */
+  get silentMsMax(): number { return 2 * this.#shared.config.electionTicksMin * this.#shared.config.tickMs }
+
+  /**
+   * A region error says that the leadership was not moved, and will not be by this request. Until that is certain, nobody
+   * is told so: the other may have been told to campaign, and do so late.
+   */
+  transfer(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void {
+    const peer = this.#shared.peers.get(context.regionId)
+    if (peer?.region === undefined) return done({ kind: 'RegionNotFound', regionId: context.regionId })
+    if (!peer.isLeader) return done(peer.notLeader())
+    const target = peerOnStore(peer.region, to)
+    if (target === undefined || !keepsVote(target)) return done(invalid(`region ${context.regionId} has no voter on store ${to}`))
+    if (target.peerId === peer.peerId) return done(undefined)
+    const mistake = transferMistake(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax)
+    if (mistake !== undefined) return done({ kind: 'ServerIsBusy', reason: mistake, backoffMs: 1_000 })
+    if (!this.handOver(peer, target)) return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })
+    const askedIn = peer.node.term
+    const deadlineMs = this.#shared.env.clock.monotonicMs() + storeLimits.transferTimeoutMs
+    const look = (): void => {
+      const outcome = transferOutcome(peer, target.peerId, askedIn)
+      if (outcome === 'done') return done(undefined)
+      if (outcome === 'failed') return done({ kind: 'ServerIsBusy', reason: 'the target did not take over', backoffMs: 100 })
+      const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
+      if (isLate || peer.isRemoved) return done({ kind: 'Undetermined', reason: 'nobody knows yet whether the target takes over' })
+      this.#shared.later(5, look)
+    }
+    this.#shared.later(5, look)
+  }
+
+  /**
+   * @param isUrgent  the target's log is not warmed first
+   * @returns false when it would only stop writes: the other is too far behind, or members are changing
+   */
+  handOver(peer: Peer, to: PeerRef, { isUrgent = false } = {}): boolean {
+    const progress = peer.node.status().progress.get(to.peerId)
+    const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
+    if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
+    // A few entries may be many bytes: then flow control has held them back.
+    if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
+    if (peer.isPreparing) return true
+    peer.isPreparing = true
+    const { term } = peer.node
+    const isWarming = !isUrgent && this.warming.ask(peer, to, this.silentMsMax, () => {
+      peer.isPreparing = false
+      if (peer.isLeader && !peer.isRemoved && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
+    })
+    if (isWarming) return true
+    let isAccepted = true
+    this.#shared.observers.before('transfer', peer, () => {
+      peer.isPreparing = false
+      isAccepted = peer.isLeader && !peer.isRemoved && peer.node.transferLeader(to.peerId) === 'ok'
+      this.#turn.markDirty(peer)
+    })
+    return isAccepted
+  }
+
+  /**
+   * Best heir: a voter that answers, has its rows, and lags least.
+   * @param orAny  of those with damaged rows, if need be
+   * @returns who was asked
+   */
+  handOverToAny(peer: Peer, orAny = true, but: ReadonlySet<PeerId> = nobody): PeerId | undefined {
+    const voters = (peer.region?.peers ?? []).filter(one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId))
+    const { progress } = peer.node.status()
+    const isDamaged = (one: PeerRef): number => peer.damaged.has(one.peerId) ? 1 : 0
+    const heirs = voters.filter(one => progress.get(one.peerId)?.recentActive === true && (orAny || isDamaged(one) === 0))
+      .sort((left, right) => isDamaged(left) - isDamaged(right)
+        || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0))
+    return heirs.find(heir => this.handOver(peer, heir, { isUrgent: true }))?.peerId
+  }
+}
+
+/** In the next term of the old leader a TimeoutNow of this one is void (raft-election, renewTerm). */
+function transferOutcome({ node, isPreparing }: Peer, target: PeerId, askedIn: Term): 'done' | 'failed' | 'open' {
+  if (node.lead === target && node.term > askedIn) return 'done'
+  if (node.role !== 'leader' || isPreparing) return 'open'
+  const isGivenUp = node.term === askedIn && node.leadTransferee !== target && !node.timeoutNowSent
+  return isGivenUp || node.term === askedIn + 1 ? 'failed' : 'open'
+}

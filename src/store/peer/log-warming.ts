@@ -1,0 +1,72 @@
+/**
+ * A new leader sends lagging followers old entries, and reads those that are not in memory on its event loop while clients wait. So
+ * before a planned transfer the target reads them, in slices, while the old leader still serves.
+ */
+import { logIndex } from '../../common/ids.js'
+import type { LogIndex, RegionId } from '../../common/ids.js'
+import type { PeerRef } from '../../common/region.js'
+import type { Entry } from '../../raft/types.js'
+import type { Peer } from './peer.js'
+import type { StoreShared } from '../shared.js'
+
+/** A follower that lacks fewer entries lacks new ones, which every replica has in memory. */
+const lagEntriesMin = 64
+/** A transfer waits no longer for it. */
+const warmMsMax = 1_000
+const sliceBytes = 256 << 10
+/** Of all regions that are being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. */
+const heldBytesMax = 8 << 20
+const entryOverheadBytes = 96
+
+export class LogWarming {
+  readonly #shared: StoreShared
+  readonly #regions = new Set<RegionId>()
+  #heldBytes = 0
+
+  constructor(shared: StoreShared) { this.#shared = shared }
+
+  /**
+   * On the leader. `done` runs whatever the answer is: a store of an older version says that it knows no such request.
+   * @param silentMsMax  followers that were not heard for longer do not count @returns false: there is nothing to ask, `done` never runs
+   */
+  ask(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
+    const { node, regionId } = peer
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    const needed = [...node.status().progress]
+      .filter(([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.answers(id, nowMs, silentMsMax))
+    const fromIndex = Math.min(...needed.map(([, { match }]) => match + 1))
+    const channel = fromIndex + lagEntriesMin > node.committed ? undefined : this.#shared.deps.bulkChannel(to.storeId)
+    channel?.send('WarmLog', { regionId, fromIndex }, { timeoutMs: warmMsMax }, () => { this.#shared.guarded(done) })
+    return channel !== undefined
+  }
+
+  /** On the target. Any region and index will do: what is not here is not read. */
+  warm(regionId: RegionId, fromIndex: number, done: () => void): void {
+    const { log } = this.#shared
+    if (this.#regions.has(regionId)) return done()
+    this.#regions.add(regionId)
+    const entries: Entry[] = []
+    let bytes = 0
+    const step = (from: LogIndex): void => {
+      const slice = this.#slice(regionId, from)
+      const weight = slice.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0)
+      for (const entry of slice) entries.push(entry)
+      bytes += weight
+      this.#heldBytes += weight
+      if (slice.length > 0) return this.#shared.later(1, () => { step(logIndex(from + slice.length)) })
+      log.cache(regionId, entries)
+      this.#heldBytes -= bytes
+      this.#regions.delete(regionId)
+      done()
+    }
+    step(logIndex(Math.max(fromIndex, (log.region(regionId)?.truncatedIndex ?? 0) + 1)))
+  }
+
+  #slice(regionId: RegionId, from: LogIndex): readonly Entry[] {
+    const { log } = this.#shared
+    const known = log.region(regionId)
+    if (known === undefined || from <= known.truncatedIndex || this.#heldBytes >= heldBytesMax) return []
+    const end = log.firstCached(regionId)
+    return from < end ? log.entries(regionId, from, end, sliceBytes) : []
+  }
+}

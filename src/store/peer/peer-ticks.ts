@@ -1,0 +1,61 @@
+import { storeLimits } from '../config.js'
+import { pendingPeersOf } from './followers.js'
+import type { Hibernation } from './hibernation.js'
+import type { Lifecycle } from '../membership/lifecycle.js'
+import type { Peer } from './peer.js'
+import type { Quarantine } from '../health/quarantine.js'
+import type { RegionBeats } from '../heartbeat/region-beats.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+
+interface TickPorts {
+  readonly shared: StoreShared
+  readonly turn: Turn
+  readonly hibernation: Hibernation
+  readonly quarantine: Quarantine
+  readonly beats: RegionBeats
+  readonly lifecycle: Lifecycle
+}
+
+/** What a tick does for the replicas that are due in it (timetable.ts). */
+export class PeerTicks {
+  readonly #ports: TickPorts
+
+  constructor(ports: TickPorts) { this.#ports = ports }
+
+  next(): void {
+    const { env, timetable, elections } = this.#ports.shared
+    const now = env.clock.monotonicMs()
+    elections.admit(timetable.ticks.now)
+    timetable.next(peer => { this.#look(peer, now) })
+  }
+
+  #look(peer: Peer, now: number): void {
+    const { shared: { counters, elections, timetable }, turn, hibernation, quarantine, beats } = this.#ports
+    counters.regionTicks++
+    if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
+    if (peer.isLeader) hibernation.look(peer, now)
+    if (peer.isStuck) quarantine.treat(peer)
+    // A replica has caught up: PD's next step waits for that.
+    if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) beats.changed(peer)
+    if (now - peer.lastPatrolMs >= storeLimits.patrolMs) this.#patrolPeer(peer, now)
+    if (peer.hasWork) turn.markDirty(peer)
+  }
+
+  /** Nothing waits for ever, and whoever hears of no leader for long asks PD whether it is still a member. */
+  #patrolPeer(peer: Peer, now: number): void {
+    const { shared, turn, lifecycle } = this.#ports
+    const { deps, timetable } = shared
+    peer.lastPatrolMs = now
+    peer.pending.timeOut('not applied in time', turn.answers, now - storeLimits.requestTimeoutMs)
+    peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
+    if (!peer.driver.rounds.isEmpty) turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
+    else if (!peer.awaiting.isEmpty) turn.refuseReads(peer, now - storeLimits.replicaWaitMsMax)
+    if (turn.answers.length > 0) turn.schedule()
+    if (!peer.isStale) return
+    peer.heardTick = timetable.ticks.now
+    deps.pd.getRegionById(peer.regionId, region => {
+      shared.guarded(() => { lifecycle.onVerdict(peer, region) })
+    })
+  }
+}

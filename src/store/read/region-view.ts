@@ -1,0 +1,62 @@
+import type { ServerError, StorageError } from '../../common/errors.js'
+import type { LogIndex, RegionId, Term, Ts } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import type { RequestTrace } from '../../common/request-trace.js'
+import type { Result } from '../../common/result.js'
+import type { TrafficMeter } from '../../common/traffic.js'
+import type { EngineReader } from '../../engine/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { Pin, PinWish, RegionView } from '../api.js'
+import type { Peer } from '../peer/peer.js'
+import type { Pins } from './pins.js'
+
+/** What views of all regions have in common. */
+export interface ViewSource {
+  readonly reader: EngineReader
+  readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter }
+  readonly failed: (regionId: RegionId, error: StorageError) => ServerError
+}
+
+/** What a replica shows to one reader. */
+// hot path: bench get
+export class PeerView implements RegionView {
+  readonly #source: ViewSource
+  readonly #peer: Peer
+  readonly #era: number
+  readonly #timeoutMs: number
+  readonly region: Region
+  readonly term: Term
+  readonly nowMs: number
+  readonly trace: RequestTrace | undefined
+
+  constructor(source: ViewSource, peer: Peer, { timeoutMs, trace }: RequestContext, nowMs: number) {
+    this.#source = source
+    this.#peer = peer
+    this.#era = source.shared.pins.era
+    this.#timeoutMs = timeoutMs
+    this.region = peer.region!
+    this.term = peer.node.term
+    this.nowMs = nowMs
+    this.trace = trace
+  }
+
+  get reader(): EngineReader { return this.#source.reader }
+  get visibleIndex(): LogIndex { return this.#peer.state!.visibleIndex }
+
+  indexForReplica(): LogIndex {
+    this.#peer.load?.onReplicaRead()
+    this.#peer.node.deferCommits(false)
+    return this.visibleIndex
+  }
+
+  pin(wish: PinWish): Result<Pin, ServerError> {
+    const { pins } = this.#source.shared
+    return pins.take(this.region, this.visibleIndex, this.#timeoutMs === 0 ? wish : { forMs: this.#timeoutMs, ...wish })
+  }
+
+  ended(readTs?: Ts): ServerError | undefined { return this.#source.shared.pins.endedSince(this.#era, this.region, readTs) }
+
+  countRead(bytes: number): void { this.#source.shared.traffic.read(this.region.regionId, bytes) }
+
+  failed(regionId: RegionId, error: StorageError): ServerError { return this.#source.failed(regionId, error) }
+}

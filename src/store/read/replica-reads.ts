@@ -1,0 +1,53 @@
+import type { ServerError } from '../../common/errors.js'
+import type { LogIndex } from '../../common/ids.js'
+import type { KeyRange } from '../../common/key-range.js'
+import { Stage } from '../../common/request-trace.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { RegionView } from '../api.js'
+import { storeLimits } from '../config.js'
+import type { LoadSplits } from '../split/load-splits.js'
+import type { Peer } from '../peer/peer.js'
+import { replicaFor } from '../requests.js'
+import type { StoreShared } from '../shared.js'
+
+type Done = (result: Result<RegionView, ServerError>) => void
+
+/** Reads of replicas that need not lead: whoever asks knows from a leader which entries the answer must show. */
+export class ReplicaReads {
+  readonly #shared: StoreShared
+  readonly #loads: LoadSplits
+  readonly #viewOf: (peer: Peer, context: RequestContext) => RegionView
+
+  constructor(shared: StoreShared, loads: LoadSplits, viewOf: (peer: Peer, context: RequestContext) => RegionView) {
+    this.#shared = shared
+    this.#loads = loads
+    this.#viewOf = viewOf
+  }
+
+  read(context: RequestContext, range: KeyRange, index: LogIndex, done: Done): void {
+    const found = replicaFor(this.#shared, context, range)
+    if (!found.ok) return done(found)
+    const peer = found.value
+    const needed = peer.grownIndex > index ? peer.grownIndex : index
+    const behind = needed - peer.state!.visibleIndex
+    context.trace?.enter(behind <= 0 ? Stage.read : Stage.confirm)
+    if (behind <= 0) {
+      // PD learns of a follower's reads from the store's traffic report (RegionView.countRead).
+      if (peer.isLeader) this.#loads.countRead(peer, range)
+      else this.#shared.counters.replicaReads++
+      return done(ok(this.#viewOf(peer, context)))
+    }
+    const refused = (reason: string): void => { done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason })) }
+    if (peer.isStuck) return refused('rows of this replica are damaged')
+    if (behind > storeLimits.replicaLagEntriesMax) return refused(`this replica is ${behind} entries behind`)
+    // What the region is may change meanwhile.
+    const resume = (isVisible: boolean): void => {
+      if (isVisible) this.read(context, range, index, done)
+      else refused('this replica did not catch up in time')
+    }
+    peer.awaiting.add({ index: needed, sinceMs: this.#shared.env.clock.monotonicMs(), resume })
+    this.#shared.timetable.plan(peer)
+  }
+}

@@ -1,0 +1,402 @@
+import { assert } from '../../common/assert.js'
+import { NewerFormatError } from '../../common/byte-codec.js'
+import { concatBytes } from '../../common/bytes.js'
+import { isUnreadable, StorageError } from '../../common/errors.js'
+import { logIndex, plus, term } from '../../common/ids.js'
+import type { LogIndex, PeerId, RegionId } from '../../common/ids.js'
+import { peerOnStore } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import { Cf, LogStateKind } from '../../engine/api.js'
+import type { Engine, LogBatch, RaftLog } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import type { Entry, HardState } from '../../raft/types.js'
+import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
+import type { ReplicaState } from '../apply/applier.js'
+import { initialLog, storeLimits } from '../config.js'
+import { decodeCommitMerge, decodeMergeFacts, takerOf } from '../merge/merge-records.js'
+import type { CommitMerge, MergeFacts } from '../merge/merge-records.js'
+import { takes } from '../merge/merge-rules.js'
+import { freshHardState } from '../peer/peer.js'
+import type { PeerStart } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import {
+  applyKey, decodeApplyState, decodeLogRecord, decodeRaftKey, decodeRegion, encodeLogRecord, mergeKey, mergeKeysEnd, mergeKeysStart,
+  raftKeysEnd, raftKeysStart, regionKey,
+} from '../apply/state-records.js'
+import type { ApplyState, Doomed, LogRecord, Swallowed } from '../apply/state-records.js'
+
+export interface Recovered {
+  readonly peers: readonly PeerStart[]
+  /** Peers that were removed and of which something is still there. */
+  readonly doomed: readonly Doomed[]
+  /** Peers of whose records the engine has nothing that can be read. */
+  readonly lost: readonly Pick<Doomed, 'regionId' | 'peerId'>[]
+  /** Those of `peers` whose half-written snapshot was wiped; see SnapshotInstaller.settleWiped. */
+  readonly wiped: readonly RegionId[]
+  readonly entriesReplayed: number
+}
+
+/** A record of a newer release stops the start. Treated as damage, its replica would be deleted. */
+const isDamage = (error: unknown): boolean => isUnreadable(error) && !(error instanceof NewerFormatError)
+
+/**
+ * A log for a region that begins at `initialLog`, unless there is one already: after a crash the split that made the
+ * region is applied again, and what the region has done since stands in its own log.
+ */
+export function birthHardState(log: RaftLog, batch: LogBatch, region: Region, self: PeerId): HardState {
+  const { regionId } = region
+  const known = log.region(regionId)
+  batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'created', peerId: self }))
+  if (known?.hardState !== undefined && known.lastIndex >= initialLog.index) return known.hardState
+  const voted = known?.hardState
+  const isLater = voted !== undefined && voted.term >= initialLog.term
+  const hardState: HardState = {
+    term: term(isLater ? voted.term : initialLog.term), vote: isLater ? voted.vote : 0 as PeerId,
+    commit: logIndex(initialLog.index),
+  }
+  batch.reset(regionId, initialApplied.index, initialApplied.term)
+  batch.hardState(regionId, hardState)
+  return hardState
+}
+
+/**
+ * Makes the state of a cluster's first region durable in the engine; call it before `writeFirstRegion`. The log describes that region
+ * only until a tombstone or a snapshot replaces its record, and recovery needs the description to replay the region's splits.
+ */
+export function flushFirstRegion(engine: Engine, region: Region, done: () => void): void {
+  writeInitialState(engine, region)
+  engine.flush(done)
+}
+
+function writeInitialState(engine: Engine, region: Region): void {
+  const writer = new BatchWriter()
+  writeNewRegion(writer, region)
+  engine.write(writer.finish())
+}
+
+/** The first region of a cluster. @throws Error when it has no peer here */
+export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Region): void {
+  const self = peerOnStore(region, deps.storeId)
+  if (self === undefined) throw new Error('the first region has no peer on this store')
+  const batch = log.batch()
+  birthHardState(log, batch, region, self.peerId)
+  batch.state(region.regionId, LogStateKind.Region, encodeLogRecord({ state: 'initial', peerId: self.peerId, region }))
+  log.append(batch, true, () => {})
+  writeInitialState(engine, region)
+}
+
+/**
+ * Brings engine and log of a store together after any end (ARCHITECTURE.md, Durability and recovery): finishes raft
+ * snapshots whose rows are all there, then replays each region from its applied index to the commit index that its
+ * HardState knows. Splits on the way make their children again, which are replayed in turn. Last, half-written snapshots go.
+ */
+export class Recovery {
+  readonly #shared: StoreShared
+  readonly #states = new Map<RegionId, ReplicaState>()
+  readonly #records = new Map<RegionId, LogRecord>()
+  /** Regions whose records, or those of the region they were split from, cannot be read. */
+  readonly #unreadable = new Set<RegionId>()
+  #isDamaged = false
+  #replayed = 0
+
+  constructor(shared: StoreShared) { this.#shared = shared }
+
+  run(): Recovered {
+    this.#load()
+    for (const [id, record] of this.#records) {
+      if (this.#unreadable.has(id)) continue
+      const state = this.#states.get(id)
+      if (record.state === 'applying' && state !== undefined) this.#settleSnapshot(id, record, state)
+      else if (record.state === 'initial' && !this.#states.has(id)) this.#refound(id, record.region)
+    }
+    for (const state of this.#states.values()) this.#bearLog(state)
+    this.#replayAll()
+    this.#shared.applier.endReplay()
+    const wiped = this.#wipe()
+    return { ...this.#sort(), wiped, entriesReplayed: this.#replayed }
+  }
+
+  #load(): void {
+    const { log } = this.#shared
+    for (const { regionId } of log.regions()) {
+      const record = decodeLogRecord(log.state(regionId, LogStateKind.Region))
+      if (record !== undefined) this.#records.set(regionId, record)
+    }
+    try {
+      this.#loadAll()
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      // One damaged block ends the walk over all; what it does not hold is found by name.
+      this.#isDamaged = true
+      this.#states.clear()
+      for (const id of this.#records.keys()) this.#loadOne(id)
+    }
+  }
+
+  #loadAll(): void {
+    const regions = new Map<RegionId, Region>()
+    const applied = new Map<RegionId, ApplyState>()
+    const merges = new Map<RegionId, MergeFacts>()
+    this.#walk(raftKeysStart, raftKeysEnd, (key, value) => {
+      const { regionId, isApply } = decodeRaftKey(key)
+      if (isApply) applied.set(regionId, decodeApplyState(value))
+      else regions.set(regionId, decodeRegion(value))
+    })
+    this.#walk(mergeKeysStart, mergeKeysEnd, (key, value) => { merges.set(decodeRaftKey(key).regionId, decodeMergeFacts(value)) })
+    for (const [id, region] of regions) this.#found(region, applied.get(id), merges.get(id))
+  }
+
+  #walk(from: Uint8Array, end: Uint8Array, visit: (key: Uint8Array, value: Uint8Array) => void): void {
+    for (let start = from, more = true; more;) {
+      const page = this.#shared.engine.scan({ cf: Cf.Raft, start, end, rowsMax: 4096, bytesMax: 1 << 20 })
+      for (const { key, value } of page.rows) visit(key, value)
+      const last = page.rows[page.rows.length - 1]
+      if (last !== undefined) start = concatBytes(last.key, Uint8Array.of(0))
+      more = page.more
+    }
+  }
+
+  #loadOne(id: RegionId): void {
+    const { engine } = this.#shared
+    try {
+      const region = engine.get(Cf.Raft, regionKey(id))
+      const state = engine.get(Cf.Raft, applyKey(id))
+      const merge = decodeMergeFacts(engine.get(Cf.Raft, mergeKey(id)))
+      if (region !== undefined) this.#found(decodeRegion(region), state && decodeApplyState(state), merge)
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      this.#unreadable.add(id)
+    }
+  }
+
+  #found(region: Region, state: ApplyState | undefined, merge: MergeFacts | undefined): void {
+    if (state === undefined) throw new StorageError('corruption', `region ${region.regionId} has no apply state`)
+    this.#states.set(region.regionId, visibleState(region, state.index, state.term, merge))
+  }
+
+  /**
+   * `applying` was durable, and the old state was gone for good, before the rows were ingested. So: at its index
+   * all is there and only the log must follow; at another index nothing had begun; without any, see `#wipe`.
+   */
+  #settleSnapshot(id: RegionId, record: Extract<LogRecord, { state: 'applying' }>, state: ReplicaState): void {
+    const { log, env } = this.#shared
+    const batch = log.batch()
+    if (state.appliedIndex >= record.index) {
+      for (const one of record.swallowed ?? []) this.#entomb(one, id, batch)
+      const hard = log.region(id)?.hardState ?? freshHardState
+      batch.reset(id, state.appliedIndex, state.appliedTerm)
+      const vote = hard.term >= state.appliedTerm ? hard.vote : 0 as PeerId
+      batch.hardState(id, { term: term(Math.max(hard.term, state.appliedTerm)), vote, commit: state.appliedIndex })
+    }
+    const settled: LogRecord = { state: 'created', peerId: record.peerId }
+    batch.state(id, LogStateKind.Region, encodeLogRecord(settled))
+    log.append(batch, true, () => {})
+    this.#records.set(id, settled)
+    env.log('info', 'recovery.snapshot', { region: id, index: record.index, found: state.appliedIndex })
+  }
+
+  #entomb({ regionId, peerId }: Swallowed, into: RegionId, batch: LogBatch): void {
+    const tombstone: LogRecord = { state: 'tombstone', peerId, into }
+    batch.state(regionId, LogStateKind.Region, encodeLogRecord(tombstone))
+    this.#records.set(regionId, tombstone)
+  }
+
+  /**
+   * Where no split of the replay has made the region anew, its snapshot was half written. The rows go, and `applying` stays until
+   * the engine has flushed that (SnapshotInstaller.settleWiped): another crash may bring them back.
+   */
+  #wipe(): readonly RegionId[] {
+    const { applier, engine, log, env } = this.#shared
+    const wiped: RegionId[] = []
+    for (const [id, record] of this.#records) {
+      if (record.state !== 'applying' || this.#unreadable.has(id)) continue
+      const writer = new BatchWriter()
+      const batch = log.batch()
+      applier.deleteRows(writer, record.region)
+      deleteRecords(writer, id)
+      for (const one of record.swallowed ?? []) {
+        const state = this.#states.get(one.regionId)
+        if (state !== undefined) applier.deleteRows(writer, state.region)
+        deleteRecords(writer, one.regionId)
+        this.#states.delete(one.regionId)
+        this.#entomb(one, id, batch)
+      }
+      engine.write(writer.finish())
+      const hard = log.region(id)?.hardState ?? freshHardState
+      batch.remove(id)
+      batch.hardState(id, { ...hard, commit: logIndex(0) })
+      batch.state(id, LogStateKind.Region, encodeLogRecord(record))
+      log.append(batch, true, () => {})
+      wiped.push(id)
+      env.log('info', 'recovery.snapshot', { region: id, index: record.index, found: undefined })
+    }
+    return wiped
+  }
+
+  /** The first region of the cluster, which the engine had not flushed yet. */
+  #refound(id: RegionId, region: Region): void {
+    writeInitialState(this.#shared.engine, region)
+    this.#states.set(id, visibleState(region, initialApplied.index, initialApplied.term))
+  }
+
+  /**
+   * The engine may have flushed a split before the log synced the first records of its child: they were never promised to
+   * anybody, so they are written again.
+   */
+  #bearLog({ region, appliedIndex }: ReplicaState): void {
+    const { log, deps } = this.#shared
+    const self = peerOnStore(region, deps.storeId)
+    const isDead = this.#records.get(region.regionId)?.state === 'tombstone'
+    const isBorn = (log.region(region.regionId)?.lastIndex ?? 0) >= initialApplied.index
+    if (self === undefined || isDead || isBorn || appliedIndex !== initialApplied.index) return
+    this.#writeBirth(region, self.peerId)
+  }
+
+  #writeBirth(region: Region, peer: PeerId): void {
+    const { log } = this.#shared
+    const batch = log.batch()
+    birthHardState(log, batch, region, peer)
+    log.append(batch, true, () => {})
+    this.#records.set(region.regionId, { state: 'created', peerId: peer })
+  }
+
+  /** Who takes a region that is not there yet waits until the split that makes it has been replayed. */
+  #replayAll(): void {
+    const open = new Set(this.#states.values())
+    for (let replayed = -1; open.size > 0 && replayed < this.#replayed;) {
+      replayed = this.#replayed
+      // Grows while it is walked: splits make children.
+      for (const state of open) if (this.#replay(state, open)) open.delete(state)
+    }
+  }
+
+  /**
+   * @param open  children of splits are added
+   * @returns false: the next entry needs a region that is not there
+   */
+  #replay(state: ReplicaState, open: Set<ReplicaState>): boolean {
+    const id = state.region.regionId
+    const commit = Math.max(this.#shared.log.region(id)?.hardState?.commit ?? 0, state.appliedIndex) as LogIndex
+    while (state.appliedIndex < commit) {
+      for (const entry of this.#entriesOf(state, commit)) {
+        // Another one has taken it meanwhile, by whose log it goes.
+        if (this.#states.get(id) !== state) return true
+        const source = takes(state, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
+        if (source === 'wait') return false
+        if (!this.#apply(state, entry, open, source)) return true
+      }
+    }
+    return true
+  }
+
+  #entriesOf({ region: { regionId }, appliedIndex }: ReplicaState, to: LogIndex): readonly Entry[] {
+    const { log } = this.#shared
+    const known = log.region(regionId)
+    if (known === undefined || known.truncatedIndex > appliedIndex) {
+      throw new StorageError('corruption', `region ${regionId} is applied to ${appliedIndex}, its log begins at ${known?.truncatedIndex}`)
+    }
+    return log.entries(regionId, plus(appliedIndex, 1), plus(to, 1), storeLimits.replayBytes)
+  }
+
+  /** @returns false: it cannot be applied here */
+  #apply(state: ReplicaState, entry: Entry, open: Set<ReplicaState>, source?: ReplicaState): boolean {
+    const applied = this.#shared.applier.apply(state, entry, source)
+    this.#replayed++
+    assert(applied !== undefined, 'a replay waits for the engine by itself')
+    // The peer comes to the same entry when it lives, and says what is wrong with it.
+    if (applied.kind === 'unreadable') {
+      this.#isDamaged = true
+      return false
+    }
+    if (applied.kind === 'split') this.#bear(applied.regions.slice(0, -1), state.merge, open)
+    if (applied.kind === 'grown') this.#states.delete(applied.taken)
+    return true
+  }
+
+  /**
+   * The region that a merge takes, as far as it was taken: its own log has all entries but perhaps the last, which came with the merge
+   * (merges.ts). Whatever that log says of its commit is older than what the merge says.
+   */
+  #bring({ source: id, prepare }: CommitMerge, open: Set<ReplicaState>): ReplicaState | 'wait' {
+    const source = this.#states.get(id)
+    if (source === undefined) return 'wait'
+    while (source.appliedIndex < prepare.index - 1) {
+      const page = this.#entriesOf(source, logIndex(prepare.index - 1))
+      for (const entry of page) {
+        const other = takes(source, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
+        if (other === 'wait') return 'wait'
+        if (!this.#apply(source, entry, open, other)) return source
+      }
+      if (page.length === 0) return source
+    }
+    if (source.appliedIndex < prepare.index) this.#apply(source, prepare, open)
+    return source
+  }
+
+  #bear(children: readonly Region[], parent: MergeFacts, open: Set<ReplicaState>): void {
+    const { deps } = this.#shared
+    for (const region of children) {
+      const self = peerOnStore(region, deps.storeId)
+      if (self === undefined) continue
+      const record = this.#records.get(region.regionId)
+      const isGone = record?.state === 'tombstone' && record.peerId >= self.peerId
+      // Part of another: that one's log takes it again, or it goes then.
+      if (isGone && record.into === undefined) continue
+      if (!isGone) this.#writeBirth(region, self.peerId)
+      const state = this.#shared.applier.bear(region, parent)
+      this.#states.set(region.regionId, state)
+      open.add(state)
+    }
+  }
+
+  #sort(): Pick<Recovered, 'peers' | 'doomed' | 'lost'> {
+    const { log, deps } = this.#shared
+    const peers: PeerStart[] = []
+    const doomed: Doomed[] = []
+    const lost: Pick<Doomed, 'regionId' | 'peerId'>[] = []
+    const ids = new Set([...this.#states.keys(), ...this.#records.keys()])
+    for (const id of [...ids].sort((left, right) => left - right)) {
+      const state = this.#states.get(id)
+      const record = this.#records.get(id)
+      const hard = log.region(id)?.hardState ?? freshHardState
+      const known = record === undefined ? undefined : { peerId: record.peerId, storeId: deps.storeId, role: 'voter' as const }
+      // Without a tombstone, one that the region has removed may still owe the others its vote (Lifecycle, #onRemoved).
+      const self = state && (peerOnStore(state.region, deps.storeId) ?? (record?.state === 'tombstone' ? undefined : known))
+      const isGone = record?.state === 'tombstone' && (self === undefined || self.peerId <= record.peerId)
+      if (isGone || (state !== undefined && self === undefined)) {
+        const isThere = state !== undefined || log.region(id)?.hardState !== undefined
+        const into = record?.state === 'tombstone' ? record.into : undefined
+        if (isThere && record !== undefined) doomed.push({ regionId: id, peerId: record.peerId, region: state?.region, into })
+      } else if (state !== undefined && self !== undefined) {
+        const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
+        peers.push({ regionId: id, self, state, hardState, guardVotes: true })
+      } else if (record !== undefined && (record.state === 'ending' || this.#heirOf(id) !== undefined)) {
+        // The engine knew of the merge, or the salvage, before the log knew of the tombstone.
+        doomed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#heirOf(id) })
+      } else if (record !== undefined) {
+        const hasLog = (log.region(id)?.lastIndex ?? 0) > 0
+        // A log and no state: the split that makes it is behind an entry that cannot be applied, or in a damaged block.
+        if (this.#unreadable.has(id) || (hasLog && this.#isDamaged)) {
+          lost.push({ regionId: id, peerId: record.peerId })
+          continue
+        }
+        if (hasLog) throw new StorageError('corruption', `region ${id} has a log and no state`)
+        peers.push({ regionId: id, self: known!, state: undefined, invitedAt: invitedAt(record), hardState: hard, guardVotes: true })
+      }
+    }
+    return { peers, doomed, lost }
+  }
+
+  #heirOf(id: RegionId): RegionId | undefined {
+    for (const { merge } of this.#states.values()) {
+      const taker = takerOf(merge, id)
+      if (taker !== undefined) return taker
+    }
+    return undefined
+  }
+}
+
+function invitedAt(record: LogRecord): number {
+  if (record.state === 'applying') return record.region.epoch.confVer
+  return record.state === 'invited' ? record.confVer : 0
+}

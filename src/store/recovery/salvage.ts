@@ -1,0 +1,233 @@
+import { compareBytes, copyBytes, equalBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import { logIndex, peerId, regionId, term } from '../../common/ids.js'
+import type { LogIndex } from '../../common/ids.js'
+import { limits } from '../../common/limits.js'
+import { regionCovers } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import { LogStateKind } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import { decodeConfChange } from '../../raft/confchange/conf-change.js'
+import { message } from '../../raft/message.js'
+import { EntryType, MessageType } from '../../raft/types.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { Requests, RpcResult } from '../../wire/messages.js'
+import type { ReplicaReport } from '../../wire/upkeep-messages.js'
+import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
+import type { Applier } from '../apply/applier.js'
+import { storeLimits } from '../config.js'
+import { peerInfo } from '../figures.js'
+import type { Lifecycle } from '../membership/lifecycle.js'
+import { Peer } from '../peer/peer.js'
+import type { PeerContext } from '../peer/peer.js'
+import { birthHardState } from './recovery.js'
+import type { StoreShared } from '../shared.js'
+import type { SnapshotInstaller } from '../snapshot/snapshot-installer.js'
+import { encodeLogRecord } from '../apply/state-records.js'
+import type { Turn } from '../turn.js'
+
+interface SalvagePorts {
+  readonly shared: StoreShared
+  readonly turn: Turn
+  readonly lifecycle: Lifecycle
+  readonly context: PeerContext
+  readonly installer: SnapshotInstaller
+}
+
+type Step = Requests['Salvage']
+type Done = (result: RpcResult<'Salvage'>) => void
+
+const actions = ['replay', 'drop', 'refound', 'fill']
+const reportsPerAnswer = 2_048
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
+
+/** A store's part of unsafe recovery (ARCHITECTURE.md): it reports its replicas, and carries out single steps on those without a leader. */
+export class Salvage {
+  readonly #ports: SalvagePorts
+  readonly #shared: StoreShared
+  /** The end of a peer's log when it was replayed. */
+  readonly #replayed = new WeakMap<Peer, LogIndex>()
+  #founding = 0
+
+  constructor(ports: SalvagePorts) {
+    this.#ports = ports
+    this.#shared = ports.shared
+  }
+
+  readonly survey: RpcHandler<'SurveyReplicas'> = ({ afterRegionId }, respond) => {
+    const peers = [...this.#shared.peers.values()].filter(peer => peer.regionId > afterRegionId)
+    // Such rows are in no report, and would be taken for lost.
+    if (this.#founding > 0 || peers.some(peer => peer.isInstalling && !this.#hasLeader(peer))) {
+      return respond(err(busy('a replica is being written')))
+    }
+    const replicas: ReplicaReport[] = []
+    let bytes = 0
+    for (const peer of peers.sort((left, right) => left.regionId - right.regionId)) {
+      const report = this.#report(peer)
+      bytes += report.region.startKey.length + report.region.endKey.length
+      if (replicas.push(report) === reportsPerAnswer || bytes > limits.responseBytesMax / 4) break
+    }
+    respond(ok({ storeId: this.#shared.deps.storeId, replicas }))
+  }
+
+  #report(peer: Peer): ReplicaReport {
+    const { node, state } = peer
+    const { lastIndex } = node
+    const end = this.#replayed.get(peer) === lastIndex ? node.committed : lastIndex
+    return {
+      region: peerInfo(peer, this.#shared.log).region, peerId: peer.peerId, lastTerm: node.termAt(lastIndex) ?? 0, lastIndex,
+      hasTail: state !== undefined && !peer.isStuck && state.visibleIndex < end, isLeader: peer.isLeader && peer.knownTerm === node.term,
+      isDamaged: peer.isDamaged || peer.isStuck, mergesInto: state?.merge.merging?.target ?? 0,
+    }
+  }
+
+  #hasLeader({ isLeader, isAsleep, heardTick }: Peer): boolean {
+    return isLeader || isAsleep || this.#shared.timetable.ticks.now - heardTick < this.#shared.config.electionTicksMin
+  }
+
+  readonly carryOut: RpcHandler<'Salvage'> = (step, respond) => {
+    const shared = this.#shared
+    const reason = this.#mistake(step)
+    if (reason !== undefined) return respond(err({ kind: 'InvalidArgument', reason }))
+    if (step.bounds.length === 0) return shared.guarded(() => { this.#act(step, [], respond) })
+    const bounds = step.bounds.map(copyBytes)
+    shared.deps.pd.allocIds(bounds.length, first => {
+      if (first === undefined) return respond(err(busy('PD gives no ids')))
+      const regions = Array.from({ length: bounds.length / 2 }, (_, at): Region => ({
+        regionId: regionId(first + 2 * at), startKey: bounds[2 * at]!, endKey: bounds[2 * at + 1]!,
+        epoch: { confVer: 1, version: step.version },
+        peers: [{ peerId: peerId(first + 2 * at + 1), storeId: shared.deps.storeId, role: 'voter' }],
+      }))
+      shared.guarded(() => { this.#act(step, regions, respond) })
+    })
+  }
+
+  #mistake({ action, bounds, version }: Step): string | undefined {
+    if (!actions.includes(action)) return `the action is one of ${actions.join(', ')}`
+    if (action === 'replay' || action === 'drop') return bounds.length === 0 ? undefined : `${action} takes no bounds`
+    const closed = bounds.at(-1)?.length === 0 ? bounds.slice(0, -1) : bounds
+    const ascend = closed.every((key, at) => at === 0 || compareBytes(closed[at - 1]!, key) < 0)
+    if (bounds.length === 0 || bounds.length % 2 !== 0 || !ascend) return 'bounds are pairs of start and end, ascending'
+    if (version < 1 || version >= 2 ** 31) return 'the version is from 1 to 2^31 - 1'
+    return bounds.filter(key => key.length > 0).map(key => this.#shared.deps.boundaryMistake?.(key)).find(text => text !== undefined)
+  }
+
+  #act(step: Step, regions: readonly Region[], done: Done): void {
+    const { peers, table, env } = this.#shared
+    const peer = step.action === 'fill' ? undefined : peers.get(step.regionId)
+    const isTaken = (one: Region): boolean => table.overlapping(one.startKey, one.endKey).length > 0 || this.#ports.installer.isBusyIn(one)
+    const refusal = step.action !== 'fill' ? this.#refusal(peer, step, regions)
+      : regions.some(isTaken) ? busy('a replica here has some of these keys') : undefined
+    if (refusal !== undefined) return done(err(refusal))
+    env.log('warn', 'region.salvage', { region: step.regionId, action: step.action, new: regions.map(one => one.regionId).join() })
+    if (peer === undefined || step.action === 'refound') return this.#found(regions, peer, done)
+    if (step.action === 'drop') this.#ports.lifecycle.destroy(peer, 'unsafe recovery')
+    else this.#replay(peer)
+    done(ok({ regions }))
+  }
+
+  #refusal(peer: Peer | undefined, step: Step, regions: readonly Region[]): ServerError | undefined {
+    if (peer === undefined) return { kind: 'RegionNotFound', regionId: step.regionId }
+    // A frozen region serves nobody, and without its target its leader never thaws it.
+    if (this.#hasLeader(peer) && (!peer.isMerging || step.action === 'replay')) return busy(`region ${peer.regionId} has a leader`)
+    if (peer.isInstalling || peer.isTaken || peer.syncsPending > 0) return busy(`region ${peer.regionId} is being written`)
+    const { region } = peer
+    const fits = (one: Region): boolean => region !== undefined && !this.#report(peer).hasTail
+      && regionCovers(region, one.startKey, one.endKey) && one.epoch.version > region.epoch.version
+    return peer.node.lastIndex === step.lastIndex && regions.every(fits) ? undefined : { kind: 'StaleCommand' }
+  }
+
+  /**
+   * A follower learns of a commit after the client does, so the end of its log may hold acknowledged writes. It is told what a next
+   * leader with this log would have told it, in the name of a peer that does not exist; all else goes the ordinary way.
+   */
+  #replay(peer: Peer): void {
+    const { node } = peer
+    this.#replayed.set(peer, node.lastIndex)
+    const from = peerId(2 ** 52)
+    node.step(message({ type: MessageType.Heartbeat, from, to: peer.peerId, term: term(node.term + 1), commit: this.#replayEnd(peer) }))
+    this.#ports.turn.markDirty(peer)
+  }
+
+  /** Before its own removal, which would delete what may be the last copy. */
+  #replayEnd({ node, regionId: id }: Peer): LogIndex {
+    let end = node.committed
+    while (end < node.lastIndex) {
+      for (const entry of this.#shared.log.entries(id, logIndex(end + 1), logIndex(node.lastIndex + 1), storeLimits.replayBytes)) {
+        const changes = entry.type === EntryType.Normal ? [] : decodeConfChange(entry.type, entry.data)?.changes ?? []
+        if (changes.some(change => change.type === 'removeNode' && change.nodeId === node.id)) return end
+        end = entry.index
+      }
+    }
+    return end
+  }
+
+  /**
+   * One engine batch decides: a crash leaves the old replica or the new regions, whole.
+   *
+   *   flush ─► `ending`, durable ─► batch: old records out, new ones in ─► flush ─► logs of the new, tombstone of the old
+   */
+  #found(regions: readonly Region[], old: Peer | undefined, done: Done): void {
+    const { table, log, engine, applier, env, pins } = this.#shared
+    const { lifecycle } = this.#ports
+    const after = (point: string, run: () => void) => (): void => {
+      this.#shared.guarded(() => {
+        env.failpoint(point)
+        run()
+      })
+    }
+    const serve = after('salvage.flushed', () => {
+      if (old !== undefined) lifecycle.bury({ regionId: old.regionId, peerId: old.peerId, region: undefined })
+      for (const region of regions) this.#bear(region)
+      this.#founding--
+      done(ok({ regions }))
+    })
+    const write = after('salvage.before-batch', () => {
+      if (old !== undefined) table.delete(old.regionId)
+      for (const region of regions) table.set(region)
+      applier.write(foundingBatch(applier, regions, old?.region), after('salvage.written', () => { engine.flush(serve) }))
+    })
+    this.#founding++
+    if (old?.region === undefined) return write()
+    lifecycle.dissolve(old.regionId)
+    // Its keys stay taken until the batch is on its way.
+    table.set(old.region)
+    pins.end({ start: old.region.startKey, end: old.region.endKey }, { kind: 'RegionNotFound', regionId: old.regionId })
+    engine.flush(after('salvage.before-ending', () => {
+      const batch = log.batch()
+      batch.state(old.regionId, LogStateKind.Region, encodeLogRecord({ state: 'ending', peerId: old.peerId }))
+      log.append(batch, true, write)
+    }))
+  }
+
+  #bear(region: Region): void {
+    const { shared, turn, context } = this.#ports
+    const self = region.peers[0]!
+    const batch = shared.log.batch()
+    const hardState = birthHardState(shared.log, batch, region, self.peerId)
+    const born = turn.bear(batch)
+    const state = visibleState(region, initialApplied.index, initialApplied.term)
+    const peer = new Peer(context, { regionId: region.regionId, self, state, hardState, guardVotes: false })
+    born(peer)
+    shared.adopt(peer)
+    shared.counters.salvaged++
+    peer.node.campaign()
+    turn.markDirty(peer)
+  }
+}
+
+/** Of `old` the rows stay that a new region has. Without it the new regions are empty, whatever a damaged replica has left there. */
+function foundingBatch(applier: Applier, regions: readonly Region[], old: Region | undefined): Uint8Array {
+  const writer = new BatchWriter()
+  if (old === undefined) for (const region of regions) applier.deleteRows(writer, region)
+  else {
+    deleteRecords(writer, old.regionId)
+    const ends = [...regions.map(region => region.startKey), old.endKey]
+    for (const [at, startKey] of [old.startKey, ...regions.map(region => region.endKey)].entries()) {
+      if (!equalBytes(startKey, ends[at]!)) applier.deleteRows(writer, { startKey, endKey: ends[at]! })
+    }
+  }
+  for (const region of regions) writeNewRegion(writer, region)
+  return writer.finish()
+}

@@ -1,0 +1,82 @@
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import type { DiskWatch } from '../health/disk-watch.js'
+import type { Lifecycle } from '../membership/lifecycle.js'
+import { hasTaken, takerOf } from '../merge/merge-records.js'
+import type { MergeFacts } from '../merge/merge-records.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import type { SnapshotInstaller } from './snapshot-installer.js'
+import type { SnapshotReceiver } from './snapshot-receiver.js'
+import { decodeSnapshotData } from '../apply/state-records.js'
+import type { Turn } from '../turn.js'
+
+export interface ArrivalPorts {
+  readonly shared: StoreShared
+  readonly turn: Turn
+  readonly lifecycle: Lifecycle
+  readonly receiver: SnapshotReceiver
+  readonly installer: SnapshotInstaller
+  readonly disk: DiskWatch
+  /** Hands a message to a peer's raft. */
+  readonly step: (peer: Peer, envelope: RaftEnvelope) => void
+}
+
+/** Raft snapshots that come: does their range belong to nobody else, and does raft want them? */
+export class SnapshotArrivals {
+  readonly #ports: ArrivalPorts
+
+  constructor(ports: ArrivalPorts) { this.#ports = ports }
+
+  /** Before any row travels. The range is looked at again when all have: much may change meanwhile. Without `first`: space alone. */
+  refusal(bytes: number, first?: RaftEnvelope): ServerError | undefined {
+    if (first === undefined) return this.#ports.disk.snapshotRefusal(bytes)
+    const { region, merge } = decodeSnapshotData(first.message.snapshot!.data)!
+    const { inTheWay } = this.#overlaps(region, merge)
+    return inTheWay === undefined ? this.#ports.disk.snapshotRefusal(bytes) : { kind: 'EpochNotMatch', currentRegions: [inTheWay] }
+  }
+
+  #overlaps({ regionId, startKey, endKey }: Region, merge: MergeFacts): { there: readonly Region[]; inTheWay: Region | undefined } {
+    const there = this.#ports.shared.table.overlapping(startKey, endKey).filter(one => one.regionId !== regionId)
+    return { there, inTheWay: there.find(one => !this.#isOver(one, regionId, merge, there)) }
+  }
+
+  arrived(envelope: RaftEnvelope): void {
+    const { shared: { table, env }, lifecycle, receiver, installer, turn, step } = this.#ports
+    const snapshot = envelope.message.snapshot!
+    const { snapshotId, region, merge } = decodeSnapshotData(snapshot.data)!
+    const { startKey, endKey, regionId } = region
+    const { there, inTheWay } = this.#overlaps(region, merge)
+    const peer = lifecycle.receiver({ ...envelope, startKey, endKey }, inTheWay === undefined)
+    if (peer === undefined || peer.isInstalling || inTheWay !== undefined || installer.isBusyIn(region)) {
+      env.log('info', 'snapshot.refused', { region: regionId, overlaps: inTheWay?.regionId })
+      receiver.discard(snapshotId)
+      return
+    }
+    step(peer, envelope)
+    if (peer.node.pendingSnapshotIndex !== snapshot.meta.index) receiver.discard(snapshotId)
+    else if (peer.region === undefined || there.length > 0) {
+      // The range is taken from now on: raft cannot take its word back.
+      peer.swallowed = [...peer.swallowed, ...there.map(one => lifecycle.swallow(one.regionId, regionId))]
+      table.set(region)
+    }
+    turn.markDirty(peer)
+  }
+
+  /**
+   * Its replica here was away while the sender, or whom that was cut from, has taken it. Where the one that took it has a replica here,
+   * too, that has not come to it yet, these rows are needed; unless that one is the sender, or goes as well.
+   */
+  #isOver({ regionId }: Region, sender: RegionId, merge: MergeFacts, going: readonly Region[]): boolean {
+    const { peers } = this.#ports.shared
+    const peer = peers.get(regionId)
+    if (peer?.state === undefined || peer.isInstalling) return false
+    const by = takerOf(merge, regionId)
+    if (by === undefined) return peer.isOver && merge.takenSince > 0
+    const heir = by === sender || going.some(one => one.regionId === by) ? undefined : peers.get(by)
+    // One without a state may get an old one.
+    return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, regionId))
+  }
+}

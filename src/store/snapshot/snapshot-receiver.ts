@@ -1,0 +1,194 @@
+import type { ServerError, StorageError } from '../../common/errors.js'
+import { regionsOverlap } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import type { StagedRows, StageDone } from '../../engine/api.js'
+import { MessageType } from '../../raft/types.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import type { StoreApi } from '../api.js'
+import { storeLimits } from '../config.js'
+import type { StoreShared } from '../shared.js'
+import { decodeSnapshotData } from '../apply/state-records.js'
+
+type Done = (error: ServerError | undefined) => void
+/** Why the store has no place for so many more bytes, or for the range of this message. */
+type Refusal = (bytes: number, envelope?: RaftEnvelope) => ServerError | undefined
+
+export interface ArrivedSnapshot {
+  readonly region: Region
+  readonly staged: StagedRows
+}
+
+interface Incoming extends ArrivedSnapshot {
+  readonly envelope: RaftEnvelope
+  /** The sender's estimate. */
+  readonly totalBytes: number
+  bytes: number
+  chunks: number
+  crc: number
+  touchedAtMs: number
+  phase: 'arriving' | 'sealing' | 'complete'
+}
+
+/** Four numbers and what is between them. */
+const snapshotIdLengthMax = 80
+
+const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+const unknown = invalid('no such snapshot is under way')
+
+/** Raft snapshots on their way in. Their rows are staged beside the engine until all are here and raft wants them. */
+export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | 'chunk' | 'end'> {
+  readonly #shared: StoreShared
+  readonly #refusal: Refusal
+  readonly #onComplete: (envelope: RaftEnvelope) => void
+  readonly #incoming = new Map<string, Incoming>()
+  /** Chunks that wait for the disk, also of snapshots that were given up. */
+  #unwritten = 0
+
+  constructor(shared: StoreShared, refusal: Refusal, onComplete: (envelope: RaftEnvelope) => void) {
+    this.#shared = shared
+    this.#refusal = refusal
+    this.#onComplete = onComplete
+    shared.arrivingIn = wanted => this.#arrivingIn(wanted)
+  }
+
+  get count(): number { return this.#incoming.size }
+
+  begin(snapshotId: string, envelope: RaftEnvelope, totalBytes: number, done: Done): void {
+    const { deps, config, env } = this.#shared
+    if (snapshotId.length > snapshotIdLengthMax) return done(invalid(`a snapshot id has at most ${snapshotIdLengthMax} characters`))
+    const data = envelope.message.snapshot && decodeSnapshotData(envelope.message.snapshot.data)
+    if (data === undefined || envelope.message.type !== MessageType.Snapshot || data.snapshotId !== snapshotId
+      || data.region.regionId !== envelope.regionId) return done(invalid('not the beginning of a raft snapshot'))
+    if (envelope.to.storeId !== deps.storeId) {
+      return done({ kind: 'StoreNotMatch', requestStoreId: envelope.to.storeId, actualStoreId: deps.storeId })
+    }
+    this.#drop(snapshotId)
+    this.#dropAbandoned(envelope)
+    const claimed = this.#arrivingIn(data.region)
+    if (claimed !== undefined) return done({ kind: 'EpochNotMatch', currentRegions: [claimed] })
+    if (this.#incoming.size >= config.snapshotConcurrencyMax) {
+      return done({ kind: 'ServerIsBusy', reason: 'too many snapshots under way', backoffMs: 500 })
+    }
+    // What others that are under way still bring is counted as if it were here.
+    const refusal = this.#refusal(totalBytes + this.#bytesToCome(), envelope)
+    if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
+    const { region } = data
+    this.#incoming.set(snapshotId, {
+      envelope, region, staged: deps.engine.stage(region.startKey, region.endKey), totalBytes, bytes: 0, chunks: 0, crc: 0,
+      phase: 'arriving', touchedAtMs: env.clock.monotonicMs(),
+    })
+    done(undefined)
+  }
+
+  /** Children of a region that was cut meanwhile would take its place, and it would have travelled in vain. Its log makes them anyway. */
+  #arrivingIn(wanted: Omit<Region, 'peers'>): Region | undefined {
+    const sinceMs = this.#shared.env.clock.monotonicMs() - storeLimits.snapshotClaimMs
+    return [...this.#incoming.values()].find(({ region, touchedAtMs }) =>
+      region.regionId !== wanted.regionId && region.epoch.version < wanted.epoch.version && touchedAtMs > sinceMs
+      && regionsOverlap(region, { ...wanted, peers: [] }))?.region
+  }
+
+  #bytesToCome(): number {
+    let bytes = 0
+    for (const one of this.#incoming.values()) bytes += Math.max(0, one.totalBytes - one.bytes)
+    return bytes
+  }
+
+  /** Answered when the rows are written: the disk sets the sender's pace. */
+  chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc: number, done: Done): void {
+    const incoming = this.#incoming.get(snapshotId)
+    if (incoming?.phase !== 'arriving') return done(unknown)
+    // Its answer was lost with a connection. The checksum of the whole says whether it was the same.
+    if (sequence < incoming.chunks) return done(undefined)
+    const { checksum } = this.#shared
+    const refusal = sequence !== incoming.chunks ? invalid(`chunk ${sequence} instead of ${incoming.chunks}`)
+      : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#noRoomFor(incoming, rows.length)
+    if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
+    incoming.chunks++
+    incoming.bytes += rows.length
+    incoming.crc = checksum(rows, incoming.crc)
+    incoming.staged.add(rows, this.#whenWritten(snapshotId, done, () => { done(undefined) }))
+  }
+
+  /** A sender may not wait for answers, and may bring more than it said. */
+  #noRoomFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
+    if (this.#unwritten >= storeLimits.snapshotUnwrittenMax * this.#shared.config.snapshotConcurrencyMax) {
+      return { kind: 'ServerIsBusy', reason: 'too many chunks wait for the disk', backoffMs: 500 }
+    }
+    return bytes + moreBytes > totalBytes ? this.#refusal(moreBytes + this.#bytesToCome()) : undefined
+  }
+
+  end(snapshotId: string, chunks: number, crc: number, done: Done): void {
+    const incoming = this.#incoming.get(snapshotId)
+    if (incoming?.phase !== 'arriving') return done(unknown)
+    if (incoming.chunks !== chunks || incoming.crc !== crc) return this.#refuse(snapshotId, invalid('the snapshot is not whole'), done)
+    incoming.phase = 'sealing'
+    incoming.staged.seal(this.#whenWritten(snapshotId, done, () => {
+      const { region, bytes, envelope } = incoming
+      incoming.phase = 'complete'
+      this.#shared.counters.snapshotsReceived++
+      this.#shared.env.log('info', 'snapshot.received', { region: region.regionId, bytes, chunks, from: envelope.from.storeId })
+      done(undefined)
+      this.#onComplete(envelope)
+    }))
+  }
+
+  /** Either `goOn` runs, or `done` hears why not. */
+  #whenWritten(snapshotId: string, done: Done, goOn: () => void): StageDone {
+    const incoming = this.#incoming.get(snapshotId)!
+    this.#unwritten++
+    return error => {
+      this.#unwritten--
+      this.#shared.guarded(() => {
+        if (this.#incoming.get(snapshotId) !== incoming) return done(unknown)
+        if (error !== undefined) return this.#refuse(snapshotId, this.#refusalOf(error), done)
+        this.#shared.env.failpoint('store.snapshot-staged')
+        incoming.touchedAtMs = this.#shared.env.clock.monotonicMs()
+        goOn()
+      })
+    }
+  }
+
+  /** A disk that fills up, or fails, under a snapshot costs the snapshot. */
+  #refusalOf({ code, message }: StorageError): ServerError {
+    if (code === 'invalid') return invalid(message)
+    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no room for a snapshot: ${message}` }
+  }
+
+  #refuse(snapshotId: string, refusal: ServerError, done: Done): void {
+    if (refusal.kind === 'DiskFull') this.#shared.counters.snapshotsRefused++
+    this.#drop(snapshotId)
+    done(refusal)
+  }
+
+  /** Hands a complete one out; it is the caller's to ingest. */
+  take(snapshotId: string): ArrivedSnapshot | undefined {
+    const incoming = this.#incoming.get(snapshotId)
+    if (incoming?.phase !== 'complete') return undefined
+    this.#incoming.delete(snapshotId)
+    return incoming
+  }
+
+  /** Raft has no use for it. */
+  discard(snapshotId: string): void { this.#drop(snapshotId) }
+
+  patrol(nowMs: number): void {
+    for (const [id, incoming] of this.#incoming) {
+      if (nowMs - incoming.touchedAtMs > storeLimits.snapshotStallMs) this.#drop(id)
+    }
+  }
+
+  stop(): void { for (const id of [...this.#incoming.keys()]) this.#drop(id) }
+
+  /** A leader sends a peer one snapshot at a time: what it began before, or a leader before it, will never be whole. */
+  #dropAbandoned({ regionId, message }: RaftEnvelope): void {
+    for (const [id, { envelope, phase }] of this.#incoming) {
+      if (envelope.regionId === regionId && phase !== 'complete' && envelope.message.term <= message.term) this.#drop(id)
+    }
+  }
+
+  #drop(snapshotId: string): void {
+    this.#incoming.get(snapshotId)?.staged.discard()
+    this.#incoming.delete(snapshotId)
+  }
+}

@@ -1,0 +1,358 @@
+import { Backoffs } from '../../common/backoffs.js'
+import { concatBytes } from '../../common/bytes.js'
+import { isUnreadable, StorageError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import { tsZero } from '../../common/ts-codec.js'
+import { Cf } from '../../engine/api.js'
+import type { ScanPage } from '../../engine/api.js'
+import { putsOf } from '../../engine/batch-writer.js'
+import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'
+import type { CallResult, RpcChannel } from '../../transport/api.js'
+import type { RaftEnvelope, Requests } from '../../wire/messages.js'
+import type { Pin } from '../api.js'
+import { rowFamilies } from '../apply/applier.js'
+import { storeLimits } from '../config.js'
+import { confStateOf } from '../membership/members.js'
+import { decodeMergeFacts } from '../merge/merge-records.js'
+import type { MergeFacts } from '../merge/merge-records.js'
+import type { Peer } from '../peer/peer.js'
+import { sizeOf } from '../split/region-size.js'
+import { readOf } from '../shared.js'
+import type { StoreShared } from '../shared.js'
+import { SnapshotPace } from './snapshot-pace.js'
+import { applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey } from '../apply/state-records.js'
+import type { ApplyState } from '../apply/state-records.js'
+
+interface Prepared {
+  readonly view: Pin
+  readonly region: Region
+  readonly peer: Peer
+  readonly to: PeerId
+  readonly madeAtMs: number
+}
+
+/** Raft snapshots on their way out: a pinned view of the engine, read chunk by chunk as the receiver takes them. */
+export class SnapshotSender {
+  readonly #shared: StoreShared
+  readonly #onEnd: (peer: Peer) => void
+  readonly #prepared = new Map<string, Prepared>()
+  readonly #jobs = new Set<SendJob>()
+  /** Stores that took no snapshot the last time. */
+  readonly #stores = new Backoffs<StoreId>(...storeLimits.snapshotBackoffMs)
+  /** Replicas whose snapshot broke on its way, and those whose range was somebody else's. */
+  readonly #replicas = new Backoffs<PeerId>(...storeLimits.snapshotBackoffMs)
+  readonly #overlaps = new Backoffs<PeerId>(...storeLimits.snapshotOverlapBackoffMs)
+  readonly #pace: SnapshotPace
+  #counter = 0
+
+  constructor(shared: StoreShared, onEnd: (peer: Peer) => void) {
+    this.#shared = shared
+    this.#onEnd = onEnd
+    this.#pace = new SnapshotPace(shared)
+  }
+
+  get count(): number { return this.#prepared.size + this.#jobs.size }
+
+  /** RaftStorage.snapshot: the state as applied right now. */
+  make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
+    const { state } = peer
+    const { config, pins, env, deps } = this.#shared
+    if (state === undefined || state.visibleIndex < requestIndex || this.count >= config.snapshotConcurrencyMax) {
+      return 'temporarilyUnavailable'
+    }
+    if (this.#mustWait(peer.peerRef(to))) return 'temporarilyUnavailable'
+    if ([...this.#jobs].some(job => job.peer === peer && job.to === to)) return 'temporarilyUnavailable'
+    // All versions go over, so none may go meanwhile.
+    const pinned = pins.take(state.region, state.visibleIndex, { readTs: tsZero, forMs: storeLimits.pinMsMax })
+    if (!pinned.ok) return 'temporarilyUnavailable'
+    const view = pinned.value
+    const found = readOf(this.#shared, peer.regionId, () => this.#stateIn(view, peer))
+    if (found === undefined) {
+      view.release()
+      return 'temporarilyUnavailable'
+    }
+    const { region, merge, index, term } = found
+    const snapshotId = `${deps.storeId}-${region.regionId}-${index}-${++this.#counter}`
+    this.#prepared.set(snapshotId, { view, region, peer, to, madeAtMs: env.clock.monotonicMs() })
+    const { ts: safePoint } = this.#shared.safePoint
+    return { meta: { index, term, confState: confStateOf(region) }, data: encodeSnapshotData({ snapshotId, region, safePoint, merge }) }
+  }
+
+  bytesSentTo(peer: Peer, to: PeerId): number {
+    for (const job of this.#jobs) if (job.peer === peer && job.to === to) return job.bytesSent
+    return 0
+  }
+
+  #mustWait(to: PeerRef | undefined): boolean {
+    if (to === undefined) return false
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    return this.#stores.isPaused(to.storeId, nowMs) || [this.#replicas, this.#overlaps].some(one => one.isPaused(to.peerId, nowMs))
+  }
+
+  /** Who takes no snapshot is not asked again at once. What is wrong with one region's does not hold up those of others. */
+  #onOutcome({ storeId, peerId }: PeerRef, { isAccepted, refusal }: SendJob, failure: string | undefined): void {
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    if (failure === undefined) {
+      this.#stores.succeeded(storeId)
+      this.#replicas.succeeded(peerId)
+    } else if (refusal?.kind === 'EpochNotMatch') this.#overlaps.failed(peerId, failure, nowMs)
+    else if (isAccepted && refusal?.kind !== 'DiskFull') this.#replicas.failed(peerId, failure, nowMs)
+    else this.#stores.failed(storeId, failure, nowMs, refusal?.kind === 'ServerIsBusy' ? refusal.backoffMs : 0)
+  }
+
+  /** The view says itself what it is of: the engine may be ahead of what it has told us. */
+  #stateIn(view: Pin, peer: Peer): ApplyState & { readonly region: Region; readonly merge: MergeFacts } {
+    const record = view.get(Cf.Raft, regionKey(peer.regionId))
+    const applied = view.get(Cf.Raft, applyKey(peer.regionId))
+    if (record === undefined || applied === undefined) throw new StorageError('corruption', `region ${peer.regionId} has no record`)
+    const merge = decodeMergeFacts(view.get(Cf.Raft, mergeKey(peer.regionId)))
+    return { region: decodeRegion(record), merge, ...decodeApplyState(applied) }
+  }
+
+  /** Carries out a Snapshot message of raft. */
+  send(peer: Peer, message: Message): void {
+    const snapshotId = message.snapshot && decodeSnapshotData(message.snapshot.data)?.snapshotId
+    const prepared = snapshotId === undefined ? undefined : this.#prepared.get(snapshotId)
+    if (snapshotId === undefined || prepared === undefined) return this.#report(peer, message.to, false)
+    this.#prepared.delete(snapshotId)
+    const to = peer.peerRef(message.to)
+    const channel = to && this.#shared.deps.bulkChannel(to.storeId)
+    if (to === undefined || channel === undefined) {
+      prepared.view.release()
+      return this.#report(peer, message.to, false)
+    }
+    const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope: peer.envelope(message, to), channel },
+      this.#pace, reason => {
+        this.#onOutcome(to, job, reason)
+        if (reason === undefined) this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
+        this.#ended(job, peer, message.to, reason)
+      })
+    this.#jobs.add(job)
+    job.start()
+  }
+
+  #ended(job: SendJob, peer: Peer, to: NodeId, failure: string | undefined): void {
+    this.#jobs.delete(job)
+    const { counters, env } = this.#shared
+    if (failure === undefined) counters.snapshotsSent++
+    else counters.snapshotsFailed++
+    const fields = { region: peer.regionId, peer: to, bytes: job.bytesSent, chunks: job.chunks, reason: failure }
+    const isUsual = failure === undefined || job.refusal?.kind === 'EpochNotMatch'
+    env.log(isUsual ? 'info' : 'warn', failure === undefined ? 'snapshot.sent' : 'snapshot.send-failed', fields)
+    this.#report(peer, to, failure === undefined)
+  }
+
+  #report(peer: Peer, to: NodeId, isOk: boolean): void {
+    if (peer.isRemoved) return
+    // Not from inside the node's own step: it is asked in a turn of its own.
+    this.#shared.env.defer(() => {
+      this.#shared.guarded(() => {
+        if (peer.isRemoved) return
+        peer.node.reportSnapshot(to, isOk)
+        this.#onEnd(peer)
+      })
+    })
+  }
+
+  /** Lets go of what raft asked for and never sent, and of transfers that stand still. */
+  patrol(nowMs: number): void {
+    for (const backoffs of [this.#stores, this.#replicas, this.#overlaps]) backoffs.expire(nowMs)
+    for (const [id, prepared] of this.#prepared) {
+      if (nowMs - prepared.madeAtMs < storeLimits.snapshotStallMs) continue
+      prepared.view.release()
+      this.#prepared.delete(id)
+    }
+    for (const job of this.#jobs) if (job.peer.isRemoved || !job.peer.isLeader) job.abort('the leadership is gone')
+  }
+
+  stop(): void {
+    for (const prepared of this.#prepared.values()) prepared.view.release()
+    this.#prepared.clear()
+    for (const job of this.#jobs) job.abort('the store stops')
+  }
+}
+
+interface JobParts {
+  readonly view: Pin
+  readonly region: Region
+  readonly peer: Peer
+  readonly to: PeerId
+  readonly snapshotId: string
+  readonly envelope: RaftEnvelope
+  readonly channel: RpcChannel
+}
+
+/** One transfer: begin, a window of chunks, end. When the connection breaks it goes on with the first chunk that was not answered. */
+class SendJob {
+  readonly #shared: StoreShared
+  readonly #parts: JobParts
+  readonly #pace: SnapshotPace
+  readonly #done: (failure: string | undefined) => void
+  #cf = 0
+  #start: Uint8Array
+  #sequence = 0
+  /** Not answered yet, in order. */
+  #underWay: Requests['SnapshotChunk'][] = []
+  /** Counts broken connections: answers to what was sent before the last one say nothing. */
+  #breaks = 0
+  /** Since a chunk came through. */
+  #resumes = 0
+  #isBroken = false
+  #crc = 0
+  #isWaiting = false
+  #isOver = false
+  bytesSent = 0
+  /** The receiver has made room for it. */
+  isAccepted = false
+  refusal: ServerError | undefined
+
+  constructor(shared: StoreShared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
+    this.#shared = shared
+    this.#parts = parts
+    this.#pace = pace
+    this.#done = done
+    this.#start = parts.region.startKey
+  }
+
+  get peer(): Peer { return this.#parts.peer }
+  get to(): PeerId { return this.#parts.to }
+  get chunks(): number { return this.#sequence }
+
+  start(): void {
+    const { envelope, snapshotId, region, channel } = this.#parts
+    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes: sizeOf(this.#shared.engine, region).bytes }
+    channel.send('SnapshotBegin', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+      this.#guarded(() => {
+        this.isAccepted = this.#isGood(result)
+        this.#pump()
+      })
+    })
+  }
+
+  #guarded(run: () => void): void { if (!this.#isOver) this.#shared.guarded(run) }
+
+  #isGood(result: CallResult<'SnapshotBegin'> | CallResult<'SnapshotChunk'> | CallResult<'SnapshotEnd'>): boolean {
+    if (result.answered && result.result.ok) return true
+    const error = result.answered ? (result.result as { error: ServerError }).error : undefined
+    this.refusal = error
+    this.abort(error === undefined ? (result as { failure: { kind: string } }).failure.kind : describe(error))
+    return false
+  }
+
+  /** Reads and sends chunks while the window and the budget have room; one a turn of the loop. */
+  #pump(): void {
+    if (this.#isOver || this.#isWaiting || this.#underWay.length >= storeLimits.snapshotWindow) return
+    if (this.#cf >= rowFamilies.length) {
+      if (this.#underWay.length === 0) this.#finish()
+      return
+    }
+    const waitMs = this.#pace.waitMs(this)
+    this.#isWaiting = true
+    const again = (): void => {
+      this.#guarded(() => {
+        this.#isWaiting = false
+        this.#pump()
+      })
+    }
+    if (waitMs > 0) {
+      this.#shared.env.setTimer(waitMs, again)
+      return
+    }
+    this.#read(page => {
+      this.#sendChunk(this.#packed(page))
+      this.#shared.env.defer(again)
+    })
+  }
+
+  #sendChunk(rows: Uint8Array): void {
+    if (rows.length === 0) return
+    const { snapshotId } = this.#parts
+    const crc = this.#shared.checksum(rows, 0)
+    this.#crc = this.#shared.checksum(rows, this.#crc)
+    this.#parts.view.renew(storeLimits.pinMsMax)
+    this.bytesSent += rows.length
+    this.#pace.take(this, rows.length)
+    const request = { snapshotId, sequence: this.#sequence++, rows, crc32c: crc }
+    this.#underWay.push(request)
+    if (!this.#isBroken) this.#transmit(request)
+  }
+
+  #transmit(request: Requests['SnapshotChunk']): void {
+    const breaks = this.#breaks
+    this.#parts.channel.send('SnapshotChunk', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+      this.#guarded(() => {
+        if (breaks !== this.#breaks) return
+        const pauseMs = result.answered || result.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[this.#resumes++]
+        if (pauseMs !== undefined) return this.#resumeAfter(pauseMs)
+        if (!this.#isGood(result)) return
+        this.#resumes = 0
+        this.#underWay = this.#underWay.filter(one => one !== request)
+        this.#pump()
+      })
+    })
+  }
+
+  #resumeAfter(pauseMs: number): void {
+    this.#breaks++
+    this.#isBroken = true
+    this.#shared.later(pauseMs, () => {
+      this.#isBroken = false
+      if (!this.#isOver) for (const request of this.#underWay) this.#transmit(request)
+    })
+  }
+
+  /** The next rows of the view, read off the loop; what cannot be read ends the transfer and not the store. */
+  #read(take: (page: ScanPage) => void): void {
+    const { view, region } = this.#parts
+    const options = {
+      cf: rowFamilies[this.#cf]!, start: this.#start, end: region.endKey, rowsMax: 1 << 12,
+      bytesMax: this.#shared.config.snapshotChunkBytes, isOnce: true,
+    }
+    const pending = view.scanLater(options, result => {
+      this.#guarded(() => {
+        if (result.ok) take(result.value)
+        else this.#fail(result.error)
+      })
+    })
+    if (pending === undefined) this.abort('too many reads wait for the disk')
+  }
+
+  #fail(error: StorageError): void {
+    if (isUnreadable(error)) this.#shared.onUnreadable(this.peer.regionId, error.message)
+    this.abort(error.message)
+  }
+
+  #packed(page: ScanPage): Uint8Array {
+    const { region } = this.#parts
+    const { batch, lastKey } = putsOf(rowFamilies[this.#cf]!, page.packed)
+    if (page.resume !== undefined) this.#start = page.resume
+    else if (page.more) this.#start = concatBytes(lastKey, Uint8Array.of(0))
+    else {
+      this.#cf++
+      this.#start = region.startKey
+    }
+    return batch
+  }
+
+  #finish(): void {
+    const { snapshotId, channel } = this.#parts
+    this.#isWaiting = true
+    const request = { snapshotId, chunks: this.#sequence, crc32c: this.#crc }
+    channel.send('SnapshotEnd', request, { timeoutMs: storeLimits.snapshotStallMs }, result => {
+      this.#guarded(() => { if (this.#isGood(result)) this.#end(undefined) })
+    })
+  }
+
+  abort(reason: string): void { this.#end(reason) }
+
+  #end(failure: string | undefined): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.#parts.view.release()
+    this.#done(failure)
+  }
+}
+
+function describe(error: ServerError): string { return 'reason' in error ? `${error.kind}: ${error.reason}` : error.kind }

@@ -1,0 +1,112 @@
+import { compareBytes, emptyBytes, toHex } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId } from '../../common/ids.js'
+import { regionContains, sameEpoch } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { LogStateKind } from '../../engine/api.js'
+import type { RequestContext, SplitIds } from '../../wire/messages.js'
+import { encodeSplit } from '../apply/entry.js'
+import type { Peer } from '../peer/peer.js'
+import { bordersOf } from './region-size.js'
+import { epochNotMatch, leaderFor } from '../requests.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+
+type SplitDone = (result: Result<readonly Region[], ServerError>) => void
+
+export const noIds: ServerError = { kind: 'ServerIsBusy', reason: 'PD gives no ids for the new regions', backoffMs: 200 }
+const usedId = {
+  kind: 'InvalidArgument',
+  reason: 'PD handed out a region id that is in use, so its data is an old copy; see `karst ctl recover-pd --help`',
+} as const
+const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+
+/** Cuts regions that this store leads, with ids from PD. */
+export class Splits {
+  readonly #shared: StoreShared
+  readonly #turn: Turn
+
+  constructor(shared: StoreShared, turn: Turn) {
+    this.#shared = shared
+    this.#turn = turn
+  }
+
+  /** @param asked  no keys: in about two halves, by what the engine knows of its files */
+  split(context: RequestContext, asked: readonly Uint8Array[], done: SplitDone): void {
+    const start = asked[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
+    const found = leaderFor(this.#shared, context, { start, end: emptyBytes, single: true })
+    if (!found.ok) return done(found)
+    const peer = found.value
+    const region = peer.region!
+    const keys = asked.length === 0 ? bordersOf(this.#shared.deps, region, 2) : asked
+    if (keys.length === 0) return done(err(invalid('the region holds too little data to be halved; name a key')))
+    const mistake = splitMistake(region, keys) ?? this.#boundaryMistake(keys)
+    if (mistake !== undefined) return done(err(mistake))
+    this.#shared.deps.pd.askSplit(region, keys.length, ids => {
+      this.#shared.guarded(() => {
+        if (ids?.length !== keys.length) done(err(noIds))
+        else if (ids.some(({ regionId }) => this.#isUsed(regionId))) done(err(usedId))
+        else this.#shared.observers.before('split', peer, () => { this.#proposeSplit(peer, region, keys, ids, done) })
+      })
+    })
+  }
+
+  /** For this store's own parts: nothing is cut if the region is no longer as they saw it. */
+  splitSeen({ peerId }: Peer, { regionId, epoch }: Region, keys: readonly Uint8Array[], done: SplitDone): void {
+    this.split({ regionId, epoch, peerId, timeoutMs: 0 }, keys, done)
+  }
+
+  /** A split into an id that exists could never be applied, and would stop every replica of the region. */
+  #isUsed(id: RegionId): boolean {
+    const { peers, log, env } = this.#shared
+    const isUsed = peers.has(id) || log.state(id, LogStateKind.Region) !== undefined
+    if (isUsed) env.log('error', 'region.id-reused', { region: id, reason: usedId.reason })
+    return isUsed
+  }
+
+  /** Whoever asks, PD or an operator: a boundary is for ever. */
+  #boundaryMistake(keys: readonly Uint8Array[]): ServerError | undefined {
+    for (const key of keys) {
+      const mistake = this.#shared.deps.boundaryMistake?.(key)
+      if (mistake !== undefined) return invalid(`regions cannot meet at ${toHex(key.subarray(0, 32))}: ${mistake}`)
+    }
+    return undefined
+  }
+
+  #proposeSplit(peer: Peer, asked: Region, keys: readonly Uint8Array[], ids: readonly SplitIds[], done: SplitDone): void {
+    const { region } = peer
+    if (peer.isRemoved || region === undefined || !peer.isLeader) return done(err(peer.notLeader()))
+    if (!sameEpoch(region.epoch, asked.epoch)) return done(err(epochNotMatch(this.#shared, region, asked.epoch.version)))
+    const parts = keys.map((endKey, at) => ({ endKey, ids: ids[at]! }))
+    const data = encodeSplit(parts, region.epoch, this.#shared.env.clock.wallMs())
+    const isProposed = peer.proposeShape(data, outcome => {
+      if (!outcome.ok) return done(outcome)
+      const applied = outcome.value
+      // Somebody else changed the region first: certainly not done.
+      const { region: now } = peer
+      if (applied.kind !== 'split') {
+        return done(err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, asked.epoch.version)))
+      }
+      this.#shared.deps.pd.reportSplit(applied.regions)
+      done(ok(applied.regions))
+    })
+    if (isProposed) this.#shared.observers.reshaping(peer)
+    else done(err(peer.dropReason()))
+    this.#turn.markDirty(peer)
+  }
+}
+
+function splitMistake(region: Region, keys: readonly Uint8Array[]): ServerError | undefined {
+  let before = region.startKey
+  for (const key of keys) {
+    if (!regionContains(region, key)) {
+      const { regionId, startKey, endKey } = region
+      return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
+    }
+    if (compareBytes(key, before) <= 0) return invalid('split keys must ascend, and must not be the start of the region')
+    before = key
+  }
+  return undefined
+}

@@ -1,0 +1,38 @@
+import type { ServerError } from '../../common/errors.js'
+import { afterKey, singleKey } from '../../common/key-range.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { isTxnValueKey } from '../../common/row-kinds.js'
+import { Cf } from '../../engine/api.js'
+import type { ScanPage } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import { readLater } from '../api.js'
+import type { RegionStore, RowDeletes } from '../api.js'
+
+/** The keys of one page become one Raft entry. */
+const page = { cf: Cf.Default, rowsMax: 4_096, bytesMax: 512 << 10, valueTailBytes: 0, isOnce: true } as const
+const late: ServerError = { kind: 'Undetermined', reason: 'the range delete timed out and may have deleted a part of the range; repeat it' }
+
+/** Implements `RegionStore.deleteRows`. */
+export function deleteRows(store: RegionStore, job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void {
+  const { context, range, kind, options, isLate } = job
+  const readPage = (start: Uint8Array): void => {
+    if (isLate?.() === true) return done(err(late))
+    store.read(context, singleKey(range.start), viewed => {
+      if (!viewed.ok) return done(viewed)
+      const view = viewed.value
+      readLater<ScanPage>(view, found => view.reader.scanLater({ ...page, start, end: range.end }, found), deletePage, done)
+    })
+  }
+  const deletePage = ({ rows, more, resume }: ScanPage): void => {
+    const writer = new BatchWriter()
+    for (const { key } of rows) if (isTxnValueKey(key.length) === (kind === 'txn')) writer.del(Cf.Default, key)
+    const next = (written: Result<unknown, ServerError>): void => {
+      if (written.ok && more) readPage(resume ?? afterKey(rows.at(-1)!.key))
+      else done(written)
+    }
+    if (writer.count === 0) next(ok(undefined))
+    else store.write(context, range, writer.finish(), next, options)
+  }
+  readPage(range.start)
+}

@@ -1,0 +1,78 @@
+// What PD hears of regions: each change at once, and of those in which nothing happens a digest.
+import t from 'tap'
+import { retoldPerReport } from '../../../src/store/heartbeat/region-beats.js'
+import { StoreCluster } from '../kit.js'
+
+const intervalMs = 1_000
+
+function quietCluster(): StoreCluster {
+  const cluster = new StoreCluster(3)
+  cluster.bootstrap(3)
+  for (const key of ['b', 'c', 'd']) {
+    cluster.mustSplit(key)
+    cluster.mustPut(key, '1')
+  }
+  cluster.world.runFor(5 * intervalMs)
+  cluster.told.length = 0
+  return cluster
+}
+
+t.test('a region in which nothing happens is not told again; one that is written to is, and no other', t => {
+  const cluster = quietCluster()
+  cluster.world.runFor(20 * intervalMs)
+  t.same(cluster.told, [])
+  cluster.mustPut('c', '2')
+  cluster.world.runFor(3 * intervalMs)
+  t.same(cluster.told, [cluster.at('c')])
+  t.same(cluster.fatal, [])
+  t.end()
+})
+
+t.test('a PD that knows something else hears of all of them, and a new leader of PD before it asks', t => {
+  const cluster = quietCluster()
+  const all = [...cluster.beats.keys()].sort()
+  for (const machine of cluster.machines) machine.store!.onPdForgot()
+  cluster.world.runFor(intervalMs / 10)
+  t.same(cluster.told.splice(0).sort(), all)
+  cluster.pdForgets = true
+  cluster.world.runFor(1.5 * intervalMs)
+  cluster.pdForgets = false
+  t.same([...new Set(cluster.told)].sort(), all)
+  t.end()
+})
+
+t.test('of many regions a new leader of PD hears the latest news at once, and the rest by and by; one that knows none hears all', t => {
+  const cluster = new StoreCluster(1)
+  cluster.bootstrap(1)
+  for (let at = 100; at < 299; at++) cluster.mustSplit(`k${at}`)
+  cluster.world.runFor(3 * intervalMs)
+  cluster.mustPut('k100', 'news')
+  cluster.world.runFor(3 * intervalMs)
+  const { store } = cluster.machines[0]!
+  cluster.told.length = 0
+  store!.onPdForgot()
+  cluster.world.runFor(20)
+  t.same([cluster.told.length, cluster.told.some(id => id === cluster.at('k100'))], [retoldPerReport, true])
+  cluster.world.runFor(4 * intervalMs)
+  t.equal(new Set(cluster.told.splice(0)).size, 200)
+  cluster.pdForgets = true
+  store!.onPdForgot()
+  cluster.world.runFor(intervalMs / 10)
+  t.equal(new Set(cluster.told).size, 200)
+  t.end()
+})
+
+t.test('a replica that is down is told of until it is back', t => {
+  const cluster = quietCluster()
+  const leader = cluster.elect()
+  const away = cluster.machines.find(machine => machine !== leader)!
+  cluster.kill(away)
+  cluster.world.runFor(15_000)
+  const downOf = (): readonly number[] => cluster.beats.get(cluster.region().regionId)!.downPeers.map(one => one.peer.storeId)
+  t.same(downOf(), [away.id])
+  cluster.start(away)
+  cluster.world.runFor(5_000)
+  t.same(downOf(), [])
+  t.same(cluster.fatal, [])
+  t.end()
+})

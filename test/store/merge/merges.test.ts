@@ -1,0 +1,170 @@
+/** Two neighbours become one region: with replicas that are not equally far, with ends in between, by entry and by raft snapshot. */
+import t from 'tap'
+import { utf8 } from '../../../src/common/bytes.js'
+import { regionId } from '../../../src/common/ids.js'
+import type { Region } from '../../../src/common/region.js'
+import type { Operator } from '../../../src/wire/messages.js'
+import { StoreCluster } from '../kit.js'
+import type { Machine } from '../kit.js'
+
+/** Two regions, left and right of `m`, with rows in both. */
+function halves(stores: number, seed: number, config = {}): { cluster: StoreCluster; left: Region; right: Region } {
+  const cluster = new StoreCluster(stores, seed, config)
+  cluster.bootstrap(Math.min(stores, 3))
+  for (const key of ['a', 'b', 'x', 'y']) cluster.mustPut(key, `${key}0`)
+  const [left, right] = cluster.mustSplit('m') as [Region, Region]
+  cluster.elect(left.regionId)
+  cluster.elect(right.regionId)
+  return { cluster, left, right }
+}
+
+const wish = (cluster: StoreCluster, source: Region, target: Region): Operator =>
+  ({ kind: 'mergeRegion', regionId: source.regionId, epoch: cluster.region(source.regionId).epoch, target: target.regionId })
+
+const isGone = (machine: Machine, id: number): boolean => (machine.store?.peers(regionId(id)).length ?? 0) === 0
+
+const isWhole = (cluster: StoreCluster, source: Region): boolean =>
+  cluster.machines.every(machine => isGone(machine, source.regionId)) && cluster.machines.every(({ store }) =>
+    store!.peers(0).every(({ region }) => region.startKey.length === 0 && region.endKey.length === 0))
+
+function mustMerge(cluster: StoreCluster, source: Region, target: Region): void {
+  const operator = wish(cluster, source, target)
+  cluster.operators.push(operator)
+  const isDone = cluster.world.until(() => isWhole(cluster, source), 20_000)
+  cluster.operators.length = 0
+  if (!isDone) throw new Error(`no merge: ${cluster.fatal.join('; ')}`)
+}
+
+t.test('either neighbour takes the other, with all its rows, and both sides go on as one', t => {
+  for (const isLeftTaken of [true, false]) {
+    const { cluster, left, right } = halves(3, isLeftTaken ? 1 : 2)
+    const [source, target] = isLeftTaken ? [left, right] : [right, left]
+    mustMerge(cluster, source, target)
+    const merged = cluster.region(target.regionId)
+    t.ok(merged.epoch.version > Math.max(left.epoch.version, right.epoch.version) + 1)
+    for (const key of ['a', 'b', 'x', 'y']) t.equal(cluster.mustGet(key), `${key}0`)
+    cluster.mustPut('a', 'a1')
+    cluster.mustPut('x', 'x1')
+    cluster.world.runFor(500)
+    for (const machine of cluster.machines) t.same(['a', 'x'].map(key => cluster.row(machine, key)), ['a1', 'x1'], `store ${machine.id}`)
+    t.same(cluster.fatal, [])
+  }
+  t.end()
+})
+
+t.test('what was merged is cut and merged again, over restarts of everybody', t => {
+  const { cluster, left, right } = halves(3, 3)
+  mustMerge(cluster, left, right)
+  for (let round = 0; round < 4; round++) {
+    const [first, second] = cluster.mustSplit('m') as [Region, Region]
+    cluster.mustPut('a', `a${round}`)
+    cluster.mustPut('x', `x${round}`)
+    for (const machine of cluster.machines) {
+      cluster.kill(machine)
+      cluster.start(machine)
+    }
+    cluster.elect(first.regionId)
+    cluster.elect(second.regionId)
+    mustMerge(cluster, first, second)
+    for (const machine of round % 2 === 0 ? cluster.machines : []) {
+      cluster.kill(machine)
+      cluster.start(machine)
+    }
+    t.same([cluster.mustGet('a'), cluster.mustGet('x')], [`a${round}`, `x${round}`])
+  }
+  t.same(cluster.fatal, [])
+  t.end()
+})
+
+t.test('writes to the source are acknowledged by another store: the target shows nothing before its own engine has them', t => {
+  const { cluster, left, right } = halves(3, 5)
+  const [first, second] = [cluster.elect(left.regionId), cluster.machines.find(machine => machine !== cluster.elect(left.regionId))!]
+  cluster.mustOperate({
+    kind: 'transferLeader', regionId: right.regionId, epoch: cluster.region(right.regionId).epoch,
+    peer: cluster.region(right.regionId).peers.find(peer => peer.storeId === second.id)!,
+  }, () => cluster.leader(right.regionId) === second)
+  t.not(first, second)
+  cluster.world.runFor(500)
+  second.isStalled = true
+  cluster.mustPut('a', 'late')
+  cluster.operators.push(wish(cluster, left, right))
+  t.ok(cluster.world.until(() => isGone(second, left.regionId), 5_000), 'taken, and not in the engine yet')
+  const merged = second.store!.peers(right.regionId)[0]!.region
+  const read = cluster.get(second, 'a', merged)
+  cluster.world.runFor(100)
+  t.equal(read.done, undefined, 'it waits')
+  cluster.release(second)
+  t.ok(cluster.world.until(() => read.done === true, 5_000))
+  t.equal(read.value, 'late')
+  t.same(cluster.fatal, [])
+  t.end()
+})
+
+t.test('a replica that was away during the merge gets it by entry, or by raft snapshot when the log is cut', t => {
+  for (const [seed, config] of [[6, {}], [7, { logGcCountLimit: 1, idleFlushMs: 300 }]] as const) {
+    const { cluster, left, right } = halves(3, seed, config)
+    const away = cluster.machines.find(machine => machine !== cluster.leader(left.regionId) && machine !== cluster.leader(right.regionId))!
+    // It has all entries, and not the news that they are committed.
+    cluster.mustPut('a', 'a1')
+    cluster.world.runFor(1_000)
+    cluster.isolate(away.id)
+    const others = cluster.machines.filter(machine => machine !== away)
+    cluster.operators.push(wish(cluster, left, right))
+    t.ok(cluster.world.until(() => others.every(machine => isGone(machine, left.regionId)), 10_000))
+    cluster.operators.length = 0
+    for (let at = 0; at < 40; at++) cluster.mustPut(at % 2 === 0 ? 'b' : 'x', `${at}`)
+    cluster.world.runFor(6_000)
+    const snapshots = cluster.snapshots
+    if (seed === 7) {
+      cluster.kill(away)
+      cluster.start(away)
+    }
+    cluster.cut.clear()
+    t.ok(cluster.world.until(() => isGone(away, left.regionId) && cluster.row(away, 'x') === '39', 20_000), 'it has caught up')
+    t.equal(cluster.snapshots > snapshots, seed === 7)
+    t.same(['a', 'b'].map(key => cluster.row(away, key)), ['a1', '38'])
+    t.same(cluster.fatal, [])
+  }
+  t.end()
+})
+
+t.test('a target that is cut meanwhile takes nobody: the source is rolled back on all replicas, and merged again', t => {
+  const { cluster, left, right } = halves(3, 8)
+  const leader = cluster.elect(right.regionId)
+  const epochs = (id: number): string[] => cluster.machines.map(({ store }) => JSON.stringify(store!.peers(regionId(id))[0]?.region.epoch))
+  // The target commits nothing: a split is in its log, and the commit of the merge comes behind it.
+  cluster.keeps = envelope => envelope.regionId === right.regionId
+  leader.store!.splitRegion(cluster.context(right), [utf8('x')], () => {})
+  cluster.world.runFor(20)
+  cluster.operators.push(wish(cluster, left, right))
+  t.ok(cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":3}'), 5_000), 'frozen')
+  cluster.operators.length = 0
+  const refused = cluster.get(cluster.leader(left.regionId)!, 'a')
+  t.match(refused.error, { kind: 'ProposalInMergingMode', regionId: left.regionId })
+  cluster.keeps = undefined
+  t.ok(cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":4}'), 20_000), 'rolled back')
+  cluster.mustPut('a', 'a1')
+  const middle = cluster.region(cluster.at('n'))
+  t.not(middle.regionId, right.regionId)
+  cluster.operators.push(wish(cluster, left, middle))
+  t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, left.regionId)), 20_000))
+  cluster.operators.length = 0
+  t.same(['a', 'b', 'x'].map(key => cluster.mustGet(key)), ['a1', 'b0', 'x0'])
+  t.same(cluster.fatal, [])
+  t.end()
+})
+
+t.test('a store that dies before it has flushed a split and the merge of its child replays both, and keeps the rows of before', t => {
+  const { cluster, left, right } = halves(3, 9)
+  const victim = cluster.machines.find(machine => machine !== cluster.leader(right.regionId))!
+  victim.engine!.flush = () => {}
+  mustMerge(cluster, left, right)
+  cluster.world.runFor(50)
+  cluster.kill(victim)
+  t.equal(cluster.row(victim, 'a'), undefined, 'the engine has kept nothing')
+  cluster.start(victim)
+  cluster.world.runFor(500)
+  t.same(['a', 'b', 'x'].map(key => cluster.row(victim, key)), ['a0', 'b0', 'x0'])
+  t.same(cluster.fatal, [])
+  t.end()
+})
