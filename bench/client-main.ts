@@ -1,5 +1,5 @@
 /** A process of its own for a TypeScript client, ours or etcd's: what it costs is counted apart from the servers and from the benchmark. */
-import { noLog } from '../src/server/logging.js'
+import { noLog } from '../src/server/process/logging.js'
 import { clientTarget, valueMaker } from './client-target.js'
 import type { ClientAnswer, ClientJob } from './client-process.js'
 import { openConnection } from '../src/server/connection.js'

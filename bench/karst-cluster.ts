@@ -7,7 +7,7 @@ import { defaultScheduleConfig } from '../src/pd/core/schedule/config.js'
 import { ProcessCluster, type NodeProcess } from '../src/verify/process-cluster.js'
 import type { RequestContext } from '../src/wire/messages.js'
 import { openConnection, type Connection } from '../src/server/connection.js'
-import { noLog } from '../src/server/logging.js'
+import { noLog } from '../src/server/process/logging.js'
 import { BenchError, metric } from './figures.js'
 import { inParallel, pause, temporaryFolder } from './processes.js'
 

@@ -1,5 +1,5 @@
 /** The client of `karst bench large`, in a process of its own, whose memory is looked at. One argument: a LargeJob as JSON. */
-import { noLog } from '../src/server/logging.js'
+import { noLog } from '../src/server/process/logging.js'
 import { openConnection } from '../src/server/connection.js'
 import { valueMaker } from './client-target.js'
 import type { LargeJob, LargeAnswer } from './large.js'

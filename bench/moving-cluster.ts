@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { openConnection, type Connection } from '../src/server/connection.js'
-import { noLog } from '../src/server/logging.js'
+import { noLog } from '../src/server/process/logging.js'
 import { spreadOf } from '../src/sim/pd-model/model.js'
 import { ProcessCluster, type LaunchOptions } from '../src/verify/process-cluster.js'
 import type { StoreStatus } from '../src/wire/schedule-messages.js'

@@ -6,13 +6,13 @@ import { promisify } from 'node:util'
 import { emptyBytes, utf8 } from '../src/common/bytes.js'
 import { peerId, regionId, storeId } from '../src/common/ids.js'
 import { engineKeyOf, wireKey } from '../src/rawkv/codec.js'
-import { drawClusterSecret } from '../src/server/cluster-secret.js'
+import { drawClusterSecret } from '../src/server/network/cluster-secret.js'
 import { mustLoadConfig } from '../src/server/config/load.js'
 import { pdSchema, pdSettings } from '../src/server/config/pd-schema.js'
 import { openConnection } from '../src/server/connection.js'
-import { noLog } from '../src/server/logging.js'
-import { PdProcess } from '../src/server/pd-member.js'
-import { MemoryLogDisk } from '../src/server/storage.js'
+import { noLog } from '../src/server/process/logging.js'
+import { PdProcess } from '../src/server/pd/pd-member.js'
+import { MemoryLogDisk } from '../src/server/data/storage.js'
 
 const regions = Number(process.argv[2] ?? 1_000_000)
 const keys = { 'client-urls': '127.0.0.1:0', 'peer-urls': '127.0.0.1:0' }

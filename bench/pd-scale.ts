@@ -1,10 +1,10 @@
 /** Three real members of PD that hear of very many regions over their sockets; then their leader is killed. */
 import { join, resolve } from 'node:path'
 import type { PdClient } from '../src/pd/api.js'
-import { defaultClusterSecretFile, readClusterSecret } from '../src/server/cluster-secret.js'
+import { defaultClusterSecretFile, readClusterSecret } from '../src/server/network/cluster-secret.js'
 import { openConnection } from '../src/server/connection.js'
-import { noLog } from '../src/server/logging.js'
-import { openNodeEnv } from '../src/server/node-env.js'
+import { noLog } from '../src/server/process/logging.js'
+import { openNodeEnv } from '../src/server/process/node-env.js'
 import { ProcessCluster, type NodeProcess } from '../src/verify/process-cluster.js'
 import { firstSuccess } from './failover.js'
 import { BenchError } from './figures.js'

@@ -1,4 +1,4 @@
-# Alarms for one karst cluster. test/monitoring/alarms.test.ts makes each of them fire, and end.
+# Alarms for one karst cluster. test/server/metrics/alarms.test.ts makes each of them fire, and end.
 # Figures of PD are aggregated, so that an alarm outlasts a change of its leader.
 groups:
   - name: karst

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { noStoreText } from '../common/error-text.js'
 import { engineKeyOf, wireKey } from '../rawkv/codec.js'
-import { openClusterSecret } from '../server/cluster-secret.js'
+import { openClusterSecret } from '../server/network/cluster-secret.js'
 import type { Connection } from '../server/connection.js'
 import { bytesArgument, integerOption } from './arguments.js'
 import { withConnection } from './connection.js'

@@ -4,10 +4,10 @@ import type { Command } from 'commander'
 import type { Rebuild } from '../pd/core/rebuild.js'
 import type { PdSettings } from '../server/config/pd-schema.js'
 import { pdSchema, pdSettings } from '../server/config/pd-schema.js'
-import { membersOf } from '../server/pd-member.js'
-import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } from '../server/pd-rebuild.js'
-import type { Surveyed } from '../server/pd-rebuild.js'
-import type { LogStorage } from '../server/storage.js'
+import { membersOf } from '../server/pd/pd-member.js'
+import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } from '../server/pd/pd-rebuild.js'
+import type { Surveyed } from '../server/pd/pd-rebuild.js'
+import type { LogStorage } from '../server/data/storage.js'
 import { addressesOption } from './arguments.js'
 import { addNodeOptions, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -61,7 +61,7 @@ async function recover(settings: PdSettings, options: RecoverOptions): Promise<v
     const isDone = options.yes === true || options.force === true
     if (!isDone) return print(settings, found, rebuild, options)
     mustBeSure(rebuild, options)
-    const { openLogOnDisk } = await import('../server/storage.js')
+    const { openLogOnDisk } = await import('../server/data/storage.js')
     const storage = await openLogOnDisk('pd', settings.dataDir, {})
     try {
       await write(storage, await look(rebuild.parts.generation))

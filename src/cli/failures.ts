@@ -2,7 +2,7 @@ import { SetupError } from '#first-use'
 import { KarstError } from '../client/errors.js'
 import { OutdatedError } from '../common/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import { StartupError } from '../server/startup-error.js'
+import { StartupError } from '../server/process/startup-error.js'
 import { CommandError, exitCodes, printJson } from './output.js'
 
 interface Failure {

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import type Table from 'cli-table3'
-import { toJson } from '../server/json.js'
+import { toJson } from '../server/http/json.js'
 
 /** What a command ends with. 3: a write may or may not have happened. */
 export const exitCodes = { ok: 0, failed: 1, usage: 2, undetermined: 3 } as const

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../server/config/live.js'
 import type { ConfigValues } from '../server/config/load.js'
 import { pdSchema, pdSettings } from '../server/config/pd-schema.js'
-import { growHeapAs } from '../server/heap-growth.js'
+import { growHeapAs } from '../server/process/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
@@ -34,8 +34,8 @@ export function register(program: Command): void {
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
-    import('../server/run-node.js'), import('../server/pd-member.js'), import('../server/logging.js'), import('../server/storage.js'),
-    import('../server/cluster-secret.js'), import('../engine/native-raft-log.js')])
+    import('../server/process/run-node.js'), import('../server/pd/pd-member.js'), import('../server/process/logging.js'), import('../server/data/storage.js'),
+    import('../server/network/cluster-secret.js'), import('../engine/native-raft-log.js')])
   const settings = pdSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)

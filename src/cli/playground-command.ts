@@ -2,7 +2,7 @@ import { relative } from 'node:path'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { faults } from '../dashboard/api.js'
-import { StoreFaults } from '../server/store-faults.js'
+import { StoreFaults } from '../server/store/store-faults.js'
 import { integerOption } from './arguments.js'
 import { CommandError, exitCodes, printJson, printLine } from './output.js'
 import { PlaygroundControl } from './playground-control.js'
@@ -132,7 +132,7 @@ const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore
 async function takeControl(control: PlaygroundControl, { demo }: PlaygroundOptions,
   { pd, stores }: { readonly pd: readonly string[]; readonly stores: readonly FaultyStore[] }, signal: AbortSignal): Promise<void> {
   const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
-    import('../server/connection.js'), import('../server/logging.js'), import('./demo.js')])
+    import('../server/connection.js'), import('../server/process/logging.js'), import('./demo.js')])
   if (signal.aborted) return
   control.cluster = { stores, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd }) }
   signal.addEventListener('abort', () => { control.cluster = undefined })
@@ -154,7 +154,7 @@ async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores
 /** @returns what is missing, if anything */
 async function settle(running: Running, replicas: number): Promise<string | undefined> {
   const [{ openConnection }, { untilSettled }, { noLog }] = await Promise.all([
-    import('../server/connection.js'), import('../server/settled.js'), import('../server/logging.js')])
+    import('../server/connection.js'), import('../server/settled.js'), import('../server/process/logging.js')])
   const pdAddresses = running.pd.map(one => one.address)
   const connection = openConnection({ name: 'playground', log: noLog, pdAddresses, timeoutMs: settleMsMax })
   try {

@@ -1,7 +1,7 @@
 import { regionId } from '../common/ids.js'
 import type { Action, Fault, Note, Playground, PlaygroundState } from '../dashboard/api.js'
 import type { Connection } from '../server/connection.js'
-import { slowDiskMs } from '../server/store-faults.js'
+import { slowDiskMs } from '../server/store/store-faults.js'
 import { callLeader } from './call-leader.js'
 
 /** A store of the playground, in a process of its own or in this one. */

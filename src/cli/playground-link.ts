@@ -2,8 +2,8 @@
 import type { ChildProcess } from 'node:child_process'
 import { ignore } from '../common/assert.js'
 import type { Action, Playground, PlaygroundState } from '../dashboard/api.js'
-import { StoreFaults } from '../server/store-faults.js'
-import type { InnerFault } from '../server/store-faults.js'
+import { StoreFaults } from '../server/store/store-faults.js'
+import type { InnerFault } from '../server/store/store-faults.js'
 import { usageError } from './output.js'
 
 /** From PD. Without an action it asks for the state alone. */

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../server/config/live.js'
 import type { ConfigValues } from '../server/config/load.js'
 import { storeSchema, storeSettings } from '../server/config/store-schema.js'
-import { growHeapAs, shrinkHeapWhenIdle } from '../server/heap-growth.js'
+import { growHeapAs, shrinkHeapWhenIdle } from '../server/process/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from './output.js'
@@ -41,9 +41,9 @@ export function register(program: Command): void {
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
-    import('../server/run-node.js'), import('../server/store-node.js'), import('../server/logging.js'), import('../server/storage.js'),
+    import('../server/process/run-node.js'), import('../server/store/store-node.js'), import('../server/process/logging.js'), import('../server/data/storage.js'),
     // Loaded while the rest is: the store needs them at once.
-    import('../server/cluster-secret.js'), import('../engine/native-raft-log.js'), import('../engine/rocks-engine.js')])
+    import('../server/network/cluster-secret.js'), import('../engine/native-raft-log.js'), import('../engine/rocks-engine.js')])
   const settings = storeSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)

@@ -1,6 +1,6 @@
 /**
  * The seam between what karst decides and what the world does. One Env per node. Production plugs in the real
- * clock, sockets and dice (server/real-env.ts); the simulator plugs in seeded ones (sim/). Nothing else in the
+ * clock, sockets and dice (server/process/real-env.ts); the simulator plugs in seeded ones (sim/). Nothing else in the
  * project touches Date, performance, timers, Math.random, crypto or sockets: `npm run check` enforces it.
  *
  * A killed node's Env goes dead: its timers and deferred calls never run again, its connections are gone.

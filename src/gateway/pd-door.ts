@@ -29,7 +29,7 @@ import { regionQueries } from './pd-regions.js'
 import type { Sent } from './proto-codec.js'
 import { serveTso } from './tso-stream.js'
 
-export interface PdDoorOptions {
+export interface PdGrpcOptions {
   readonly env: Env
   /** In the keyspace `keptKeyspace`. */
   readonly client: KarstClient
@@ -59,7 +59,7 @@ const defaultKeyspace = { id: 0, name: 'DEFAULT', state: KeyspaceState.ENABLED }
  * PD as TiKV's clients know it. Any member's door answers everything: what only the leader may answer it asks the leader, as
  * every client of karst does.
  */
-export function pdDoor(options: PdDoorOptions): PdDoor {
+export function pdDoor(options: PdGrpcOptions): PdDoor {
   const { env, client: { pd, raw } } = options
   const kept = new Kept(raw)
   const api = new ClusterApi(pd)
@@ -101,7 +101,7 @@ export function pdDoor(options: PdDoorOptions): PdDoor {
 
 type Splits = Pick<UnaryCalls<PDService>, 'SplitRegions' | 'SplitAndScatterRegions'>
 
-const regionCalls = (options: PdDoorOptions): ReturnType<typeof regionQueries> & Splits => ({
+const regionCalls = (options: PdGrpcOptions): ReturnType<typeof regionQueries> & Splits => ({
   ...regionQueries(options.client.pd),
   SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => ({ header, ...await splitRegions(options, splitKeys) })),
   SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys, group }, header) => {
@@ -133,7 +133,7 @@ class ClusterApi {
 
 type Members = 'GetMembers' | 'GetClusterInfo' | 'IsBootstrapped' | 'GetClusterConfig'
 
-const memberCalls = ({ client: { pd } }: PdDoorOptions, members: DoorMembers): Pick<UnaryCalls<PDService>, Members> => ({
+const memberCalls = ({ client: { pd } }: PdGrpcOptions, members: DoorMembers): Pick<UnaryCalls<PDService>, Members> => ({
   GetMembers: pdCall(pd, async (_request, header) => {
     const { all, leader } = await members.now()
     return { header, members: all, leader, etcdLeader: leader }
@@ -150,13 +150,13 @@ interface MembersNow {
 
 /** The members of PD under the addresses of their doors. */
 class DoorMembers {
-  readonly #options: PdDoorOptions
+  readonly #options: PdGrpcOptions
   readonly #kept: Kept
   #doors: ReadonlyMap<string, string> = new Map()
   #knowsAll = false
   #lookedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: PdDoorOptions, kept: Kept) {
+  constructor(options: PdGrpcOptions, kept: Kept) {
     this.#options = options
     this.#kept = kept
   }

@@ -276,7 +276,7 @@ export class PdServer {
     }
   }
 
-  /** RaiseSafePoint has to reach the stores, so server/gc-requests.ts serves it. */
+  /** RaiseSafePoint has to reach the stores, so server/pd/gc-requests.ts serves it. */
   #gcHandlers(): RpcHandlers {
     return {
       GetGcStatus: this.#asLeader<'GetGcStatus'>(({ gc }, { isPoll }, respond) => { respond(ok(gc.status(isPoll))) }),

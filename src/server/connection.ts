@@ -11,10 +11,10 @@ import type { ClusterSecret } from '../transport/handshake.js'
 import { openChannel } from '../transport/rpc-channel.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
-import { openClientEnv } from './client-env.js'
+import { openClientEnv } from './process/client-env.js'
 import { isAddress, withoutScheme } from './config/fields.js'
-import { exposition } from './exposition.js'
-import type { LogSink } from './logging.js'
+import { exposition } from './metrics/exposition.js'
+import type { LogSink } from './process/logging.js'
 
 export interface ConnectionOptions {
   /** In log lines. */

@@ -1,6 +1,6 @@
 import type { PdClient } from '../pd/api.js'
 import type { RegionRoute } from '../wire/messages.js'
-import { StartupError } from './startup-error.js'
+import { StartupError } from './process/startup-error.js'
 
 const lookMs = 20
 

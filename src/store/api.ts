@@ -52,7 +52,7 @@ export interface ExpiringRows {
   isExpired(row: Row, nowMs: number): boolean
 }
 
-/** The time by which TTLs begin and end (server/cluster-clock.ts). */
+/** The time by which TTLs begin and end (server/store/cluster-clock.ts). */
 export interface TtlClock {
   /** Another node's clock has been read. Until then nothing may be deleted or overwritten because it has expired. */
   readonly isConfirmed: boolean

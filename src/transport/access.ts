@@ -3,7 +3,7 @@ import type { RequestError } from '../common/errors.js'
 import type { Hello, RaftEnvelope, Requests, RpcName } from '../wire/messages.js'
 import { raftTypesOf } from '../wire/raft-rules.js'
 
-/** Who may ask for what. This is the only place that decides it; what a port serves at all is server/rpc-door.ts. */
+/** Who may ask for what. This is the only place that decides it; what a port serves at all is server/network/rpc-endpoint.ts. */
 
 export type NodeRole = Hello['role']
 

@@ -4,9 +4,9 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { runtimeFields } from '../../src/server/config/runtime-keys.js'
-import { absent, routes } from '../../src/server/pd-api/routes.js'
+import { absent, routes } from '../../src/server/http/pd-api/routes.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { oneLine } from '../pd-api/kit.js'
+import { oneLine } from '../server/http/pd-api/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()

@@ -9,8 +9,8 @@ import { freePorts } from '../../src/verify/free-ports.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { folder, patientElections, serve } from '../cli/kit.js'
 import { buildShim } from '../../bench/fault-io.js'
-import { listenNotify } from '../server/notify-socket.js'
-import type { NotifySocket } from '../server/notify-socket.js'
+import { listenNotify } from '../server/process/notify-socket.js'
+import type { NotifySocket } from '../server/process/notify-socket.js'
 import { operationMsMax, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 
 const watchMs = 2_000

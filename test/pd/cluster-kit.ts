@@ -8,14 +8,14 @@ import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { PdClient } from '../../src/pd/api.js'
 import type { PdConfig, PdMember } from '../../src/pd/config.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
-import { clusterSecretOf } from '../../src/server/cluster-secret.js'
-import { IdentityKeeper } from '../../src/server/identity.js'
-import { LeaderPages } from '../../src/server/leader-pages.js'
-import { PdApi } from '../../src/server/pd-api/api.js'
-import { PdAssembly } from '../../src/server/pd-assembly.js'
-import { MemberBirth } from '../../src/server/pd-birth.js'
-import { PdIdentityKeeper } from '../../src/server/pd-identity.js'
-import { StoreAssembly } from '../../src/server/store-assembly.js'
+import { clusterSecretOf } from '../../src/server/network/cluster-secret.js'
+import { IdentityKeeper } from '../../src/server/store/identity.js'
+import { LeaderPages } from '../../src/server/http/leader-pages.js'
+import { PdApi } from '../../src/server/http/pd-api/api.js'
+import { PdAssembly } from '../../src/server/pd/pd-assembly.js'
+import { MemberBootstrap } from '../../src/server/pd/member-bootstrap.js'
+import { PdIdentityKeeper } from '../../src/server/pd/pd-identity.js'
+import { StoreAssembly } from '../../src/server/store/store-assembly.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { drive } from '../../src/sim/drive.js'
 import { NodeKilled } from '../../src/sim/failure.js'
@@ -151,7 +151,7 @@ export class Cluster implements SimWorld {
     const own = { name, clientUrls: [`http://${name}:${port}`], peerUrls: [`http://${name}:${port + 1}`] }
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const founder = this.#founders.find(one => one.name === name)
-    const { memberId, peers = [] } = founder ? { ...founder, peers: this.#founders } : keeper.load({ name, members: undefined }) ?? await new MemberBirth({
+    const { memberId, peers = [] } = founder ? { ...founder, peers: this.#founders } : keeper.load({ name, members: undefined }) ?? await new MemberBootstrap({
       ...own, env, keeper, members: [], others: [`${this.followers[0] ?? this.leader}:2379`], isJoining: true, clientUrls: () => own.clientUrls,
       isStopped: () => false, openChannel: address => openChannel({ env, address, hello: assembly.hello, secret }),
     }).run(undefined)

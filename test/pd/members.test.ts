@@ -2,7 +2,7 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
-import { pdFigures } from '../../src/server/pd-pages.js'
+import { pdFigures } from '../../src/server/http/pd-pages.js'
 import { play, refusalOf } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 

@@ -2,7 +2,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { loopbackPorts } from '../../src/server/loopback-ports.js'
+import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { programOf } from './releases.js'
 

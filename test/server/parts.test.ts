@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
-import { Closers } from '../../src/server/closers.js'
-import { createFailpoints, parseFailpoint } from '../../src/server/failpoints.js'
-import { createLog, formatLine } from '../../src/server/logging.js'
-import { loopbackPorts } from '../../src/server/loopback-ports.js'
-import { RealEnv } from '../../src/server/real-env.js'
+import { Closers } from '../../src/server/process/closers.js'
+import { createFailpoints, parseFailpoint } from '../../src/server/process/failpoints.js'
+import { createLog, formatLine } from '../../src/server/process/logging.js'
+import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { RealEnv } from '../../src/server/process/real-env.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -114,7 +114,7 @@ t.test('ports: those that are wished for if they are free, and no two alike', as
 t.test('ports on which nobody listens yet are not given to another process, nor twice to this one', async t => {
   const some = (): Promise<number[]> => loopbackPorts(new Array<number>(200).fill(0))
   const own = [...await some(), ...await some()]
-  const program = `import { loopbackPorts } from '${new URL('../../src/server/loopback-ports.js', import.meta.url).href}'
+  const program = `import { loopbackPorts } from '${new URL('../../src/server/network/loopback-ports.js', import.meta.url).href}'
     for (let at = 0; at < 50; at++) console.log((await loopbackPorts(new Array(100).fill(0))).join('\\n'))`
   const theirs = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' }).trim().split('\n').map(Number)
   t.same([new Set(own).size, theirs.length], [400, 5_000])

@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto'
 import t from 'tap'
 import { err } from '../../src/common/result.js'
-import { clusterSecretOf } from '../../src/server/cluster-secret.js'
+import { clusterSecretOf } from '../../src/server/network/cluster-secret.js'
 import { AcceptorHandshake, DiallerHandshake, helloMismatch, nonceBytes } from '../../src/transport/handshake.js'
 import { createRaftLinks } from '../../src/transport/raft-links.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'

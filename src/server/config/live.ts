@@ -1,4 +1,4 @@
-import type { LogOptions } from '../logging.js'
+import type { LogOptions } from '../process/logging.js'
 import type { ConfigValues } from './load.js'
 
 /** What another look at file and flags brought, by key. */

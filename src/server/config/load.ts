@@ -1,7 +1,7 @@
 import { nearest } from './did-you-mean.js'
 import { parseField } from './fields.js'
 import type { Field, Schema, Value } from './fields.js'
-import { StartupError } from '../startup-error.js'
+import { StartupError } from '../process/startup-error.js'
 import { formatBytes, formatDuration } from './units.js'
 import type { TomlEntry, TomlFile } from './toml.js'
 

@@ -6,10 +6,10 @@ import { RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RaftLinks, RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/rpc-channel.js'
-import { GcWorker } from '../../server/gc-worker.js'
-import { PdAssembly } from '../../server/pd-assembly.js'
-import { MemberBirth } from '../../server/pd-birth.js'
-import { PdIdentityKeeper } from '../../server/pd-identity.js'
+import { GcWorker } from '../../server/pd/gc-worker.js'
+import { PdAssembly } from '../../server/pd/pd-assembly.js'
+import { MemberBootstrap } from '../../server/pd/member-bootstrap.js'
+import { PdIdentityKeeper } from '../../server/pd/pd-identity.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import type { SimDisk } from '../sim-disk.js'
@@ -87,7 +87,7 @@ export class PdHost {
     const { own, own: { name }, world: { secret, pdAddresses } } = this
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const known = keeper.load({ name, members: undefined })
-    const { memberId, peers = [] } = known !== undefined && known.memberId !== 0 ? known : await new MemberBirth({
+    const { memberId, peers = [] } = known !== undefined && known.memberId !== 0 ? known : await new MemberBootstrap({
       ...own, env, keeper, members: [], others: pdAddresses, isJoining: true, clientUrls: () => own.clientUrls, isStopped: () => false,
       openChannel: address => openChannel({ env, address, hello, secret }),
     }).run(known)

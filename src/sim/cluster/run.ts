@@ -1,4 +1,4 @@
-import { gcRoundMs } from '../../server/gc-worker.js'
+import { gcRoundMs } from '../../server/pd/gc-worker.js'
 import { runUnlessCut } from '../cut.js'
 import type { RunUntil } from '../cut.js'
 import { drive } from '../drive.js'

@@ -3,9 +3,9 @@ import type { Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
 import type { RaftLog } from '../../engine/api.js'
-import { IdentityKeeper } from '../../server/identity.js'
-import type { StoreIdentity } from '../../server/identity.js'
-import { StoreAssembly } from '../../server/store-assembly.js'
+import { IdentityKeeper } from '../../server/store/identity.js'
+import type { StoreIdentity } from '../../server/store/identity.js'
+import { StoreAssembly } from '../../server/store/store-assembly.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks } from '../../transport/api.js'
 import { ownFeatures } from '../../wire/features.js'
@@ -76,7 +76,7 @@ export class StoreHost {
     await assembly.join()
   }
 
-  /** A damaged log does not open. The operator does as he is told (server/storage.ts): an empty disk, and a new name. */
+  /** A damaged log does not open. The operator does as he is told (server/data/storage.ts): an empty disk, and a new name. */
   #openLog(env: SimEnv): RaftLog {
     const { world, disk, node } = this
     const open = (): RaftLog => disk.openLog(env, error => { world.fatal(node, env, error) })

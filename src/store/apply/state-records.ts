@@ -69,7 +69,7 @@ const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merge
 const applyKind = 1
 const regionKind = 2
 const keyPrefix = 1
-/** 2 is what a store says of itself (server/identity.ts). */
+/** 2 is what a store says of itself (server/store/identity.ts). */
 const mergePrefix = 3
 
 function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {

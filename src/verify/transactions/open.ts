@@ -1,6 +1,6 @@
 import { createPdClient } from '../../client/pd-client.js'
-import { noLog } from '../../server/logging.js'
-import { openClientEnv } from '../../server/client-env.js'
+import { noLog } from '../../server/process/logging.js'
+import { openClientEnv } from '../../server/process/client-env.js'
 import { AbortWatch } from '../../transport/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/rpc-channel.js'

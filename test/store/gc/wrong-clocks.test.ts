@@ -1,7 +1,7 @@
 /** One wrong wall clock, of a store or of PD, ahead or behind, never ends a TTL early. */
 import t from 'tap'
 import { utf8 } from '../../../src/common/bytes.js'
-import { ClusterClock } from '../../../src/server/cluster-clock.js'
+import { ClusterClock } from '../../../src/server/store/cluster-clock.js'
 import { play } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'

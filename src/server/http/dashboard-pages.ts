@@ -1,0 +1,74 @@
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { packageRoot } from '#package'
+import { ApiError } from '../../common/http/api-error.js'
+import { parameter } from '../../common/http/input.js'
+import { actions, apiPrefix } from '../../dashboard/api.js'
+import type { Playground } from '../../dashboard/api.js'
+import { Dashboard } from '../../dashboard/dashboard.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import { openChannel } from '../../transport/rpc-channel.js'
+import { protocolVersion } from '../../wire/messages.js'
+import type { Hello } from '../../wire/messages.js'
+import { withoutScheme } from '../config/fields.js'
+import { askLeader } from './leader-pages.js'
+import type { RequestTimings } from '../metrics/request-timings.js'
+import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
+
+/** scripts/build.mjs makes it. */
+const bundle = join(packageRoot, 'dist/dashboard')
+const index = ['index.html', 'text/html'] as const
+const files = new Map<string, readonly [name: string, type: string]>([
+  ['/', index], ['/dashboard', index], ['/dashboard/', index], ['/dashboard/main.js', ['main.js', 'text/javascript']],
+  ['/dashboard/style.css', ['style.css', 'text/css']], ['/dashboard/icon.svg', ['icon.svg', 'image/svg+xml']],
+])
+/** Nothing inline, nothing from elsewhere, and no string may become markup. */
+const headers = {
+  'content-security-policy': "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+}
+
+export function openDashboard(node: PdNode, timings: RequestTimings): Dashboard {
+  const { env } = node
+  const hello = (): Hello => ({ protocolVersion, clusterId: node.clusterId, role: 'client', nodeId: 0 })
+  return new Dashboard({
+    env, pd: node, openChannel: address => openChannel({ env, address, hello }),
+    tsoBuckets: () => timings.read().find(({ kind }) => kind === 'Tso')?.buckets ?? [],
+    members: () => node.members().map(({ name, memberId, clientUrls, isLeader, role = '' }) =>
+      ({ name, address: withoutScheme(clientUrls[0] ?? ''), role: isLeader ? 'leader' : role, answers: node.group.answers(memberId) })),
+  })
+}
+
+/** The files of the page are for anybody; its data is for this machine, and for who has the status token. */
+export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playground: Playground | undefined): StatusPages => ({
+  ...pages,
+  page: async request => {
+    const file = request.method === 'GET' ? files.get(request.path) : undefined
+    if (file !== undefined) {
+      return { kind: 'bytes', body: await readFile(join(bundle, file[0])), contentType: `${file[1]}; charset=utf-8`, headers }
+    }
+    if (!request.path.startsWith(apiPrefix)) return await pages.page?.(request)
+    try {
+      return await data(request, dashboard, playground)
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error
+      return { kind: 'json', code: error.status, body: { error: error.message } }
+    }
+  },
+})
+
+async function data(request: StatusRequest, dashboard: Dashboard, playground: Playground | undefined): Promise<StatusPage> {
+  const [path, query] = [request.path.substring(apiPrefix.length), request.query]
+  if (request.trust === 'none') {
+    throw new ApiError('Unauthenticated', 'the dashboard is shown on the machine of PD, or with the token of security.status-token-file')
+  }
+  if (request.method === 'POST' && path === 'playground' && playground !== undefined) {
+    await playground.act({ action: parameter(query, 'action').choice(actions), id: parameter(query, 'id').id() })
+      .catch((error: unknown) => { throw new ApiError('Conflict', (error as Error).message) })
+  } else if (request.method !== 'GET') {
+    throw new ApiError('MethodNotAllowed', `the dashboard is read with GET; only a playground takes POST ${apiPrefix}playground`)
+  }
+  if (path === 'playground') return { kind: 'json', body: await playground?.state() ?? null }
+  const body = await dashboard.answer(path, query)
+  return body === undefined ? askLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }
+}

@@ -1,0 +1,99 @@
+import type { Env } from '../../common/env.js'
+import { limits } from '../../common/limits.js'
+import { ok } from '../../common/result.js'
+import type { RpcChannel, RpcHandler } from '../../transport/api.js'
+import type { Responses } from '../../wire/messages.js'
+import { bytesPage } from './status-http.js'
+import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
+
+const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
+
+/** What a page answers when only PD's leader can, and this member does not lead. The request is then made again, at the leader. */
+export const askLeader = unavailable('this member reaches no leader of PD: more than half of the members must run and reach each other')
+
+/** An election is waited for, which this member may win. The HTTP server bounds how many requests wait. */
+const electionMsMax = 5_000
+const askAgainMs = 100
+const answerMsMax = 30_000
+/** In an answer to a member: askLeader. */
+const notLeader = 0
+/** Requests of other members in work. They may have given up on some, so their own bounds do not bound these. */
+const forwardedMax = 512
+
+interface Member {
+  readonly env: Env
+  /** Authenticated by the cluster secret. undefined: no other member is known to lead. */
+  channelToLeader(): RpcChannel | undefined
+}
+
+/** Any member answers for the leader: it forwards the request, with the trust that it has in the sender. */
+export class LeaderPages {
+  readonly #member: Member
+  readonly #own: Pick<StatusPages, 'page'>
+  #forwarded = 0
+
+  constructor(member: Member, own: Pick<StatusPages, 'page'>) {
+    this.#member = member
+    this.#own = own
+  }
+
+  readonly page = async (request: StatusRequest): Promise<StatusPage | undefined> => {
+    const { env } = this.#member
+    const untilMs = env.clock.monotonicMs() + electionMsMax
+    for (;;) {
+      const own = await this.#own.page?.(request)
+      const page = own === askLeader ? await this.#forward(request) : own
+      if (page !== askLeader || env.clock.monotonicMs() >= untilMs) return page
+      await new Promise<void>(resolve => { env.setTimer(askAgainMs, resolve) })
+    }
+  }
+
+  async #forward({ method, path, search, body, trust, cursor = '' }: StatusRequest): Promise<StatusPage> {
+    const { env } = this.#member
+    const channel = this.#member.channelToLeader()
+    if (channel === undefined) return askLeader
+    // A leader that hangs keeps its connections. A read need not wait for it once another one leads.
+    const deposed = new AbortController()
+    const watch = (): void => {
+      if (method === 'GET' && this.#member.channelToLeader() !== channel) deposed.abort()
+      else timer = env.setTimer(askAgainMs, watch)
+    }
+    let timer = env.setTimer(askAgainMs, watch)
+    const options = { timeoutMs: answerMsMax, signal: deposed.signal }
+    const answer = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor }, options)
+    timer.cancel()
+    if (!answer.answered) {
+      return method === 'GET' || !answer.failure.sent ? askLeader
+        : unavailable(`PD's leader did not answer (${answer.failure.reason}): the change may or may not have been made`)
+    }
+    if (!answer.result.ok) return unavailable(`PD's leader takes no forwarded request (${answer.result.error.kind}): ask it directly`)
+    const { value } = answer.result
+    return value.code === notLeader ? askLeader : { kind: 'bytes', ...value }
+  }
+
+  /** The leader's side. It never forwards again. */
+  readonly answer: RpcHandler<'ForwardHttp'> = ({ trust, cursor, ...rest }, respond) => {
+    const request: StatusRequest = {
+      ...rest, query: new URLSearchParams(rest.search), headers: {}, trust: trust === 'loopback' || trust === 'token' ? trust : 'none',
+      ...(cursor !== '' && { cursor }),
+    }
+    void this.#ownPage(request).then(page => { respond(ok(responseOf(page))) })
+  }
+
+  async #ownPage(request: StatusRequest): Promise<StatusPage> {
+    try {
+      if (++this.#forwarded > forwardedMax) return unavailable('PD\'s leader has too many requests in work')
+      return await this.#own.page?.(request) ?? { kind: 'json', code: 404, body: { error: `PD's leader has no page ${request.path}` } }
+    } catch (error) {
+      return { kind: 'json', code: 500, body: { error: String(error) } }
+    } finally {
+      this.#forwarded--
+    }
+  }
+}
+
+function responseOf(page: StatusPage): Responses['ForwardHttp'] {
+  const { code = 200, contentType, body, cursor = '' } = bytesPage(page)
+  if (body.length > limits.entryBytesMax) return responseOf(unavailable('the answer is too long to be forwarded: ask PD\'s leader'))
+  return { code: page === askLeader ? notLeader : code, contentType, body, cursor }
+}

@@ -1,0 +1,80 @@
+import { askLeader } from '../leader-pages.js'
+import { jsonContentType } from '../status-http.js'
+import type { StatusPage, StatusRequest } from '../status-http.js'
+import { Call, Piece } from './call.js'
+import type { ApiHost } from './call.js'
+import { ApiError, invalid, notFound } from '../../../common/http/api-error.js'
+import { goJson } from './go-json.js'
+import { absent, routes } from './routes.js'
+import type { Route } from './routes.js'
+
+const prefix = '/pd/api/v1/'
+const allRoutes = Object.values(routes).flat()
+const loggedLengthMax = 256
+
+/** PD's HTTP API on one member. */
+export class PdApi {
+  readonly #host: ApiHost
+  #lastTurn = Promise.resolve()
+
+  constructor(host: ApiHost) { this.#host = host }
+
+  /** Timestamps are served on this loop. So all requests together take one step, and then the loop reads its sockets again. */
+  readonly #turn = (): Promise<void> => {
+    const { env } = this.#host
+    // A timer alone would not do: one that is due when a step ends runs before any socket is read.
+    return this.#lastTurn = this.#lastTurn.then(() => new Promise(resolve => { env.setTimer(1, () => { env.defer(resolve) }) }))
+  }
+
+  async answer(request: StatusRequest): Promise<StatusPage> {
+    const { method, path, search, body } = request
+    try {
+      const { route, params } = routeFor(request)
+      if (route.role === 'admin') checkChange(request)
+      await this.#turn()
+      if (route.isLocal !== true && !this.#host.node.isLeader) return askLeader
+      const answer = await route.handler(new Call(this.#host, request, params, this.#turn))
+      if (route.role === 'admin') {
+        this.#host.env.log('info', 'pd.http-change', { method, path: path + search, body: body.substring(0, loggedLengthMax) })
+      }
+      const { text, cursor } = answer instanceof Piece ? answer : new Piece(`${goJson(answer)}\n`, '')
+      return { kind: 'bytes', contentType: jsonContentType, body: Buffer.from(text), cursor }
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error
+      return error.code === 'NotLeader' ? askLeader : { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
+    }
+  }
+}
+
+function checkChange({ trust, query }: StatusRequest): void {
+  if (trust !== 'loopback') {
+    throw new ApiError('PermissionDenied', 'changes are taken from loopback only: send this on the machine of any member, to 127.0.0.1')
+  }
+  // Ignored, it would make permanent what a tool wants for a while.
+  if (query.has('ttlSecond')) throw invalid('settings do not expire: leave ttlSecond out, and set the old value again afterwards')
+}
+
+function paramsOf({ path }: Route, segments: readonly string[]): ReadonlyMap<string, string> | undefined {
+  const parts = path.split('/')
+  if (parts.length !== segments.length || parts.some((part, at) => !part.startsWith('{') && part !== segments[at])) return undefined
+  return new Map(parts.flatMap((part, at) => part.startsWith('{') ? [[part.slice(1, -1), segments[at] ?? '']] : []))
+}
+
+/** @throws ApiError that says which paths or methods there are */
+export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'>): { route: Route; params: ReadonlyMap<string, string> } {
+  const rest = path.startsWith(prefix) ? path.substring(prefix.length).replace(/\/$/, '') : ''
+  const segments = rest.split('/')
+  const methods = new Set<string>()
+  for (const route of allRoutes) {
+    const params = paramsOf(route, segments)
+    if (params !== undefined && route.method === method) return { route, params }
+    if (params !== undefined) methods.add(route.method)
+  }
+  if (methods.size > 0) throw new ApiError('MethodNotAllowed', `${path} takes ${[...methods].join(', ')}, not ${method}`)
+  const reason = Object.entries(absent).find(([start]) => rest.startsWith(start))?.[1]
+  if (reason !== undefined) throw notFound(`karst has no ${path}: ${reason}`)
+  const topicOf = (route: Route): string => route.path.split('/')[0] ?? ''
+  const near = allRoutes.filter(route => topicOf(route) === segments[0]).map(route => route.path)
+  const known = new Set(near.length > 0 ? near : allRoutes.map(topicOf))
+  throw notFound(`there is no ${path}; under ${prefix} there are ${[...known].join(', ')}`)
+}

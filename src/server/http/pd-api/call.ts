@@ -1,0 +1,135 @@
+import { noRegionText, noStoreText } from '../../../common/error-text.js'
+import type { Env, LogLevel } from '../../../common/env.js'
+import type { ServerError } from '../../../common/errors.js'
+import { regionId, storeId } from '../../../common/ids.js'
+import { parseJson } from '../../../common/json.js'
+import type { RegionRecord } from '../../../pd/core/region-record.js'
+import type { RegionTree } from '../../../pd/core/region-tree.js'
+import type { SchedulingChange } from '../../../pd/core/schedule/scheduling-state.js'
+import type { Leadership } from '../../../pd/leadership.js'
+import type { PdNode } from '../../../pd/pd-node.js'
+import type { RpcHandler } from '../../../transport/api.js'
+import { ownFeatures } from '../../../wire/features.js'
+import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../../../wire/messages.js'
+import type { StatusRequest } from '../status-http.js'
+import { ApiError, apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'
+import { Input, unescaped } from '../../../common/http/input.js'
+import { ClientKeys } from './keys.js'
+
+/** What the API needs of the member that serves it. */
+export interface ApiHost {
+  readonly env: Env
+  readonly node: PdNode
+  readonly startedAtWallMs: number
+  /** URLs of the members' doors for TiKV's clients, by name. Clients can forge them: they are shown and never dialled. */
+  readonly doorUrls?: (() => Promise<ReadonlyMap<string, string>>) | undefined
+  readonly setLogLevel?: ((level: LogLevel) => void) | undefined
+}
+
+/** @returns the JSON of the answer or a Piece, perhaps promised @throws ApiError */
+export type Handler = (call: Call) => unknown
+
+/** A part of a long answer. The handler is called again with `cursor`, perhaps on another leader; '': this is the last. */
+export class Piece {
+  constructor(readonly text: string, readonly cursor: string) {}
+}
+
+/** For so long a request is repeated while PD says that it is busy. */
+const busyMsMax = 5_000
+
+/** One request, and the ways of a handler to PD. */
+export class Call {
+  readonly #params: ReadonlyMap<string, string>
+  #keys: ClientKeys | undefined
+  #body: Input | undefined
+
+  /**
+   * @param params  the variable parts of the path, still escaped
+   * @param turn  resolves when this request may use the event loop again
+   */
+  constructor(readonly host: ApiHost, readonly request: StatusRequest, params: ReadonlyMap<string, string>,
+    readonly turn: () => Promise<void>) {
+    this.#params = params
+  }
+
+  get node(): PdNode { return this.host.node }
+  get wallMs(): number { return this.host.env.clock.wallMs() }
+  get keys(): ClientKeys { return this.#keys ??= new ClientKeys(this.node.state.stores) }
+  /** With the regions that a new leader has inherited. */
+  get tree(): RegionTree { return this.leader.routes.tree }
+
+  get leader(): Leadership {
+    const { leadership } = this.node
+    if (leadership === undefined) throw apiErrorOf(this.node.notLeader())
+    return leadership
+  }
+
+  /** For answers in which ignorance would look like health. */
+  informedLeader(): Leadership {
+    const unknown = this.leader.coordinator.unknown()
+    if (unknown !== undefined) throw new ApiError('Unavailable', `${unknown}: ask again in a few seconds`)
+    return this.leader
+  }
+
+  param(name: string): Input {
+    const text = this.#params.get(name)
+    return new Input(name, text && unescaped(text.replaceAll('+', '%2B')).toString())
+  }
+
+  query(name: string): Input { return new Input(name, this.request.query.get(name) || undefined) }
+  queries(name: string): readonly Input[] { return this.request.query.getAll(name).map(value => new Input(name, value)) }
+  flag(name: string): boolean { return this.request.query.has(name) && this.query(name).or('true').pick({ true: true, false: false }) }
+
+  /** A client's key in the path or the query: escaped bytes, or hex with `format=hex`. Absent: empty. */
+  key(name: string): Uint8Array {
+    const text = this.#params.get(name) ?? new RegExp(`[?&]${name}=([^&]*)`).exec(this.request.search)?.[1] ?? ''
+    return this.query('format').or('raw').choice(['raw', 'hex']) === 'hex' ? new Input(name, text).hex() : unescaped(text)
+  }
+
+  get body(): Input {
+    if (this.#body !== undefined) return this.#body
+    const parsed = parseJson(this.request.body)
+    if (!parsed.ok) throw invalid(`the body must be JSON: ${parsed.error}`)
+    return this.#body = new Input('the body', parsed.value)
+  }
+
+  store(input = this.param('id')): StoreMeta {
+    const [{ stores }, id] = [this.node.state, storeId(input.id())]
+    const store = stores.get(id)
+    if (store === undefined) throw notFound(noStoreText(id, stores.values()))
+    return store
+  }
+
+  region(input = this.param('id')): RegionRecord {
+    const region = this.tree.byId(regionId(input.id()))
+    if (region === undefined) throw notFound(noRegionText(input.id()))
+    return region
+  }
+
+  sleep(ms: number): Promise<void> { return new Promise(resolve => { this.host.env.setTimer(ms, resolve) }) }
+
+  /** Goes through the handler of the binary protocol, so that both ways have the same checks. */
+  async attempt<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
+    const { clock } = this.host.env
+    const handler = this.node.server.handlers[name] as RpcHandler<N>
+    const context = { remote: 'http', role: 'client', nodeId: 0, features: ownFeatures, arrivedAtMs: clock.monotonicMs() } as const
+    for (;;) {
+      const result = await new Promise<RpcResult<N>>(resolve => { handler(request, resolve, context) })
+      if (result.ok || result.error.kind !== 'ServerIsBusy' || clock.monotonicMs() - context.arrivedAtMs >= busyMsMax) return result
+      await this.sleep(result.error.backoffMs)
+    }
+  }
+
+  async ask<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
+    const result = await this.attempt(name, request)
+    if (!result.ok) throw apiErrorOf(result.error)
+    return result.value
+  }
+
+  /** Resolves when all are durable and in force. */
+  async change(...changes: readonly SchedulingChange[]): Promise<void> {
+    const { coordinator } = this.leader
+    const errors = await Promise.all(changes.map(one => new Promise<ServerError | undefined>(done => { coordinator.change(one, done) })))
+    for (const error of errors) if (error !== undefined) throw apiErrorOf(error)
+  }
+}

@@ -1,0 +1,61 @@
+import { emptyBytes } from '../../../common/bytes.js'
+import { listText } from '../../../common/error-text.js'
+import { composeTs, physicalOf } from '../../../common/ids.js'
+import type { Ts } from '../../../common/ids.js'
+import { keepsVote } from '../../../common/region.js'
+import { tsZero } from '../../../common/ts-codec.js'
+import { quoted } from '../../../pd/core/schedule/wishes.js'
+import { viewStatus } from '../../../pd/status-views.js'
+import { karstVersion } from '../../version.js'
+import type { Call, Handler } from './call.js'
+import { notFound } from '../../../common/http/api-error.js'
+import { clusterFields } from './first-release.js'
+import { secondsOf } from './go-json.js'
+import { Input } from '../../../common/http/input.js'
+import { byStore, liveStores } from './stores.js'
+
+export const ping: Handler = () => null
+export const version: Handler = () => ({ version: karstVersion() })
+export const memberStatus: Handler = ({ host, node }) =>
+  ({ version: karstVersion(), start_timestamp: secondsOf(host.startedAtWallMs), ...viewStatus(node) })
+export const meta: Handler = call => ({ id: call.node.clusterId, max_peer_count: call.leader.config.maxReplicas, ...clusterFields(call) })
+
+export const status: Handler = ({ tree, leader }) => {
+  const voters = tree.byKey(emptyBytes)?.peers().filter(keepsVote).length ?? 0
+  return { is_initialized: tree.size > 1 || voters >= leader.placement.rules.at('').voters, replication_status: '' }
+}
+
+/** 0: a store has not told. Rounded down to a millisecond, which readers of JSON that have only doubles cannot round up. */
+function resolvedTs({ leader: { liveness }, tree, node }: Call): Ts {
+  // One that leads nothing has nothing to tell, and the last word of a dead one counts until others lead its regions.
+  const told = node.server.liveStores().filter(({ storeId }) => tree.countsOf(storeId).leaders > 0)
+    .map(({ storeId }) => physicalOf(liveness.statsOf(storeId)?.resolvedTs ?? tsZero))
+  return told.length === 0 || told.includes(0) ? tsZero : composeTs(Math.min(...told) - 1, 0)
+}
+
+export const minResolvedTs: Handler = call => {
+  const scope = call.param('id').or(call.query('scope').value).or('').text()
+  const stores = ['', 'cluster'].includes(scope) ? liveStores(call) : scope.split(',').map(id => call.store(new Input('a store', id)))
+  const ofCluster = call.leader.coordinator.unknown() === undefined ? resolvedTs(call) : tsZero
+  // A store also follows regions that others lead, so only the cluster's timestamp holds for all that it has.
+  return {
+    min_resolved_ts: ofCluster, is_real_time: ofCluster !== tsZero, persist_interval: '5s',
+    stores_min_resolved_ts: scope === '' ? null : byStore(stores, () => ofCluster),
+  }
+}
+
+export const safePoints: Handler = ({ leader, wallMs }) => {
+  const { safePoint, barriers } = leader.gc.status()
+  return {
+    service_gc_safe_points: barriers.map(({ owner, leftMs, ts }) =>
+      ({ service_id: owner, expired_at: secondsOf(wallMs + leftMs), safe_point: ts })),
+    min_service_gc_safe_point: barriers[0]?.ts, gc_safe_point: safePoint,
+  }
+}
+
+export const removeSafePoint: Handler = async call => {
+  const [owner, owners] = [call.param('service').text(), call.leader.gc.status().barriers.map(barrier => barrier.owner)]
+  if (!owners.includes(owner)) throw notFound(`${quoted(owner)} holds no safe point; these do: ${listText(owners)}`)
+  await call.ask('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
+  return 'The safe point is removed.'
+}

@@ -1,0 +1,124 @@
+import { isDeepStrictEqual } from 'node:util'
+import { isObject } from '../../../common/json.js'
+import { checkPdConfig, defaultPdConfig } from '../../../pd/config.js'
+import type { PdConfig } from '../../../pd/config.js'
+import { Layout } from '../../../pd/core/rules/layout.js'
+import { parsePlacement, ruleJson } from '../../../pd/core/rules/placement-json.js'
+import { defaultGroup, defaultRule, defaultRuleId } from '../../../pd/core/rules/rule.js'
+import { everything } from '../../../pd/core/schedule/scheduling-state.js'
+import type { Setting } from '../../../pd/core/schedule/tuning.js'
+import { quoted } from '../../../pd/core/schedule/wishes.js'
+import { parseField } from '../../config/fields.js'
+import { pdSchema } from '../../config/pd-schema.js'
+import { runtimeFields } from '../../config/runtime-keys.js'
+import type { RuntimeField } from '../../config/runtime-keys.js'
+import { karstVersion } from '../../version.js'
+import type { Call, Handler } from './call.js'
+import { invalid } from '../../../common/http/api-error.js'
+import { durationText, mebibyte, mibOf } from './go-json.js'
+import { Input } from '../../../common/http/input.js'
+import { limits } from './stores.js'
+
+type Settings = Record<string, Setting | null>
+
+const halt = 'schedule.halt-scheduling'
+const alwaysOn = 'replication.enable-placement-rules'
+const shortName = (key: string): string => key.substring(key.indexOf('.') + 1)
+const isCalled = ({ name }: Input, key: string): boolean => name === key || name === shortName(key)
+
+/** PD writes booleans and lists as strings, and sizes in MiB. */
+function valueJson({ kind, property }: RuntimeField, config: PdConfig): string | number {
+  const value = config[property]
+  if (typeof value !== 'number') return String(value)
+  return kind === 'duration' ? durationText(value) : kind === 'size' ? mibOf(value) : value
+}
+
+const sectionJson = (section: string, config: PdConfig): object => Object.fromEntries(runtimeFields
+  .filter(({ key }) => key.startsWith(section)).map(field => [shortName(field.key), valueJson(field, config)]))
+
+export const schedule: Handler = call => ({
+  ...sectionJson('schedule', call.leader.config), 'store-limit': limits(call),
+  [shortName(halt)]: String(call.node.state.scheduling.isPaused),
+})
+export const replication: Handler = call => ({ ...sectionJson('replication', call.leader.config), [shortName(alwaysOn)]: 'true' })
+export const replicationMode: Handler = () => ({ 'replication-mode': 'majority' })
+
+export const clusterVersion: Handler = ({ node }) =>
+  node.server.liveStores().map(store => store.version).sort(new Intl.Collator('en', { numeric: true }).compare)[0] ?? karstVersion()
+
+export const all: Handler = call => ({
+  schedule: schedule(call), replication: replication(call), 'replication-mode': replicationMode(call),
+  'cluster-version': clusterVersion(call),
+})
+
+export const defaults: Handler = () => ({
+  schedule: { ...sectionJson('schedule', defaultPdConfig), 'store-limit': {} }, replication: sectionJson('replication', defaultPdConfig),
+})
+
+function settingOf(input: Input): readonly [string, Setting | null] {
+  const field = runtimeFields.find(({ key }) => isCalled(input, key))
+  if (field === undefined) {
+    const why = pdSchema.fields.some(({ key }) => isCalled(input, key)) ? 'is set in the file of each member' : 'is no setting of karst'
+    const names = [...runtimeFields.map(({ key }) => key), halt].map(shortName)
+    throw invalid(`${quoted(input.name)} ${why}; these can be set here: ${names.join(', ')}`)
+  }
+  if (!input.isGiven) return [field.property, null]
+  const isMib = field.kind === 'size' && !(typeof input.value === 'string' && input.value.endsWith('B'))
+  const parsed = parseField(field, isMib ? mebibyte * input.integer(0, mibOf(field.max ?? Infinity)) : input.value)
+  if ('mistake' in parsed) throw invalid(`${input.name} ${parsed.mistake}`)
+  return [field.property, parsed.value as Setting]
+}
+
+/** The leader's configuration as it would be. @throws ApiError when that cannot work */
+function configWith({ node }: Call, changes: Settings): PdConfig {
+  const settings = Object.entries({ ...node.state.scheduling.tuning.settings, ...changes }).filter(([, value]) => value !== null)
+  const next = { ...node.config, ...Object.fromEntries(settings) }
+  const mistakes = checkPdConfig(next)
+  if (mistakes.length > 0) throw invalid(mistakes.join('; '))
+  return next
+}
+
+/** The default rule stands for `replication.…`. Once it was saved as a rule it follows them, unless it was edited. */
+async function followWithDefaultRule(call: Call, next: PdConfig): Promise<void> {
+  const { placement } = call.node.state
+  const saved = placement.rule(defaultGroup, defaultRuleId)
+  const [before, after = '', own] = [defaultRule(call.leader.config), defaultRule(next), saved]
+    .map(rule => rule && JSON.stringify(ruleJson(rule)))
+  if (before === after || own === after) return
+  if (own === before) return void await call.ask('SetPlacement', { rules: after })
+  if (saved !== undefined || placement.isDefaultRemoved) {
+    throw invalid('the rule pd/default was edited or removed, so this setting would have no effect: change the rules (config/rule)')
+  }
+  const [parsed, layout] = [parsePlacement(after), Layout.of(placement.effective(next), placement.groups)]
+  const mistake = !parsed.ok ? parsed.error : layout.ok ? layout.value.excess() : layout.error
+  if (mistake !== undefined) throw invalid(mistake)
+}
+
+export const set: Handler = async call => {
+  const inputs = call.body.fields().flatMap(input => ['schedule', 'replication'].includes(input.name) ? input.fields() : input)
+  const settings: Settings = {}
+  let halting: 'pause' | 'resume' | undefined
+  for (const input of inputs) {
+    const word = new Input(input.name, typeof input.value === 'boolean' ? String(input.value) : input.value)
+    // Scripts read a section, change one value, and send all of it back.
+    const isEcho = isCalled(input, 'schedule.store-limit') && isObject(input.value) && isDeepStrictEqual(input.value, limits(call))
+    if (isCalled(input, halt)) halting = word.pick({ true: 'pause', false: 'resume' } as const)
+    else if (isCalled(input, alwaysOn)) word.choice(['true'])
+    else if (!isEcho) Object.assign(settings, Object.fromEntries([settingOf(input)]))
+  }
+  const next = configWith(call, settings)
+  // These two must fit each other on every member, whatever its file says.
+  const { locationLabels, isolationLevel } = next
+  const pair = [settings['locationLabels'], settings['isolationLevel']]
+  if (pair.some(one => one !== undefined) && pair.some(one => one !== null)) Object.assign(settings, { locationLabels, isolationLevel })
+  await followWithDefaultRule(call, next)
+  await call.change({ kind: 'configure', settings }, ...halting === undefined ? [] : [{ kind: halting, name: everything }])
+  return 'The configuration is updated.'
+}
+
+export const setLogLevel: Handler = ({ host, body }) => {
+  const level = body.choice(['debug', 'info', 'warn', 'error'])
+  if (host.setLogLevel === undefined) throw invalid('this member runs inside another program, which owns the log')
+  host.setLogLevel(level)
+  return 'The log level is set.'
+}

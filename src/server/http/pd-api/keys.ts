@@ -1,0 +1,39 @@
+import type { StoreId } from '../../../common/ids.js'
+import { BareKeys } from '../../../gateway/bare-keys.js'
+import type { BareApi } from '../../../gateway/bare-keys.js'
+import { apiLabel } from '../../../gateway/door-label.js'
+import { keyBytes, keyText } from '../../../pd/core/key-text.js'
+import type { StoreMeta } from '../../../wire/messages.js'
+
+/** Engine keys as text (pd/core/key-text.ts). Empty end: no bound. */
+export interface KeyRange {
+  readonly start: string
+  readonly end: string
+}
+
+export const allKeys: KeyRange = { start: '', end: '' }
+
+const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
+
+/** Borders of regions as TiKV's clients see them over gRPC: engine keys, but for API version 1 (gateway/bare-keys.ts). */
+export class ClientKeys {
+  readonly #bare: BareKeys | undefined
+
+  constructor(stores: ReadonlyMap<StoreId, StoreMeta>) {
+    const [store] = stores.values()
+    const api = store?.labels[apiLabel]
+    this.#bare = api === undefined ? undefined : new BareKeys(api as BareApi)
+  }
+
+  engineKey(key: Uint8Array): Uint8Array { return this.#bare?.boundary(key) ?? key }
+
+  range(start: Uint8Array, end: Uint8Array): KeyRange {
+    return { start: keyText(this.engineKey(start)), end: keyText(this.#bare?.endBoundary(end) ?? end) }
+  }
+
+  /** A range of which clients see nothing keeps its engine keys. */
+  hex({ start, end }: KeyRange): readonly [start: string, end: string] {
+    const { startKey, endKey } = this.#bare?.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) ?? {}
+    return [hexOf(startKey ? keyText(startKey) : start), hexOf(endKey ? keyText(endKey) : end)]
+  }
+}

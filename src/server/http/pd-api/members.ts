@@ -1,0 +1,56 @@
+import { listText } from '../../../common/error-text.js'
+import { quoted } from '../../../pd/core/schedule/wishes.js'
+import type { Member } from '../../../wire/messages.js'
+import type { Call, Handler } from './call.js'
+import { apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'
+
+/** With the URLs that gRPC tells, where a member has a door for TiKV's clients. */
+async function membersOf({ host, node }: Call): Promise<readonly Member[]> {
+  const doors = await host.doorUrls?.()
+  return node.members().map(member => {
+    const door = doors?.get(member.name)
+    return door === undefined ? member : { ...member, clientUrls: [door] }
+  })
+}
+
+const memberJson = ({ name, memberId, peerUrls, clientUrls }: Member): object =>
+  ({ name, member_id: memberId, peer_urls: peerUrls, client_urls: clientUrls })
+
+export const list: Handler = async call => {
+  const members = await membersOf(call)
+  const [leader] = members.filter(member => member.isLeader).map(memberJson)
+  return { header: { cluster_id: call.node.clusterId }, members: members.map(memberJson), leader, etcd_leader: leader }
+}
+
+export const leader: Handler = async call => (await membersOf(call)).filter(one => one.memberId === call.node.memberId).map(memberJson)[0]
+
+export const health: Handler = async call =>
+  (await membersOf(call)).map(member => ({ ...memberJson(member), health: call.node.group.answers(member.memberId) }))
+
+function idOf(call: Call): number {
+  if (call.param('id').isGiven) return call.param('id').id()
+  const [name, members] = [call.param('name').text(), call.node.members()]
+  const found = members.find(member => member.name === name)
+  if (found === undefined) throw notFound(`PD has no member ${quoted(name)}; it has ${listText(members.map(member => member.name))}`)
+  return found.memberId
+}
+
+export const remove: Handler = async call => {
+  await call.ask('RemoveMember', { memberId: idOf(call) })
+  return 'The member is removed.'
+}
+
+export const transfer: Handler = async call => {
+  await call.ask('TransferPdLeader', { memberId: idOf(call) })
+  return 'The member leads.'
+}
+
+export const resign: Handler = async call => {
+  const { node } = call
+  const heir = node.members().find(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
+  if (heir === undefined) throw invalid('no other voter of PD answers: let one join or start first')
+  const result = await call.attempt('TransferPdLeader', { memberId: heir.memberId })
+  // NotLeader is success here. Passed on, it would make the next leader resign, too.
+  if (!result.ok && result.error.kind !== 'NotLeader') throw apiErrorOf(result.error)
+  return `Leadership is being handed to ${heir.name}.`
+}

@@ -1,0 +1,120 @@
+import { lagFigures } from '../../pd/lag-figures.js'
+import type { Leadership } from '../../pd/leadership.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import { scheduleFigures } from '../../pd/schedule-views.js'
+import { viewCluster, viewStatus } from '../../pd/status-views.js'
+import type { SocketLibraryStatus } from '../../transport/ws-network-library.js'
+import type { NodeMetrics } from '../metrics/metrics.js'
+import type { PdApi } from './pd-api/api.js'
+import type { ApiHost } from './pd-api/call.js'
+import type { NodeState, ReadyCheck, StatusPages } from './status-http.js'
+import { karstVersion } from '../version.js'
+
+/** What the status pages of a member show. */
+export interface PdFace extends ApiHost {
+  readonly name: string
+  readonly state: NodeState
+  readonly clientAddresses: readonly string[]
+  /** On the monotonic clock: the wall may step back. */
+  readonly startedAtMs: number
+  readonly config: () => unknown
+  readonly sockets: SocketLibraryStatus
+}
+
+export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
+  metrics.add(() => pdFigures(face.node))
+  let api: Promise<PdApi> | undefined
+  const loadApi = (): Promise<PdApi> => api ??= import('./pd-api/api.js').then(({ PdApi }) => new PdApi(face))
+  return {
+    metrics,
+    status: () => pdStatus(face),
+    ready: () => pdReady(face),
+    live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
+    config: face.config,
+    page: async request => request.path.startsWith('/pd/') ? await (await loadApi()).answer(request) : undefined,
+  }
+}
+
+function pdStatus(face: PdFace): Record<string, unknown> {
+  const { env, node } = face
+  return {
+    role: 'pd', name: face.name, version: karstVersion(), pid: process.pid, state: face.state, clusterId: node.clusterId,
+    addresses: face.clientAddresses, startedAt: new Date(face.startedAtWallMs).toISOString(),
+    uptimeSeconds: Math.round((env.clock.monotonicMs() - face.startedAtMs) / 1000), pd: viewStatus(node), cluster: viewCluster(node),
+    sockets: face.sockets,
+  }
+}
+
+function pdReady({ node, state }: PdFace): readonly ReadyCheck[] {
+  const leader = node.members().find(member => member.isLeader)
+  const checks: ReadyCheck[] = [
+    { name: 'state', ok: state === 'serving', detail: state },
+    { name: 'leader', ok: leader !== undefined, detail: leader?.name ?? 'none' },
+  ]
+  if (node.isLeader) checks.push({ name: 'lease', ok: node.hasLease, detail: node.hasLease ? 'held' : 'not confirmed' })
+  return checks
+}
+
+export function pdFigures(node: PdNode): Record<string, number> {
+  const raft = node.describe()
+  const { leadership } = node
+  return {
+    pd_is_leader: node.isLeader ? 1 : 0, pd_has_lease: node.hasLease ? 1 : 0, pd_raft_term: raft.term,
+    pd_raft_committed_index: raft.committed, pd_raft_applied_index: raft.applied, pd_raft_log_entries: raft.last - raft.first + 1,
+    pd_disk_stalled_seconds: node.group.stalledMs / 1_000,
+    pd_region_sync_regions: node.regions.size, pd_region_sync_lag_seconds: node.regions.lagMs / 1_000,
+    // What is true of the whole cluster is told by one member, so that sums over all of them are right.
+    ...(leadership && {
+      pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
+      pd_regions_unconfirmed: leadership.routes.unconfirmed,
+      pd_tso_clock_ahead_ms: leadership.tso.forwardJumpMs,
+      pd_tso_clock_ahead_seconds: leadership.tso.forwardJumpMs / 1_000, ...regionFigures(leadership), ...storeFigures(node, leadership),
+      ...scheduleFigures(leadership), ...lagFigures(leadership),
+    }),
+  }
+}
+
+function memberFigures(node: PdNode, { lockout }: Leadership): Record<string, number> {
+  const members = node.members()
+  return {
+    ...Object.fromEntries(['voter', 'learner', 'awaited', 'leaving']
+      .map(role => [`pd_members{role="${role}"}`, members.filter(member => member.role === role).length])),
+    pd_members_silent: members.filter(member => !node.group.answers(member.memberId)).length,
+    pd_stores_locked_out: lockout.count(node.env.clock.monotonicMs()),
+  }
+}
+
+function regionFigures({ health, tree, operators, scheduler }: Leadership): Record<string, number> {
+  const { counts } = health
+  const figures: Record<string, number> = {
+    pd_regions: tree.size, pd_regions_without_leader: counts.withoutLeader,
+    pd_regions_with_missing_replicas: counts.withMissingReplicas, pd_regions_with_pending_replicas: counts.withPendingReplicas,
+    pd_regions_with_down_replicas: counts.withDownReplicas, pd_regions_with_extra_replicas: counts.withExtraReplicas,
+    pd_region_holes: counts.holes, pd_regions_misplaced: counts.misplaced, pd_learners: counts.learners,
+    pd_learners_joining: scheduler.learners.size,
+    pd_operators: operators.size, pd_regions_counted_seconds_ago: health.countedMsAgo / 1_000,
+  }
+  for (const [name, count] of operators.outcomes) {
+    const [kind = '', outcome = ''] = name.split('/')
+    figures[`pd_operator_events_total{kind="${kind}",outcome="${outcome}"}`] = count
+  }
+  return figures
+}
+
+const storeStates = ['up', 'unheard', 'disconnected', 'down', 'offline', 'tombstone'] as const
+
+function storeFigures(node: PdNode, { health }: Leadership): Record<string, number> {
+  const counts = new Map<string, number>(storeStates.map(state => [state, 0]))
+  const add = (state: string): void => { counts.set(state, (counts.get(state) ?? 0) + 1) }
+  const stores = health.stores()
+  for (const { storeId, liveness } of stores) {
+    const { state } = node.state.stores.get(storeId) ?? { state: 'up' }
+    add(state === 'up' ? liveness : state)
+  }
+  for (const { state } of node.state.stores.values()) if (state === 'tombstone') add(state)
+  return {
+    ...Object.fromEntries([...counts].map(([state, count]) => [`pd_stores_by_state{state="${state}"}`, count])),
+    pd_stores_low_space: stores.filter(store => store.isLowSpace).length,
+    pd_stores_disk_full: stores.filter(store => store.stats.isDiskFull).length,
+  }
+}

@@ -1,0 +1,255 @@
+import { createServer } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { AddressInfo, Socket } from 'node:net'
+import { pipeline } from 'node:stream/promises'
+import { isLoopback } from '../network/advertise.js'
+import { isCode } from '../data/files.js'
+import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
+import type { Trust } from './http-trust.js'
+import { toJson } from './json.js'
+import { metricsContentType } from '../metrics/metrics.js'
+import type { NodeMetrics } from '../metrics/metrics.js'
+import { StartupError } from '../process/startup-error.js'
+
+export type NodeState = 'starting' | 'serving' | 'stopping'
+
+export interface ReadyCheck {
+  readonly name: string
+  readonly ok: boolean
+  readonly detail: string
+}
+
+export interface StatusPages {
+  readonly metrics: NodeMetrics
+  status(): unknown
+  /** Can it serve? Who balances load asks this; PD away is no reason to say no. */
+  ready(): readonly ReadyCheck[]
+  /** Is the process worth keeping? Who restarts processes asks this, and nothing else. */
+  live?(): readonly ReadyCheck[]
+  config(): unknown
+  /** Pages of this kind of node. undefined: no such page. */
+  page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
+}
+
+export interface StatusRequest {
+  /** HEAD arrives as GET. Any other method arrives only with some trust, and never from a page of another site. */
+  readonly method: string
+  /** Still percent-encoded. */
+  readonly path: string
+  /** The query as it came, with its `?`: keys in it need not be UTF-8. */
+  readonly search: string
+  readonly query: URLSearchParams
+  /** Empty when another member has forwarded the request. */
+  readonly headers: IncomingHttpHeaders
+  /** At most `bodyBytesMax`; empty with GET. */
+  readonly body: string
+  readonly trust: Trust
+  /** The next piece of a long answer is wanted. It never comes from the sender. */
+  readonly cursor?: string
+}
+
+export type StatusPage =
+  | { readonly kind: 'json'; readonly body: unknown; readonly code?: number }
+  | { readonly kind: 'html'; readonly body: string }
+  | BytesPage
+
+interface BytesPage {
+  readonly kind: 'bytes'
+  readonly body: Uint8Array
+  readonly contentType: string
+  readonly code?: number
+  /** They replace the default headers of the same names. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Not empty: this is a piece. When the client has taken it, the page is asked again with this cursor. */
+  readonly cursor?: string
+}
+
+export const jsonContentType = 'application/json; charset=utf-8'
+
+export function bytesPage(page: StatusPage): BytesPage {
+  if (page.kind === 'bytes') return page
+  if (page.kind === 'html') return { kind: 'bytes', contentType: 'text/html; charset=utf-8', body: Buffer.from(page.body) }
+  return { ...page, kind: 'bytes', contentType: jsonContentType, body: Buffer.from(`${toJson(page.body)}\n`) }
+}
+
+/** Pages that are being made or have not been read, for each kind of trust. Connections do not bound them: requests can be pipelined. */
+export const pagesOpenMax = 64
+/** A client that reads nothing for so long loses its place among them. */
+const stallMsMax = 60_000
+export const bodyBytesMax = 1 << 20
+const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
+const requestMsMax = 10_000
+/** People, Prometheus, health checks; the port of clients has limits of its own. */
+const connectionsMax = 64
+/** Everything is small text of our own: nothing may be embedded, sniffed or fetched from elsewhere. */
+const hardening = {
+  'cache-control': 'no-store', 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'referrer-policy': 'no-referrer',
+  'content-security-policy':
+    'default-src \'none\'; script-src \'unsafe-inline\'; style-src \'unsafe-inline\'; connect-src \'self\'; frame-ancestors \'none\'',
+} as const
+
+/** HTTP for people, Prometheus and health checks. Anybody may send GET; other methods need trust (http-trust.ts). */
+export class StatusServer {
+  readonly #server: Server
+  readonly #pages: StatusPages
+  readonly #token: string | undefined
+  /** Connections that came to another port, and the address that is listened on there. */
+  readonly #accepted = new WeakMap<Socket, string>()
+  /** Each tells whether it is over. */
+  readonly #open: Record<Trust, (() => boolean)[]> = { loopback: [], token: [], none: [] }
+
+  private constructor(pages: StatusPages, token: string | undefined) {
+    this.#token = token
+    this.#pages = pages
+    this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
+      (request, response) => { this.#answer(request, response) })
+    this.#server.maxConnections = connectionsMax
+    this.#server.timeout = stallMsMax
+    this.#server.on('clientError', (error, socket) => {
+      // Browsers connect in advance, and would take an answer to their silence for that to their first request.
+      const isSilent = isCode(error, 'ERR_HTTP_REQUEST_TIMEOUT')
+      if (socket.writable && !isSilent) socket.end('HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n')
+      else socket.destroy()
+    })
+  }
+
+  /** @throws StartupError('addressInUse') */
+  static async listen(address: string, pages: StatusPages, token?: string): Promise<StatusServer> {
+    const status = new StatusServer(pages, token)
+    const at = address.lastIndexOf(':')
+    const host = address.substring(0, at).replace(/^\[|\]$/g, '')
+    await new Promise<void>((resolve, reject) => {
+      status.#server.once('error', error => {
+        const why = isCode(error, 'EADDRINUSE') ? 'is taken by another program' : `cannot be used: ${error.message}`
+        reject(new StartupError('addressInUse', `status address ${address} ${why}; choose another --status-addr (port 0: any free one)`,
+          { cause: error }))
+      })
+      status.#server.listen(Number(address.substring(at + 1)), host, resolve)
+    })
+    status.#server.unref()
+    return status
+  }
+
+  get address(): string {
+    const { address, port, family } = this.#server.address() as AddressInfo
+    return family === 'IPv6' ? `[${address}]:${port}` : `${address}:${port}`
+  }
+
+  /** Pages for a connection that came elsewhere. */
+  accept(connection: Socket, listenAddress: string): void {
+    this.#accepted.set(connection, listenAddress)
+    this.#server.emit('connection', connection)
+  }
+
+  close(): void {
+    this.#server.close()
+    this.#server.closeAllConnections()
+  }
+
+  #answer(request: IncomingMessage, response: ServerResponse): void {
+    for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
+    // Who listens on loopback is not for web pages, whatever name they have pointed at it.
+    if (isLoopback(this.#accepted.get(request.socket) ?? this.address) && !isCalledLoopback(request.headers)) {
+      return sendJson(response, 421, { error: `this server listens on loopback and is not called "${request.headers.host ?? ''}"` })
+    }
+    let url: URL
+    try {
+      url = new URL(request.url ?? '/', 'http://node')
+    } catch {
+      return sendJson(response, 400, { error: 'the path cannot be read' })
+    }
+    this.#admit(url, request, response).catch((error: unknown) => {
+      // Half an answer must not look like a whole one.
+      if (response.headersSent) response.destroy()
+      else sendJson(response, 500, { error: String(error) })
+    })
+  }
+
+  async #admit({ pathname: path, search, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { headers, method = 'GET' } = request
+    const trust = trustOf(request.socket.remoteAddress ?? '', headers, this.#token)
+    const asked = { path, search, query, headers, trust }
+    if (method === 'GET' || method === 'HEAD') return this.#route({ ...asked, method: 'GET', body: '' }, response)
+    if (commonPaths.includes(path)) {
+      return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} is read with GET, not with ${method}` })
+    }
+    if (isCrossSite(headers)) return sendJson(response, 403, { error: 'a page of another site may change nothing here' })
+    if (trust === 'none') {
+      return sendJson(response, 403, { error: `${method} is taken from this machine only: send it there, to 127.0.0.1 or localhost` })
+    }
+    const body = await readBody(request)
+    if (body === undefined) return sendJson(response, 413, { error: `a body may have ${bodyBytesMax} bytes at most` })
+    return this.#route({ ...asked, method, body }, response)
+  }
+
+  async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
+    const { path, query } = request
+    switch (path) {
+      case '/status': return sendJson(response, 200, this.#pages.status())
+      case '/config': return sendJson(response, 200, this.#pages.config())
+      case '/ready': return sendChecks(response, 'ready', this.#pages.ready(), query.has('verbose'))
+      case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
+      case '/metrics': return this.#sendMetrics(response)
+      default: return this.#sendPage(request, response)
+    }
+  }
+
+  async #sendPage(request: StatusRequest, response: ServerResponse): Promise<void> {
+    const { method, path, trust } = request
+    const open = this.#open[trust] = this.#open[trust].filter(isOver => !isOver())
+    if (open.length >= pagesOpenMax) {
+      return sendJson(response.setHeader('retry-after', 1), 429, { error: `${pagesOpenMax} requests are in work, and no more may be` })
+    }
+    const { socket } = response.req
+    let isMade = false
+    open.push(() => isMade && (response.writableFinished || socket.destroyed))
+    const page = await this.#page(request).finally(() => { isMade = true })
+    if (page === undefined) {
+      return sendJson(response, 404, { error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /` })
+    }
+    response.writeHead(page.code ?? 200, { 'content-type': page.contentType, ...page.headers })
+    if (page.cursor && response.req.method !== 'HEAD') await pipeline(this.#pieces(request, page, socket), response)
+    else response.end(page.body)
+  }
+
+  async #page(request: StatusRequest): Promise<BytesPage | undefined> {
+    const page = await this.#pages.page?.(request)
+    return page && bytesPage(page)
+  }
+
+  async *#pieces(request: StatusRequest, first: BytesPage, socket: Socket): AsyncGenerator<Uint8Array> {
+    for (let page: BytesPage | undefined = first; ; page = await this.#page({ ...request, cursor: page.cursor })) {
+      if (page === undefined || (page.code ?? 200) !== 200 || socket.destroyed) throw new Error('the answer broke off')
+      yield page.body
+      if (!page.cursor) return
+    }
+  }
+
+  #sendMetrics(response: ServerResponse): void {
+    const { metrics } = this.#pages
+    metrics.text().then(
+      text => { response.writeHead(200, { 'content-type': metricsContentType }).end(text) },
+      (error: unknown) => { sendJson(response, 500, { error: String(error) }) })
+  }
+}
+
+/** @returns undefined: too long. The rest is read and dropped, or the sender would see a reset in place of the answer. */
+async function readBody(request: AsyncIterable<Buffer>): Promise<string | undefined> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of request) if ((bytes += chunk.length) <= bodyBytesMax) chunks.push(chunk)
+  return bytes > bodyBytesMax ? undefined : Buffer.concat(chunks).toString()
+}
+
+function sendChecks(response: ServerResponse, word: string, checks: readonly ReadyCheck[], isVerbose: boolean): void {
+  const isReady = checks.every(check => check.ok)
+  const lines = checks.map(check => `[${check.ok ? '+' : '-'}] ${check.name} ${check.detail}`)
+  const head = isReady ? word : `not ${word}`
+  response.writeHead(isReady ? 200 : 503, { 'content-type': 'text/plain; charset=utf-8' })
+    .end(`${[head, ...(isVerbose || !isReady ? lines : [])].join('\n')}\n`)
+}
+
+function sendJson(response: ServerResponse, code: number, body: unknown): void {
+  response.writeHead(code, { 'content-type': jsonContentType })
+    .end(`${toJson(body)}\n`)
+}

@@ -1,0 +1,83 @@
+import { mergeFigures } from '../../common/figures.js'
+import { turnCpu } from '../process/boot-clock.js'
+import { exposition } from './exposition.js'
+import type { Figures, SeriesLabels } from './exposition.js'
+import { timerDelays } from '../process/real-env.js'
+
+export type MetricsSource = () => Figures
+
+/** Delay figures are those of the last whole window and of the one under way. */
+const windowMs = 10_000
+
+/** Figures of one node: many nodes may live in one process. */
+export class NodeMetrics {
+  readonly #labels: SeriesLabels
+  readonly #lateLabels: (() => SeriesLabels) | undefined
+  readonly #sources: MetricsSource[] = []
+
+  /** @param labels on every line, such as the node's name @param lateLabels  the same, of what is not known at the start */
+  constructor(labels: SeriesLabels, lateLabels?: () => SeriesLabels) {
+    this.#labels = labels
+    this.#lateLabels = lateLabels
+    this.add(processFigures)
+    this.add(() => loopDelay.figures())
+    turnCpu()
+    this.add(turnFigures)
+  }
+
+  add(source: MetricsSource): void { this.#sources.push(source) }
+
+  async text(): Promise<string> {
+    return await exposition(mergeFigures(this.#sources.map(source => source())), { ...this.#labels, ...this.#lateLabels?.() })
+  }
+}
+
+/** Format of `text`. */
+export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8'
+
+/** How late the event loop is, by the timers that there are anyway: one of its own would wake an idle process more than all others. */
+class LoopDelay {
+  #startedAtMs = performance.now()
+  #last: { readonly p50: number; readonly p99: number; readonly max: number } | undefined
+  #maxMs = 0
+
+  figures(): Record<string, number> {
+    const read = (quantile: number): number => timerDelays.percentile(quantile) / 1e9
+    const hasAny = timerDelays.count > 0
+    const now = hasAny ? { p50: read(50), p99: read(99), max: read(100) } : { p50: 0, p99: 0, max: 0 }
+    this.#maxMs = Math.max(this.#maxMs, now.max)
+    const shown = this.#last ?? now
+    if (performance.now() - this.#startedAtMs > windowMs) {
+      this.#last = now
+      this.#startedAtMs = performance.now()
+      timerDelays.reset()
+    }
+    const worst = { p50: Math.max(shown.p50, now.p50), p99: Math.max(shown.p99, now.p99), max: Math.max(shown.max, now.max) }
+    return {
+      'event_loop_delay_seconds{quantile="0.5"}': worst.p50, 'event_loop_delay_seconds{quantile="0.99"}': worst.p99,
+      'event_loop_delay_seconds{quantile="1"}': worst.max, event_loop_delay_ever_max_seconds: this.#maxMs,
+    }
+  }
+}
+
+const loopDelay = new LoopDelay()
+
+/** What a turn of the event loop asks of a core; its delay (LoopDelay) is mostly the wait for one. */
+function turnFigures(): Record<string, number> {
+  const { turns, over5Ms, over50Ms, maxMs } = turnCpu()
+  return {
+    event_loop_turns_total: turns, 'event_loop_turns_over_total{ms="5"}': over5Ms, 'event_loop_turns_over_total{ms="50"}': over50Ms,
+    event_loop_turn_cpu_max_seconds: maxMs / 1e3,
+  }
+}
+
+function processFigures(): Record<string, number> {
+  const memory = process.memoryUsage()
+  const cpu = process.cpuUsage()
+  return {
+    process_resident_memory_bytes: memory.rss, process_heap_used_bytes: memory.heapUsed,
+    process_heap_total_bytes: memory.heapTotal, process_external_memory_bytes: memory.external,
+    process_cpu_user_seconds_total: cpu.user / 1e6, process_cpu_system_seconds_total: cpu.system / 1e6,
+    process_uptime_seconds: process.uptime(),
+  }
+}

@@ -1,0 +1,57 @@
+import type { Clock } from '../../common/env.js'
+import { mergeFigures } from '../../common/figures.js'
+import type { KeyError } from '../../common/key-error.js'
+import { Histogram } from '../../common/histogram.js'
+import type { RpcHandler } from '../../transport/api.js'
+import { Counters } from '../../transport/counters.js'
+import type { RpcName, RpcResult } from '../../wire/messages.js'
+import type { RequestLatencies } from '../../wire/vitals-messages.js'
+
+/** The first error of a transaction that an answer carries. */
+export const keyErrorOf = (answer: object): KeyError | undefined => (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
+
+/** Latency and errors of the requests of one node, by kind, from arrival to answer. */
+export class RequestTimings {
+  readonly #clock: Clock
+  readonly #kinds = new Map<RpcName, { readonly histogram: Histogram; errors: number }>()
+  readonly #errors = new Counters()
+
+  constructor(clock: Clock) { this.#clock = clock }
+
+  /** @returns what counts one answer of this kind */
+  recorder(name: RpcName): (ms: number, result: RpcResult<RpcName>) => void {
+    const kind = this.#kinds.get(name) ?? { histogram: new Histogram(), errors: 0 }
+    this.#kinds.set(name, kind)
+    const isTransactional = name.startsWith('Kv')
+    return (ms, result) => {
+      kind.histogram.observe(ms)
+      if (!result.ok) {
+        kind.errors++
+        this.#errors.add(`request_errors_total{error="${result.error.kind}"}`)
+      } else if (isTransactional) {
+        const error = keyErrorOf(result.value)
+        if (error !== undefined) this.#errors.add(`txn_errors_total{error="${error.kind}"}`)
+      }
+    }
+  }
+
+  readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
+    const record = this.recorder(name)
+    return (request, respond, rpc) => {
+      handler(request, result => {
+        record(this.#clock.monotonicMs() - rpc.arrivedAtMs, result)
+        respond(result)
+      }, rpc)
+    }
+  }
+
+  /** Of the kinds that were asked at least once. */
+  read(): RequestLatencies[] {
+    return Array.from(this.#kinds, ([kind, { histogram, errors }]) => ({ kind, ...histogram.read(), errors })).filter(one => one.count > 0)
+  }
+
+  metrics(): Record<string, number> {
+    const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) => histogram.figures('request_seconds', `kind="${kind}"`))
+    return mergeFigures([this.#errors.read(), ...ofKinds])
+  }
+}

@@ -1,0 +1,84 @@
+import { copyBytes, emptyBytes, toHex } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import { slowKeptMs, slowRequestsMax } from '../../wire/vitals-messages.js'
+import type { SlowRequest } from '../../wire/vitals-messages.js'
+
+export interface SlowLogSettings {
+  readonly thresholdMs: number
+  /** Keys are neither logged nor kept. */
+  readonly isRedacted: boolean
+}
+export const defaultSlowLogSettings: SlowLogSettings = { thresholdMs: 100, isRedacted: false }
+
+type Described = Omit<SlowRequest, 'msAgo'>
+interface Kept { readonly request: Described; readonly endedAtMs: number }
+
+const minuteMs = 60_000
+const keyBytesMax = 64
+
+const rounded = (ms: number): number => Math.round(ms * 100) / 100
+
+/**
+ * Slow requests of one store. Lines in the log keep a distance, and the worst few of each minute are kept for an hour: when a store is
+ * overloaded all its requests are slow, and most of them must cost next to nothing.
+ */
+export class SlowLog {
+  readonly #env: Env
+  readonly #storeId: () => number
+  /** By the number of the minute; the worst first. */
+  readonly #minutes = new Map<number, Kept[]>()
+  #loggedAtMs = -Infinity
+  #unsaid = 0
+  count = 0
+
+  constructor(env: Env, storeId: () => number, readonly settings: SlowLogSettings, readonly lineMsMin: number) {
+    this.#env = env
+    this.#storeId = storeId
+  }
+
+  /** @param describe  called at once or never; its key is borrowed */
+  add(totalMs: number, describe: () => Described): void {
+    this.count++
+    const endedAtMs = this.#env.clock.monotonicMs()
+    const kept = this.#minuteOf(endedAtMs)
+    const isKept = totalMs > (kept[slowRequestsMax - 1]?.request.waterfall.totalMs ?? -1)
+    const isLogged = endedAtMs - this.#loggedAtMs >= this.lineMsMin
+    if (!isLogged) this.#unsaid++
+    if (!isKept && !isLogged) return
+    const described = describe()
+    const request = { ...described, key: this.settings.isRedacted ? emptyBytes : copyBytes(described.key.subarray(0, keyBytesMax)) }
+    if (isLogged) this.#log(request, endedAtMs)
+    if (!isKept) return
+    kept.push({ request, endedAtMs })
+    kept.sort((left, right) => right.request.waterfall.totalMs - left.request.waterfall.totalMs).splice(slowRequestsMax)
+  }
+
+  /** @param withinMs  0: all that are kept */
+  within(withinMs: number): SlowRequest[] {
+    const nowMs = this.#env.clock.monotonicMs()
+    const fromMs = nowMs - Math.min(withinMs || slowKeptMs, slowKeptMs)
+    return [...this.#minutes.values()].flat().filter(({ endedAtMs }) => endedAtMs >= fromMs)
+      .map(({ request, endedAtMs }) => ({ ...request, msAgo: Math.round(nowMs - endedAtMs) }))
+  }
+
+  #minuteOf(nowMs: number): Kept[] {
+    const minute = Math.floor(nowMs / minuteMs)
+    let kept = this.#minutes.get(minute)
+    if (kept !== undefined) return kept
+    for (const old of this.#minutes.keys()) if (old < minute - slowKeptMs / minuteMs) this.#minutes.delete(old)
+    this.#minutes.set(minute, kept = [])
+    return kept
+  }
+
+  #log({ kind, regionId, key, client, outcome, waterfall }: Described, nowMs: number): void {
+    const { totalMs, stages, blocksRead, versionsSkipped } = waterfall
+    this.#env.log('info', 'request.slow', {
+      on: `store ${this.#storeId()}`, kind, ms: rounded(totalMs),
+      ...Object.fromEntries(stages.map(({ name, ms }) => [`${name}Ms`, rounded(ms)])),
+      ...(regionId !== 0 && { blocksRead, versionsSkipped, region: regionId, key: this.settings.isRedacted ? '?' : toHex(key), client }),
+      outcome, unsaid: this.#unsaid,
+    })
+    this.#loggedAtMs = nowMs
+    this.#unsaid = 0
+  }
+}

@@ -1,0 +1,129 @@
+import { emptyBytes } from '../../common/bytes.js'
+import type { Clock, Env } from '../../common/env.js'
+import { mergeFigures } from '../../common/figures.js'
+import { Histogram } from '../../common/histogram.js'
+import type { StoreId } from '../../common/ids.js'
+import { stageNames } from '../../common/request-trace.js'
+import type { RequestTrace, Waterfall } from '../../common/request-trace.js'
+import { ok } from '../../common/result.js'
+import type { DiskTimes } from '../../store/api.js'
+import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
+import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import { isDataRequest, slowRequestsMax, worstOf } from '../../wire/vitals-messages.js'
+import { firstKeyOf } from './first-key.js'
+import { RequestGroup } from './request-group.js'
+import { keyErrorOf, RequestTimings } from './request-timings.js'
+import { SlowLog } from './slow-log.js'
+import type { SlowLogSettings } from './slow-log.js'
+
+/** Between two lines of the log. */
+const lineMsMin = { requests: 1_000, appends: 10_000 }
+
+/** Times the requests of a store. Reads and writes carry a trace in their context, which the rooms that they pass keep up to date. */
+export class VitalsRecorder implements DiskTimes {
+  readonly #clock: Clock
+  readonly #storeId: () => StoreId
+  readonly #startedAtMs: number
+  readonly #timings: RequestTimings
+  readonly #stages = stageNames.map(() => new Histogram())
+  readonly #syncs = new Histogram()
+  readonly #engineWrites = new Histogram()
+  readonly #slow: SlowLog
+  readonly #slowAppends: SlowLog
+  #lastPuts: RequestGroup | undefined
+  /** `server.time-requests`. Requests under way end as they began. */
+  isOn = true
+
+  constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {
+    this.#clock = env.clock
+    this.#storeId = storeId
+    this.#startedAtMs = env.clock.monotonicMs()
+    this.#timings = new RequestTimings(env.clock)
+    this.#slow = new SlowLog(env, storeId, settings, lineMsMin.requests)
+    this.#slowAppends = new SlowLog(env, storeId, settings, lineMsMin.appends)
+  }
+
+  readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
+    if (isDataRequest(name)) return this.#traced(name, handler)
+    const timed = this.#timings.timed(name, handler)
+    return (request, respond, rpc) => { (this.isOn ? timed : handler)(request, respond, rpc) }
+  }
+
+  // hot path: bench put, bench get
+  #traced(name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
+    const record = this.#timings.recorder(name)
+    return (request, respond, rpc) => {
+      if (!this.isOn) return handler(request, respond, rpc)
+      const asked = request as { context: RequestContext }
+      const party = name === 'RawPut' ? this.#partyOfPut(asked.context, rpc) : new RequestGroup(this.#clock, asked.context, rpc.arrivedAtMs)
+      asked.context = party.context
+      handler(request, result => {
+        const nowMs = this.#clock.monotonicMs()
+        const totalMs = nowMs - rpc.arrivedAtMs
+        record(totalMs, result)
+        if (++party.answered === party.size) this.#end(party, nowMs)
+        if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc, nowMs)
+        const isExplained = party.context.extras?.explain === true && result.ok
+        respond(isExplained ? ok({ ...result.value, waterfall: waterfallOf(party.trace, result) }) : result)
+      }, rpc)
+    }
+  }
+
+  #partyOfPut(context: RequestContext, { arrivedAtMs }: RpcHandlerContext): RequestGroup {
+    if (this.#lastPuts?.admit(context, arrivedAtMs) !== true) this.#lastPuts = new RequestGroup(this.#clock, context, arrivedAtMs)
+    return this.#lastPuts
+  }
+
+  #end({ trace, size }: RequestGroup, nowMs: number): void {
+    trace.end(nowMs)
+    const { spentMs } = trace
+    for (let stage = 0; stage < spentMs.length; stage++) if (spentMs[stage]! > 0) this.#stages[stage]!.observe(spentMs[stage]!, size)
+  }
+
+  #onSlow(kind: RpcName, request: Requests[RpcName], result: RpcResult<RpcName>, rpc: RpcHandlerContext, nowMs: number): void {
+    const { regionId, trace } = (request as Requests['RawGet']).context
+    trace!.end(nowMs)
+    this.#slow.add(nowMs - rpc.arrivedAtMs, () => ({
+      kind, regionId, key: firstKeyOf(kind, request), client: rpc.remote, waterfall: waterfallOf(trace!, result),
+      outcome: result.ok ? keyErrorOf(result.value)?.kind ?? 'ok' : result.error.kind,
+    }))
+  }
+
+  onEngineWrite(): (() => void) | undefined {
+    if (!this.isOn) return undefined
+    const fromMs = this.#clock.monotonicMs()
+    return () => { this.#engineWrites.observe(this.#clock.monotonicMs() - fromMs) }
+  }
+
+  /** A store that leads nothing has no requests of clients by which its slow disk would show. */
+  onLogSynced(ms: number, isDiskSlow: boolean): void {
+    if (!this.isOn) return
+    this.#syncs.observe(ms)
+    if (!isDiskSlow && ms < this.#slow.settings.thresholdMs) return
+    const waterfall = { totalMs: ms, stages: [{ name: 'append', ms }], blocksRead: 0, versionsSkipped: 0 }
+    this.#slowAppends.add(ms, () => ({ kind: 'RaftAppend', regionId: 0, key: emptyBytes, client: '', outcome: 'ok', waterfall }))
+  }
+
+  readonly answer: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
+    // One append is enough to name the disk; more would crowd out the requests that waited for them.
+    const slow = [...this.#slow.within(slowWithinMs), ...worstOf(this.#slowAppends.within(slowWithinMs), 1)]
+    respond(ok({
+      storeId: this.#storeId(), uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),
+      slowThresholdMs: this.#slow.settings.thresholdMs, requests: this.#timings.read(),
+      slow: worstOf(slow, Math.min(slowMax, slowRequestsMax)),
+    }))
+  }
+
+  metrics(): Record<string, number> {
+    return mergeFigures([
+      this.#timings.metrics(), { slow_requests_total: this.#slow.count },
+      this.#syncs.figures('raft_log_sync_seconds'), this.#engineWrites.figures('engine_write_seconds'),
+      ...stageNames.map((name, at) => this.#stages[at]!.figures('request_stage_seconds', `stage="${name}"`)),
+    ])
+  }
+}
+
+function waterfallOf(trace: RequestTrace, result: RpcResult<RpcName>): Waterfall {
+  const read = result.ok && 'statistics' in result.value ? result.value.statistics : undefined
+  return trace.waterfall(read === undefined ? 0 : Math.max(0, read.totalVersions - read.processedVersions))
+}

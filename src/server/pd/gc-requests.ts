@@ -1,0 +1,77 @@
+import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import type { Ts } from '../../common/ids.js'
+import { err } from '../../common/result.js'
+import { laterTs, tsZero } from '../../common/ts-codec.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import type { RpcHandler } from '../../transport/api.js'
+import { clearLocks } from './gc-worker.js'
+
+interface Waiting {
+  readonly safePoint: Ts
+  readonly respond: Parameters<RpcHandler<'RaiseSafePoint'>>[1]
+}
+
+/** Requests that wait for the next lock sweep. */
+const waitingMax = 256
+const backoffMs = 100
+
+/**
+ * Serves requests of external collectors to move the safe point. The safe point covers all keyspaces, while a client resolves only the
+ * locks that it can see, so PD first resolves the locks of all keys itself. A live transaction limits the safe point to its start.
+ * One sweep runs at a time, for all waiting requests.
+ */
+export class GcRequests {
+  readonly #node: PdNode
+  readonly #openCleaner: () => LockCleaner
+  #cleaner: LockCleaner | undefined
+  #waiting: Waiting[] = []
+  /** The safe point may move up to here without another sweep. */
+  #swept = tsZero
+
+  constructor(node: PdNode, openCleaner: () => LockCleaner) {
+    this.#node = node
+    this.#openCleaner = openCleaner
+  }
+
+  readonly raise: RpcHandler<'RaiseSafePoint'> = ({ safePoint }, respond) => {
+    const { leadership, state, clusterId } = this.#node
+    if (leadership === undefined || clusterId === 0n) return respond(err(this.#node.notLeader()))
+    const refusal = leadership.gc.refusal(safePoint)
+    if (refusal !== undefined) return respond(err(refusal))
+    if (!state.isBootstrapped || safePoint <= laterTs(state.gc.safePoint, this.#swept)) {
+      return leadership.gc.raise(safePoint, true, respond)
+    }
+    if (this.#waiting.length >= waitingMax) {
+      return respond(err({ kind: 'ServerIsBusy', reason: `${waitingMax} requests to move the safe point are waiting already`, backoffMs }))
+    }
+    this.#waiting.push({ safePoint, respond })
+    if (this.#cleaner === undefined) void this.#sweep()
+  }
+
+  close(): void {
+    this.#waiting = []
+    this.#cleaner?.close()
+  }
+
+  /** Never rejects. */
+  async #sweep(): Promise<void> {
+    const cleaner = this.#cleaner = this.#openCleaner()
+    while (this.#waiting.length > 0) {
+      const target = this.#waiting.reduce((highest, { safePoint }) => laterTs(highest, safePoint), tsZero)
+      const { safePoint: cleared, obstacle } = await clearLocks(cleaner, target)
+      if (cleared !== undefined) this.#swept = laterTs(this.#swept, cleared)
+      // A sweep can outlast a request's timeout. The retries that arrived meanwhile are answered by the same sweep.
+      const covered = this.#waiting.filter(({ safePoint }) => safePoint <= target)
+      this.#waiting = this.#waiting.filter(({ safePoint }) => safePoint > target)
+      const gc = this.#node.leadership?.gc
+      if (gc !== undefined) gc.obstacle = obstacle
+      for (const { safePoint, respond } of covered) {
+        if (gc === undefined) respond(err(this.#node.notLeader()))
+        else if (cleared === undefined) respond(err({ kind: 'ServerIsBusy', reason: obstacle, backoffMs }))
+        else gc.raise(safePoint < cleared ? safePoint : cleared, true, respond)
+      }
+    }
+    this.#cleaner = undefined
+    cleaner.close()
+  }
+}

@@ -1,0 +1,95 @@
+import type { Env, Timer } from '../../common/env.js'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { keyText } from '../../client/errors.js'
+import { userKey } from '../../client/txn/errors.js'
+import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import type { PdNode } from '../../pd/pd-node.js'
+
+export interface GcWorkerPorts {
+  readonly env: Env
+  readonly node: PdNode
+  /** Opened when there is something to do, and closed when this member leads no longer. */
+  readonly openCleaner: () => LockCleaner
+}
+
+/** A life time has so many rounds; between two of them is at least, and at most: */
+const roundsPerLife = 10
+const roundMsMin = 100
+const roundMsMax = 60_000
+const clearMsMax = 120_000
+
+export const gcRoundMs = (lifeTimeMs: number): number => Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLife))
+
+/**
+ * Beside each member of PD, at work where it leads: has locks seen to that are older than the next safe point, then moves it there. A
+ * transaction that lives holds it back; so does whoever does not answer.
+ */
+export class GcWorker {
+  readonly #ports: GcWorkerPorts
+  #cleaner: LockCleaner | undefined
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(ports: GcWorkerPorts) {
+    this.#ports = ports
+    this.#later()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    this.#rest()
+  }
+
+  #later(): void {
+    const { env, node } = this.#ports
+    const roundMs = gcRoundMs(node.config.gcLifeTimeMs)
+    if (!this.#isClosed) this.#timer = env.setTimer(roundMs, () => { void this.#round().then(() => { this.#later() }) })
+  }
+
+  #rest(): void {
+    this.#cleaner?.close()
+    this.#cleaner = undefined
+  }
+
+  /** Never rejects. */
+  async #round(): Promise<void> {
+    const { env, node, openCleaner } = this.#ports
+    const target = node.leadership?.gc.target
+    if (node.leadership === undefined) this.#rest()
+    if (target === undefined) return
+    this.#cleaner ??= openCleaner()
+    const { safePoint, obstacle } = await clearLocks(this.#cleaner, target)
+    if (safePoint === undefined) env.log('warn', 'pd.gc-waits', { reason: obstacle })
+    const gc = node.leadership?.gc
+    if (gc === undefined) return
+    if (safePoint !== undefined) await new Promise(resolve => { gc.raise(safePoint, false, resolve) })
+    gc.obstacle = obstacle
+  }
+}
+
+export interface Cleared {
+  /** How far the safe point may move; undefined when the locks could not be checked. */
+  readonly safePoint: Ts | undefined
+  /** Why that is less than the target; empty when it is not. */
+  readonly obstacle: string
+}
+
+/** Resolves the locks of all keyspaces up to `target`. Every move of the safe point comes after this. Never rejects. */
+export async function clearLocks(cleaner: LockCleaner, target: Ts): Promise<Cleared> {
+  try {
+    const lock = await cleaner.clear(target, clearMsMax)
+    if (lock === undefined) return { safePoint: target, obstacle: '' }
+    const seconds = Math.round((physicalOf(target) - physicalOf(lock.lockVersion)) / 1_000)
+    const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))
+    return {
+      safePoint: lock.lockVersion > target ? target : lock.lockVersion,
+      obstacle: `transaction ${lock.lockVersion} lives, which began ${seconds} s before ${target} and has locked ${key} `
+        + `(primary ${primary})`,
+    }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error)
+    return { safePoint: undefined, obstacle: `locks below ${target} cannot be resolved: ${reason}` }
+  }
+}

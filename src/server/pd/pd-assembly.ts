@@ -1,0 +1,129 @@
+import { createPdClient } from '../../client/pd-client.js'
+import { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import type { Env } from '../../common/env.js'
+import { mergeFigures } from '../../common/figures.js'
+import { createPdNode } from '../../pd/pd-node.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import type { RaftLinks, RpcChannel, RpcHandlers } from '../../transport/api.js'
+import { Bearers } from '../../transport/bearers.js'
+import type { ClusterSecret } from '../../transport/handshake.js'
+import type { ServerBudgets } from '../../transport/limits.js'
+import { createRaftLinks } from '../../transport/raft-links.js'
+import { openChannel } from '../../transport/rpc-channel.js'
+import { listenRpc } from '../../transport/rpc-server.js'
+import type { RpcServer } from '../../transport/rpc-server.js'
+import { ownFeatures, spoken } from '../../wire/features.js'
+import type { Hello } from '../../wire/messages.js'
+import { Closers } from '../process/closers.js'
+import { withoutScheme } from '../config/fields.js'
+import { GcRequests } from './gc-requests.js'
+import { RequestTimings } from '../metrics/request-timings.js'
+import { memberRequests, pdRequests, RpcEndpoint } from '../network/rpc-endpoint.js'
+
+/** What the place has to give in which a member lives: a machine, a test, the simulator. */
+export interface PdPlace {
+  readonly env: Env
+  readonly secret: ClusterSecret
+  readonly budgets?: ServerBudgets
+  /** The simulator's wire is worse than the one that it stands on. */
+  readonly worsen?: (links: RaftLinks) => RaftLinks
+  /** Another process bears its id. */
+  readonly onSuperseded?: () => void
+}
+
+type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' | 'openChannel'>
+
+/** One member of PD, put together: its sockets, and the node behind them. Production and simulator use this one. */
+export class PdAssembly {
+  readonly #place: PdPlace
+  readonly #door: RpcEndpoint
+  readonly #peerDoor: RpcEndpoint
+  readonly #bearers = new Bearers()
+  readonly #closers = new Closers()
+  #links: ReturnType<typeof createRaftLinks> | undefined
+  readonly timings: RequestTimings
+  /** 0 until it knows. */
+  memberId = 0
+  /** Once it is certain that no other process is this member. */
+  incarnation: number | undefined
+  node: PdNode | undefined
+
+  constructor(place: PdPlace) {
+    this.#place = place
+    this.timings = new RequestTimings(place.env.clock)
+    this.#door = new RpcEndpoint(pdRequests, this.timings.timed)
+    this.#peerDoor = new RpcEndpoint(memberRequests, this.timings.timed)
+  }
+
+  get clusterId(): bigint { return this.node?.clusterId ?? 0n }
+
+  readonly hello = (): Hello => ({
+    ...spoken, features: ownFeatures, clusterId: this.clusterId, role: 'pd', nodeId: this.memberId, incarnation: this.incarnation,
+    pdGeneration: this.node?.state.generation,
+  })
+
+  /** Clients, stores and tools; until `serve` they are asked to come again. */
+  listen(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
+    return this.#listen({ address, handlers: { ...this.#door.handlers, ...more } })
+  }
+
+  /** Clients and members at one address. */
+  listenToAll(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
+    return this.listenToPeers(address, { ...this.#door.handlers, ...more })
+  }
+
+  /** The other members. */
+  listenToPeers(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
+    const handlers = { ...this.#peerDoor.handlers, ...more }
+    return this.#listen({ address, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })
+  }
+
+  async #listen(what: Pick<Parameters<typeof listenRpc>[0], 'address' | 'handlers' | 'onRaft'>): Promise<RpcServer> {
+    const { env, secret, budgets } = this.#place
+    const server = await listenRpc({
+      env, secret, hello: this.hello, bearers: this.#bearers, ...what, ...(budgets !== undefined && { budgets }),
+    })
+    this.#closers.add(() => { server.close() })
+    return server
+  }
+
+  create(options: NodeOptions): PdNode {
+    const { env, secret, worsen, onSuperseded } = this.#place
+    const links = this.#links = createRaftLinks({
+      env, secret, hello: this.hello, bearers: this.#bearers,
+      addressOf: to => {
+        const url = this.node?.directory.urlOf(to)
+        return url === undefined ? undefined : withoutScheme(url)
+      },
+      onUp: (to, { features }) => { this.node?.onLinkUp(to, features ?? 0n) },
+      onDown: to => { this.node?.onLinkDown(to) },
+      ...(onSuperseded !== undefined && { onSuperseded }),
+    })
+    this.#closers.add(() => { links.close() })
+    this.memberId = options.memberId
+    this.node = createPdNode({
+      ...options, env, peerLinks: worsen?.(links) ?? links,
+      openChannel: url => openChannel({ env, address: withoutScheme(url), hello: this.hello, secret }),
+    })
+    return this.node
+  }
+
+  serve(more: RpcHandlers = {}): void {
+    this.node!.start()
+    const gc = new GcRequests(this.node!, this.openLockCleaner)
+    this.#closers.add(() => { gc.close() })
+    for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, RaiseSafePoint: gc.raise, ...more })
+  }
+
+  /** A client of this cluster that resolves locks. The caller closes it. */
+  readonly openLockCleaner = (): LockCleaner => {
+    const { env } = this.#place
+    const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'client', nodeId: 0 })
+    const open = (address: string): RpcChannel => openChannel({ env, address, hello })
+    const addresses = this.node!.directory.describe(this.memberId).clientUrls
+    return new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses, channelFor: open }) })
+  }
+
+  metrics(): Record<string, number> { return mergeFigures([this.#links?.metrics(), this.timings.metrics()]) }
+  close(): Promise<void> { return this.#closers.run() }
+}

@@ -1,0 +1,328 @@
+import type { Socket } from 'node:net'
+import { ignore } from '../../common/assert.js'
+import type { Env, LogLevel } from '../../common/env.js'
+import type { Playground } from '../../dashboard/api.js'
+import { parseInitialCluster } from '../../pd/config.js'
+import type { PdMember } from '../../pd/config.js'
+import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { ClusterSecret } from '../../transport/handshake.js'
+import { whoAnswers } from '../../transport/knock.js'
+import { openChannel } from '../../transport/rpc-channel.js'
+import type { RpcServer } from '../../transport/rpc-server.js'
+import { socketLibraryStatus } from '../../transport/ws-network-library.js'
+import type { SocketLibraryStatus } from '../../transport/ws-network-library.js'
+import type { Hello } from '../../wire/messages.js'
+import { hostOf, portOf } from '../network/advertise.js'
+import { Closers } from '../process/closers.js'
+import { readSecretFile } from '../network/cluster-secret.js'
+import { withoutScheme } from '../config/fields.js'
+import type { PdSettings } from '../config/pd-schema.js'
+import { runtimeValues } from '../config/runtime-keys.js'
+import { openDashboard, withDashboard } from '../http/dashboard-pages.js'
+import { openPdGrpc } from '../network/grpc-endpoints.js'
+import type { GrpcEndpoint } from '../network/grpc-endpoints.js'
+import { GcWorker } from './gc-worker.js'
+import type { LogSink } from '../process/logging.js'
+import { NodeMetrics } from '../metrics/metrics.js'
+import { openNodeEnv } from '../process/node-env.js'
+import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-files.js'
+import { nextIncarnation } from '../store/identity.js'
+import { PdAssembly } from './pd-assembly.js'
+import { MemberBootstrap } from './member-bootstrap.js'
+import { PdIdentityKeeper } from './pd-identity.js'
+import type { PdIdentity } from './pd-identity.js'
+import { LeaderPages } from '../http/leader-pages.js'
+import { pdPages } from '../http/pd-pages.js'
+import type { PdFace } from '../http/pd-pages.js'
+import { StartupError } from '../process/startup-error.js'
+import { StatusServer } from '../http/status-http.js'
+import type { NodeState } from '../http/status-http.js'
+import type { LogStorage } from '../data/storage.js'
+
+export interface PdMemberOptions {
+  readonly settings: PdSettings
+  readonly log: LogSink
+  readonly secret: ClusterSecret
+  readonly openStorage: (env: Env) => Promise<LogStorage>
+  /** The member must end: a broken invariant or a broken disk. Nothing was closed. */
+  readonly onFatal: (error: Error) => void
+  readonly failpoints?: readonly string[]
+  /** Gives the dashboard its buttons. */
+  readonly playground?: Playground | undefined
+  /** Everything in force, for /config. */
+  readonly config?: () => object
+  readonly setLogLevel?: (level: LogLevel) => void
+}
+
+const handOverMsMax = 5_000
+/** Between a member's peer port and its status port, unless --status-addr says otherwise. */
+const statusPortStep = 1_000
+
+/** One member of PD, put together: its folder and log, its sockets, its pages. */
+export class PdProcess implements PdFace {
+  readonly #options: PdMemberOptions
+  readonly #closers = new Closers()
+  readonly #closeEnv: () => void
+  readonly #socketFigures: () => Record<string, number>
+  readonly env: Env
+  readonly #assembly: PdAssembly
+  readonly startedAtWallMs: number
+  /** On the monotonic clock: the wall may step back. */
+  readonly startedAtMs: number
+  #state: NodeState = 'starting'
+  #servers: RpcServer[] = []
+  #status: StatusServer | undefined
+  #door: GrpcEndpoint | undefined
+  #starting: Promise<void> | undefined
+  #stopping: Promise<void> | undefined
+
+  constructor(options: PdMemberOptions) {
+    this.#options = options
+    const { env, metrics, close } = openNodeEnv({
+      ...options, name: options.settings.name, connections: connectionLimits(options.settings.connections, openFilesMax()),
+    })
+    this.#socketFigures = metrics
+    this.env = env
+    this.#closeEnv = close
+    this.#closers.add(close)
+    this.#assembly = new PdAssembly({
+      env, secret: options.secret, budgets: options.settings.budgets, onSuperseded: () => {
+        options.onFatal(new StartupError('memberRefused', `${this.name} was started again since, from another copy of this folder: the `
+          + 'other members do not listen to this one any more. Remove this folder'))
+      },
+    })
+    this.startedAtWallMs = env.clock.wallMs()
+    this.startedAtMs = env.clock.monotonicMs()
+  }
+
+  get memberId(): number { return this.#assembly.memberId }
+  get name(): string { return this.#options.settings.name }
+  get sockets(): SocketLibraryStatus { return socketLibraryStatus(this.#options.settings.connections.sockets) }
+  get state(): NodeState { return this.#state }
+  /** Latencies by kind of request, `Tso` among them. */
+  get timings(): PdAssembly['timings'] { return this.#assembly.timings }
+  get #node(): PdNode | undefined { return this.#assembly.node }
+  get node(): PdNode { return this.#node! }
+  get clusterId(): bigint { return this.#assembly.clusterId }
+  /** Where clients reach it. */
+  get clientAddresses(): readonly string[] {
+    const { advertiseClientUrls } = this.#options.settings
+    return advertiseClientUrls.length > 0 ? advertiseClientUrls.map(withoutScheme) : this.#servers.map(server => server.address)
+  }
+  get statusAddress(): string { return this.#status?.address ?? '' }
+  /** Where clients of TiKV reach it; '': nowhere. */
+  get grpcAddress(): string { return this.#door?.address ?? '' }
+  readonly config = (): unknown => ({ ...this.#options.config?.(), ...runtimeValues(this.node.state.scheduling.tuning.settings) })
+  get doorUrls(): PdFace['doorUrls'] { return this.#door?.urls }
+  get setLogLevel(): PdFace['setLogLevel'] { return this.#options.setLogLevel }
+
+  /** Requests are answered when the group has a leader: here, or by sending them there. */
+  get isServing(): boolean { return this.#state === 'serving' && this.#leaderName !== undefined }
+  get #leaderName(): string | undefined { return this.#node?.members().find(member => member.isLeader)?.name }
+  /** For `systemctl status`. */
+  get statusLine(): string {
+    if (this.#state === 'stopping') return 'stops: leadership goes to another member, then the data is closed'
+    if (this.#state === 'starting') return this.#servers.length === 0 ? 'reads its data' : 'asks the other members for its place'
+    const { node } = this
+    if (node.isLeader) return `leads PD at ${this.clientAddresses.join(', ')}: ${node.state.stores.size} stores`
+    const leader = this.#leaderName
+    return leader === undefined ? 'waits for a leader: more than half of the members must run' : `follows ${leader}`
+  }
+
+  /** @throws StartupError; everything is closed again then */
+  start(): Promise<void> {
+    this.#starting = this.#assemble().catch(async (error: unknown) => {
+      await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
+      throw error
+    })
+    return this.#starting
+  }
+
+  /** What was opened while somebody asked us to stop is closed by `start`. */
+  #goOn(): void {
+    if (this.#state === 'stopping') throw new StartupError('stopped', `${this.name} was stopped while it started`)
+  }
+
+  async #assemble(): Promise<void> {
+    const { env } = this
+    const { settings, onFatal } = this.#options
+    checkOpenFiles(env, settings.connections, openFilesMax())
+    const isJoining = settings.join.length > 0
+    const configured = isJoining ? [] : membersOf(settings)
+    const storage = await this.#options.openStorage(env)
+    this.#closers.add(() => storage.close())
+    this.#closers.add(() => this.#assembly.close())
+    this.#goOn()
+    const keeper = new PdIdentityKeeper(storage)
+    const known = keeper.load({ name: this.name, members: isJoining ? undefined : configured.map(member => member.name) })
+    const birth = new MemberBootstrap({
+      env, name: this.name, keeper, isJoining, members: configured.map(member => member.name), peerUrls: settings.peerUrls,
+      others: isJoining ? settings.join.map(withoutScheme)
+        : configured.filter(member => member.name !== this.name).map(member => withoutScheme(member.peerUrls[0] ?? '')),
+      clientUrls: () => this.#ownClientUrls(), isStopped: () => this.#state === 'stopping',
+      openChannel: address => openChannel({ env, address, hello: this.#assembly.hello, secret: this.#options.secret }),
+    })
+    const join: RpcHandler<'JoinMember'> = (request, respond, context) => {
+      const handler = this.#node?.server.handlers.JoinMember ?? birth.answer
+      handler(request, respond, context)
+    }
+    const [clients, peers] = [settings.clientUrls, settings.peerUrls].map(urls => urls.map(withoutScheme))
+    const isGroup = isJoining || configured.length > 1
+    for (const address of clients!) {
+      this.#servers.push(await listening(this.#assembly[isGroup ? 'listen' : 'listenToAll'](address, { JoinMember: join })))
+    }
+    if (isGroup) for (const address of peers!) await listening(this.#assembly.listenToPeers(address, { JoinMember: join }))
+    this.#goOn()
+    const identity = known === undefined || known.memberId === 0 ? await birth.run(known) : known
+    this.#assembly.memberId = identity.memberId
+    this.#goOn()
+    await this.#beginLife(identity, keeper)
+    this.#goOn()
+    const members = this.#membersFor(identity, configured)
+    const node = this.#assembly.create({
+      name: this.name, memberId: this.memberId, raftLog: storage.raftLog, members, config: settings.config,
+      onFatal: error => {
+        const isRefused = error instanceof OutdatedPdError || error instanceof RemovedMemberError
+        onFatal(isRefused ? new StartupError('memberRefused', error.message, { cause: error }) : error)
+      },
+      ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
+      origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
+    })
+    const forwarded = await this.#openStatus(isGroup)
+    this.#goOn()
+    this.#assembly.serve(forwarded)
+    await this.#openDoor()
+    this.#collectVersions(node)
+    this.#state = 'serving'
+    env.log('info', 'pd.ready', {
+      member: this.name, clients: this.clientAddresses.join(','), status: this.statusAddress, members: node.members().length,
+    })
+  }
+
+  /**
+   * One process is a member at a time. A copy of its folder knows where it was reached: if it answers there, the copy ends. If it does
+   * not, but lives, the other members listen to the newer of the two and tell the older.
+   */
+  async #beginLife(identity: PdIdentity, keeper: PdIdentityKeeper): Promise<void> {
+    const { env } = this
+    const addresses = [...this.clientAddresses, ...this.#options.settings.peerUrls.map(withoutScheme)]
+    const hello = (): Hello => ({ ...this.#assembly.hello(), nodeId: 0 })
+    for (const address of identity.addresses ?? []) {
+      if (addresses.includes(address)) continue
+      const found = await whoAnswers({ env, address, secret: this.#options.secret, hello })
+      if (found?.role !== 'pd' || found.nodeId !== identity.memberId || found.incarnation === undefined) continue
+      throw new StartupError('memberRefused', `${this.name} is running at ${address}, and this folder is a copy of its: ids and timestamps `
+        + 'would be given twice. To move it here, stop it there and copy the folder again')
+    }
+    const life = nextIncarnation([identity.life ?? 0], env.random)
+    await keeper.save({ ...identity, life, addresses })
+    this.#assembly.incarnation = life
+  }
+
+  #ownClientUrls(): readonly string[] { return this.clientAddresses.map(address => `http://${address}`) }
+
+  /** How members are reached, as far as this folder and the configuration know; PD's state knows the rest. */
+  #membersFor(identity: PdIdentity, configured: readonly PdMember[]): readonly PdMember[] {
+    const { peerUrls } = this.#options.settings
+    const own: PdMember = { name: this.name, memberId: identity.memberId, clientUrls: this.#ownClientUrls(), peerUrls }
+    // Who came later knows the ids from the group; where a member lives the configuration may know better.
+    const others = identity.peers?.map(peer => ({
+      ...peer, clientUrls: [], peerUrls: configured.find(member => member.name === peer.name)?.peerUrls ?? peer.peerUrls,
+    })) ?? configured
+    // One that was begun alone serves HTTP at its peer URL: members that join it reach it where clients do.
+    const advertised = configured.length === 1 ? own.clientUrls : configured.find(member => member.memberId === identity.memberId)?.peerUrls
+    return [
+      ...others.filter(member => member.memberId !== identity.memberId),
+      { ...own, peerUrls: advertised ?? peerUrls },
+    ]
+  }
+
+  #collectVersions(node: PdNode): void {
+    const worker = new GcWorker({ env: this.env, node, openCleaner: this.#assembly.openLockCleaner })
+    this.#closers.add(() => { worker.close() })
+  }
+
+  async #openDoor(): Promise<void> {
+    const { settings: { grpcAddress }, log } = this.#options
+    if (grpcAddress === '') return
+    const { env, name, clientAddresses: pdAddresses } = this
+    const onHttp = this.#status && ((socket: Socket): void => { this.#status?.accept(socket, grpcAddress) })
+    const door = this.#door = await openPdGrpc(
+      { address: grpcAddress, nearAddress: pdAddresses[0] ?? '', onHttp },
+      { env, log, name, pdAddresses, memberId: () => this.memberId })
+    this.#closers.add(() => { door.close() })
+  }
+
+  /** @returns what answers the requests that other members forward */
+  async #openStatus(isGroup: boolean): Promise<RpcHandlers> {
+    const { settings } = this.#options
+    const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
+    if (address === undefined) return {}
+    const metrics = new NodeMetrics({ node: this.name })
+    for (const server of this.#servers) metrics.add(() => server.metrics())
+    metrics.add(() => this.#assembly.metrics())
+    metrics.add(this.#socketFigures)
+    const dashboard = openDashboard(this.node, this.timings)
+    this.#closers.add(() => { dashboard.close() })
+    const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
+    const { page, answer } = new LeaderPages(this.node, pages)
+    const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
+    const status = await StatusServer.listen(address, { ...pages, page }, token).catch((error: unknown) => {
+      throw new StartupError('addressInUse',
+        `${(error as Error).message}. This is for HTTP: give it another --status-addr.`, { cause: error })
+    })
+    this.#status = status
+    this.#closers.add(() => { status.close() })
+    return { ForwardHttp: answer }
+  }
+
+  /** Hands leadership over if somebody can take it, then closes everything. Idempotent. */
+  stop(handOverMs = handOverMsMax): Promise<void> {
+    this.#stopping ??= this.#stop(handOverMs)
+    return this.#stopping
+  }
+
+  async #stop(handOverMs: number): Promise<void> {
+    const isUp = this.#state === 'serving'
+    this.#state = 'stopping'
+    if (!isUp) await this.#starting?.catch((error: unknown) => { ignore(error, 'start() tells its caller') })
+    const node = this.#node
+    this.env.log('info', 'pd.stopping', { member: this.name })
+    if (isUp && node !== undefined) await new Promise<void>(resolve => { node.stop(handOverMs, resolve) })
+    this.env.log('info', 'pd.stopped', { member: this.name })
+    await this.#closers.run()
+  }
+
+  /** Ends without a word, as SIGKILL would: for clusters inside one process. */
+  abandon(): Promise<void> {
+    this.#state = 'stopping'
+    this.#closeEnv()
+    this.#stopping ??= this.#closers.run()
+    return this.#stopping
+  }
+}
+
+const listening = (server: Promise<RpcServer>): Promise<RpcServer> => server.catch((error: unknown) => {
+  throw new StartupError('addressInUse', `${(error as Error).message}. If another PD runs here, give this one its own --client-urls `
+    + 'and --peer-urls.', { cause: error })
+})
+
+/** @throws StartupError('config') */
+export function membersOf(settings: PdSettings): readonly PdMember[] {
+  const { name, peerUrls, initialCluster } = settings
+  const parsed = parseInitialCluster(initialCluster === '' ? `${name}=${peerUrls[0] ?? 'http://127.0.0.1:2380'}` : initialCluster)
+  if (!parsed.ok) throw new StartupError('config', parsed.error)
+  if (parsed.value.some(member => member.name === name)) return parsed.value
+  const names = parsed.value.map(member => member.name).join(', ')
+  throw new StartupError('config', `initial-cluster names ${names}, but this member is called ${name}: --name must be one of them`)
+}
+
+/** Alone, a member does not use its peer URL for anything else. In a group the port stands a fixed step beside it. */
+function defaultStatusAddress({ clientUrls, peerUrls }: PdSettings, isGroup: boolean): string | undefined {
+  const [client, peer] = [clientUrls[0], peerUrls[0]].map(url => (url === undefined ? undefined : withoutScheme(url)))
+  if (!isGroup || peer === undefined || client === undefined) return peer
+  const port = portOf(peer)
+  return `${hostOf(client)}:${port === 0 ? 0 : port + (port + statusPortStep <= 65_535 ? statusPortStep : -statusPortStep)}`
+}

@@ -1,0 +1,118 @@
+import type { Env } from '../../common/env.js'
+import { logIndex, peerId, term } from '../../common/ids.js'
+import { LogStateKind } from '../../engine/api.js'
+import { memberIdOf } from '../../pd/config.js'
+import type { PdMember } from '../../pd/config.js'
+import { ClusterState } from '../../pd/core/cluster-state.js'
+import { rebuildPd } from '../../pd/core/rebuild.js'
+import type { Rebuild } from '../../pd/core/rebuild.js'
+import { drawMemberId } from '../../pd/member-changes.js'
+import { encodeStateRecord, pdRegionId } from '../../pd/raft-storage.js'
+import type { RpcChannel } from '../../transport/api.js'
+import type { StoreSurvey } from '../../wire/messages.js'
+import { nextIncarnation } from '../store/identity.js'
+import { PdIdentityKeeper } from './pd-identity.js'
+import { StartupError } from '../process/startup-error.js'
+import type { LogStorage } from '../data/storage.js'
+
+/** A store says only after a second whether PD answers it, and then goes to its disk. */
+const surveyMsMax = 5_000
+
+export interface Surveyed {
+  readonly surveys: readonly StoreSurvey[]
+  /** By address, why a store has nothing to say. */
+  readonly silent: ReadonlyMap<string, string>
+}
+
+/**
+ * Asks the stores at `addresses`, and all that they know of.
+ * @param generation  above 0: from now on none of them obeys an older PD
+ */
+export async function surveyStores(
+  addresses: readonly string[], open: (address: string) => RpcChannel, generation: number,
+): Promise<Surveyed> {
+  const surveys: StoreSurvey[] = []
+  const silent = new Map<string, string>()
+  const asked = new Set<string>()
+  for (let left = [...addresses]; left.length > 0;) {
+    for (const address of left) asked.add(address)
+    const answers = await Promise.all(left.map(address => surveyOne(open(address), generation)))
+    answers.forEach((answer, at) => {
+      if (typeof answer === 'string') silent.set(left[at]!, answer)
+      else surveys.push(answer)
+    })
+    left = [...new Set(surveys.flatMap(survey => survey.knownStores.map(store => store.address)))].filter(address => !asked.has(address))
+  }
+  return { surveys, silent }
+}
+
+async function surveyOne(channel: RpcChannel, generation: number): Promise<StoreSurvey | string> {
+  let whole: StoreSurvey | undefined
+  for (;;) {
+    const afterRegionId = whole?.regions.at(-1)?.regionId ?? 0
+    const answer = await channel.call('SurveyStore', { generation, afterRegionId }, { timeoutMs: surveyMsMax })
+    if (!answer.answered) return answer.failure.reason
+    if (!answer.result.ok) return 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
+    const page: StoreSurvey = answer.result.value
+    whole = whole === undefined ? page
+      : { ...page, regions: [...whole.regions, ...page.regions], idMax: Math.max(whole.idMax, page.idMax) }
+    if (!page.more || page.regions.length === 0) return whole
+  }
+}
+
+/** @returns why no PD may be made from these, whatever the operator says */
+export function rebuildRefusal({ surveys, silent }: Surveyed): string | undefined {
+  if (surveys.length === 0) {
+    const reasons = [...silent].map(([address, reason]) => `\n  ${address}: ${reason}`)
+    return `no store answers:${reasons.join('')}\nStart the stores; they wait for PD.`
+  }
+  const clusters = new Map(surveys.map(({ clusterId, store }) => [clusterId, `store ${store.storeId} at ${store.address}`]))
+  if (clusters.size > 1) {
+    return `these stores are of ${clusters.size} clusters: ${[...clusters].map(([id, who]) => `${who} of cluster ${id}`).join(', ')}`
+  }
+  const alive = [...new Set(surveys.flatMap(survey => survey.pdAnswers))]
+  if (alive.length > 0) {
+    return `PD of this cluster answers at ${alive.join(', ')}: it is not lost. \`karst ctl member replace NAME\` puts a new member in the `
+      + 'place of a lost one; where most members are lost for good, stop those that are left first'
+  }
+  const twice = surveys.find((one, at) => surveys.findIndex(other => other.store.storeId === one.store.storeId) !== at)
+  return twice && `store ${twice.store.storeId} answers at two addresses, one of them ${twice.store.address}: stop the process on the `
+    + 'copied folder'
+}
+
+/** Above all that stores have obeyed; two PDs that are made at once differ. */
+export const nextGeneration = ({ surveys }: Surveyed, { random }: Env): number =>
+  nextIncarnation(surveys.map(survey => survey.generation), random)
+
+export const rebuildFrom = ({ surveys }: Surveyed, { clock }: Env, generation: number): Rebuild =>
+  rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
+
+/**
+ * Makes an empty folder that of `name`, which knows what was found out and leads alone. The other members of `members` come in on empty
+ * folders, as those do that were replaced. All have new ids: whoever comes back from the old group is a stranger to them.
+ * @throws StartupError
+ */
+export async function writeRebuiltPd(
+  storage: LogStorage, { random }: Env, name: string, members: readonly PdMember[], { parts }: Rebuild,
+): Promise<void> {
+  const keeper = new PdIdentityKeeper(storage)
+  refuseUsed(storage, keeper, name)
+  const token = nextIncarnation([], random)
+  const fresh = new Map(members.map(member =>
+    [{ ...member, memberId: drawMemberId(random) }, member.name === name ? token : 0] as const))
+  const own = [...fresh.keys()].find(member => member.name === name)!
+  const state = ClusterState.rebuild(parts, fresh, members.map(member => memberIdOf(member.name)))
+  const [index, at] = [logIndex(1), term(1)]
+  const confState = { voters: [peerId(own.memberId)], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+  await keeper.save({ format: 1, name, memberId: own.memberId, members: [], token, founderIds: [own.memberId], peers: [] }, batch => {
+    batch.state(pdRegionId, LogStateKind.Region, encodeStateRecord({ index, term: at, confState, data: state.encode() }))
+    batch.reset(pdRegionId, index, at)
+    batch.hardState(pdRegionId, { term: at, vote: peerId(own.memberId), commit: index })
+  })
+}
+
+export function refuseUsed({ folder }: LogStorage, keeper: PdIdentityKeeper, name: string): void {
+  if (keeper.load({ name, members: undefined }) === undefined) return
+  throw new StartupError('dataDirForeign', `${folder} has the data of PD member ${name}: start it, nothing is lost here. `
+    + 'A PD is made anew in an empty folder only')
+}

@@ -1,0 +1,188 @@
+import { compareBytes, emptyBytes, toHex } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import { regionId } from '../../common/ids.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { PdUnavailableError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import { planSalvage } from '../../pd/core/salvage-plan.js'
+import type { Loss, SalvagePlan, SalvageStep, Survivor } from '../../pd/core/salvage-plan.js'
+import type { RpcChannel } from '../../transport/api.js'
+import type { RegionRoute, Requests, Responses, StoreMeta } from '../../wire/messages.js'
+
+export interface RecoveryOptions {
+  readonly env: Env
+  readonly pd: PdClient
+  /** To a store, as one who knows the cluster's secret. */
+  readonly channel: (address: string) => RpcChannel
+  readonly failed: readonly StoreId[]
+  /** Asked between steps. */
+  readonly isAborted?: () => boolean
+  /** Told at once, for a run that does not live to report. */
+  readonly onRecovered?: (loss: RecoveredLoss) => void
+}
+
+/** `regionId`: of the region that has these keys now; undefined: none is known to. */
+export interface RecoveredLoss extends Loss { readonly regionId?: RegionId | undefined }
+
+export interface RecoveryReport {
+  readonly outcome: 'planned' | 'finished' | 'aborted' | 'stuck'
+  /** In the order of keys: what this run has recovered, and what is still open. */
+  readonly losses: readonly RecoveredLoss[]
+  /** What is in the way, in words. */
+  readonly obstacles: readonly string[]
+}
+
+/** The stores are not as the operator says, or one of them refuses. */
+export class RecoveryRefusedError extends Error { override readonly name = 'RecoveryRefusedError' }
+
+const callMsMax = 30_000
+const knockMsMax = 2_000
+const roundPauseMs = 250
+const stepsAtOnce = 128
+/** With the same steps left to do. */
+const stuckMs = 90_000
+
+const nameOf = ({ action, replica, losses }: SalvageStep): string =>
+  [action, replica?.storeId, replica?.peerId, replica?.lastIndex, ...losses.flatMap(one => [one.startKey, one.endKey].map(toHex))].join()
+
+/**
+ * Brings the keys back into service whose majority was on stores that are lost for good (ARCHITECTURE.md, Unsafe recovery): looks, does
+ * what the plan says, and looks again. It keeps no state that a second run would need.
+ */
+export class UnsafeRecovery {
+  readonly #options: RecoveryOptions
+  #living: readonly StoreMeta[] = []
+  /** Asked for and not seen yet, by start key: an answer may be lost, and the region be split before the next look. */
+  readonly #asked = new Map<string, { readonly loss: Loss; readonly version: number }>()
+  readonly #recovered: RecoveredLoss[] = []
+  #obstacles: string[] = []
+
+  constructor(options: RecoveryOptions) { this.#options = options }
+
+  /** Changes nothing. @throws RecoveryRefusedError, PdUnavailableError */
+  async plan(): Promise<RecoveryReport> {
+    await this.#failedStores()
+    return this.#report('planned', await this.#look())
+  }
+
+  /** @throws RecoveryRefusedError, PdUnavailableError: before any replica was touched */
+  async run(): Promise<RecoveryReport> {
+    const { env, pd, isAborted } = this.#options
+    const failed = await this.#failedStores()
+    let plan = await this.#look()
+    if (isAborted?.() === true) return this.#report('aborted', plan)
+    // First of all: should one come back, it must not serve beside what takes its place.
+    for (const store of failed.filter(one => one.state !== 'tombstone')) {
+      for (const state of ['offline', 'tombstone'] as const) await pd.putStore({ ...store, state }, true)
+    }
+    for (let movedAtMs = env.clock.monotonicMs(); ;) {
+      await new Promise<void>(resolve => { env.setTimer(roundPauseMs, resolve) })
+      const before = new Set(plan.steps.map(nameOf))
+      this.#obstacles = []
+      const next = await this.#look().catch((error: unknown) => { this.#noteObstacle(error) })
+      plan = next ?? plan
+      if (plan.isDone) return this.#report('finished', plan)
+      if (isAborted?.() === true) return this.#report('aborted', plan)
+      // Stores are not asked in the same instant: a region that splits or moves may be missed once.
+      const steps = plan.steps.filter(step => before.has(nameOf(step)))
+      if (steps.length < before.size) movedAtMs = env.clock.monotonicMs()
+      const isStuck = env.clock.monotonicMs() - movedAtMs > stuckMs
+      if (next !== undefined) await this.#carryOut(steps, next.version)
+      if (isStuck) return this.#report('stuck', plan)
+    }
+  }
+
+  async #failedStores(): Promise<readonly StoreMeta[]> {
+    const { pd, failed, channel } = this.#options
+    const [stores, health] = await Promise.all([pd.getStores(), pd.getHealth()])
+    return await Promise.all(failed.map(async id => {
+      const store = stores.find(one => one.storeId === id)
+      if (store === undefined) throw new RecoveryRefusedError(`there is no store ${id}; there are ${stores.map(one => one.storeId).join()}`)
+      const answer = store.address === '' ? undefined
+        : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, { timeoutMs: knockMsMax })
+      // A new store may have been given its address.
+      if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
+        throw new RecoveryRefusedError(`store ${id} answers at ${store.address}: it is not lost`)
+      }
+      const heard = health.stores.find(one => one.storeId === id)
+      if (heard?.liveness !== 'up') return store
+      throw new RecoveryRefusedError(`PD heard store ${id} ${Math.round(heard.silentMs / 1_000)} s ago: wait until it is disconnected`)
+    }))
+  }
+
+  async #look(): Promise<SalvagePlan> {
+    const stores = await this.#options.pd.getStores()
+    const failed = new Set([...this.#options.failed, ...stores.filter(store => store.state === 'tombstone').map(store => store.storeId)])
+    this.#living = stores.filter(store => !failed.has(store.storeId))
+    if (this.#living.length === 0) throw new RecoveryRefusedError('no store would be left: start an empty one first')
+    const survivors = (await Promise.all(this.#living.map(store => this.#survey(store)))).flat()
+    for (const { region } of survivors) this.#onSeen(region)
+    return planSalvage({ failed, survivors, routes: await this.#routes() })
+  }
+
+  async #survey(store: StoreMeta): Promise<readonly Survivor[]> {
+    const all: Survivor[] = []
+    for (;;) {
+      const { storeId, replicas } = await this.#call(store, 'SurveyReplicas', { afterRegionId: all.at(-1)?.region.regionId ?? 0 })
+      if (storeId !== store.storeId) throw new RecoveryRefusedError(`store ${storeId} answers at the address of store ${store.storeId}`)
+      if (replicas.length === 0) return all
+      all.push(...replicas.map(replica => ({ ...replica, storeId })))
+    }
+  }
+
+  async #routes(): Promise<readonly RegionRoute[]> {
+    const all: RegionRoute[] = []
+    for (;;) {
+      const page = await this.#options.pd.scanRegions(all.at(-1)?.region.endKey ?? emptyBytes, emptyBytes, 0)
+      all.push(...page)
+      if ((page.at(-1)?.region.endKey.length ?? 0) === 0) return all
+    }
+  }
+
+  async #carryOut(steps: readonly SalvageStep[], version: number): Promise<void> {
+    // Always the same one, which refuses to fill a hole twice.
+    const filler = this.#living.find(store => store.state === 'up') ?? this.#living[0]!
+    for (let at = 0; at < steps.length && this.#options.isAborted?.() !== true; at += stepsAtOnce) {
+      await Promise.all(steps.slice(at, at + stepsAtOnce).map(async ({ action, replica, losses }) => {
+        for (const loss of losses) this.#asked.set(toHex(loss.startKey), { version, ...this.#asked.get(toHex(loss.startKey)), loss })
+        await this.#call(this.#living.find(store => store.storeId === replica?.storeId) ?? filler, 'Salvage', {
+          action, regionId: replica?.region.regionId ?? regionId(0), lastIndex: replica?.lastIndex ?? 0, version,
+          bounds: losses.flatMap(loss => [loss.startKey, loss.endKey]),
+        }).then(({ regions }) => { for (const region of regions) this.#onSeen(region) }, (error: unknown) => { this.#noteObstacle(error) })
+      }))
+    }
+  }
+
+  #onSeen({ regionId: id, epoch, startKey }: Region): void {
+    const key = toHex(startKey)
+    const { loss, version = 0 } = this.#asked.get(key) ?? {}
+    if (loss === undefined || epoch.version < version) return
+    this.#asked.delete(key)
+    this.#recovered.push({ ...loss, regionId: id })
+    this.#options.onRecovered?.({ ...loss, regionId: id })
+  }
+
+  async #call<N extends 'SurveyReplicas' | 'Salvage'>(store: StoreMeta, name: N, request: Requests[N]): Promise<Responses[N]> {
+    const answer = await this.#options.channel(store.address).call(name, request, { timeoutMs: callMsMax })
+    const who = `store ${store.storeId} at ${store.address}`
+    if (!answer.answered) throw new RecoveryRefusedError(`${who} does not answer (${answer.failure.reason}): start it, or name it as lost`)
+    if (answer.result.ok) return answer.result.value as Responses[N]
+    const { error } = answer.result
+    throw new RecoveryRefusedError(`${who}: ${'reason' in error ? error.reason : error.kind}`)
+  }
+
+  #noteObstacle(error: unknown): void {
+    if (!(error instanceof RecoveryRefusedError || error instanceof PdUnavailableError)) throw error
+    this.#obstacles.push(error.message)
+  }
+
+  #report(outcome: RecoveryReport['outcome'], { losses, waiting }: SalvagePlan): RecoveryReport {
+    const done = new Set(this.#recovered.map(loss => toHex(loss.startKey)))
+    const open = losses.filter(loss => !done.has(toHex(loss.startKey)))
+    return {
+      outcome, losses: [...this.#recovered, ...open].sort((left, right) => compareBytes(left.startKey, right.startKey)),
+      obstacles: [...this.#obstacles, ...waiting.map(id => `region ${id} has a majority left, and does not serve all its keys yet`)],
+    }
+  }
+}

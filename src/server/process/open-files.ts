@@ -1,0 +1,58 @@
+import { readFileSync } from 'node:fs'
+import type { Env } from '../../common/env.js'
+import type { DoorLimits } from '../../transport/admission.js'
+import { StartupError } from './startup-error.js'
+
+/** Table files hold at most this share of the limit (native/table_files.h). The others are opened for each read. */
+const tablesShare = 1 / 4
+/** For the runtime, the raft log's newest segments, files being written, outgoing connections and the status server. */
+const otherFiles = 96
+/** gRPC clients get this share of the descriptors that are left for incoming connections. TiKV's clients open four to each store. */
+const grpcShare = 1 / 4
+const grpcConnectionsCap = 4_096
+/** The listener closes while fewer descriptors than this are free. */
+const freeFilesMin = 80
+/** Connections may come faster than they are looked at. */
+const burstShare = 0.05
+/** With fewer a node does not begin: it could serve nobody. */
+const filesMin = 200
+/** A server of a few thousand clients, and an engine of a few hundred tables. */
+const filesSafe = 4_096
+
+/** The soft limit of open files of this process, or undefined where it cannot be read. */
+export function openFilesMax(): number | undefined {
+  try {
+    const line = /^Max open files\s+(\d+|unlimited)/m.exec(readFileSync('/proc/self/limits', 'utf8'))
+    if (line?.[1] === undefined) return undefined
+    return line[1] === 'unlimited' ? Infinity : Number(line[1])
+  } catch {
+    return undefined
+  }
+}
+
+const incomingMax = (filesMax: number): number => Math.floor(filesMax * (1 - tablesShare)) - otherFiles
+
+/** For one gRPC listener. */
+export const grpcConnectionsMax = (filesMax: number | undefined): number =>
+  Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
+
+/** What was configured, as far as the open files of this process allow. */
+export function connectionLimits(configured: DoorLimits, filesMax: number | undefined): DoorLimits {
+  if (filesMax === undefined) return configured
+  return {
+    ...configured, connectionsMax: Math.max(1, Math.min(configured.connectionsMax, incomingMax(filesMax) - grpcConnectionsMax(filesMax))),
+    filesMax: filesMax - Math.max(freeFilesMin, filesMax * burstShare),
+  }
+}
+
+/** @throws StartupError('openFiles') */
+export function checkOpenFiles(env: Env, configured: DoorLimits, filesMax: number | undefined): void {
+  if (filesMax === undefined) return
+  if (filesMax < filesMin) {
+    throw new StartupError('openFiles', `this process may open ${filesMax} files, and a node needs ${filesMin} at the least: raise it with `
+      + '`ulimit -n 65536`, or LimitNOFILE= in its systemd unit')
+  }
+  if (filesMax >= filesSafe) return
+  const { connectionsMax } = connectionLimits(configured, filesMax)
+  env.log('warn', 'node.few-open-files', { limit: filesMax, advised: filesSafe, connections: connectionsMax })
+}

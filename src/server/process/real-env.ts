@@ -1,0 +1,147 @@
+import { randomBytes } from 'node:crypto'
+import { createHistogram } from 'node:perf_hooks'
+import type { Clock, Env, LogFields, LogLevel, Network, Random, Timer } from '../../common/env.js'
+import type { LogSink } from './logging.js'
+
+export interface RealEnvOptions {
+  readonly name: string
+  readonly log: LogSink
+  /** Default: the process clock, which needs no addon. Nodes that hold leases pass `bootClock()`. */
+  readonly clock?: Clock
+  /** Made for this Env: the network's connections end with it. */
+  readonly network: (env: Env) => Network
+  readonly failpoint?: ((name: string) => void) | undefined
+}
+
+/** How late timers of this process were, in ns. */
+export const timerDelays = createHistogram()
+
+/** What need not be exact, and waits for so long or longer, is done at the next full step of the clock. */
+const coarse = [{ fromMs: 1_000, stepMs: 250 }, { fromMs: 500, stepMs: 100 }] as const
+/** And so little before its time, that what is done every second is not done every one and a quarter. */
+const earlyMsMax = 20
+/** A timer that is this far off need not be right to the ms. */
+const roughMs = 20
+const longRoundMs = 2
+/** Of Node: what is longer ends at once. */
+const timeoutMsMax = 2 ** 31 - 1
+
+/** The production Env: a real clock, Node's timers and randomness seeded by the kernel. */
+export class RealEnv implements Env {
+  readonly name: string
+  readonly clock: Clock
+  readonly random: Random
+  readonly network: Network
+  readonly #log: LogSink
+  readonly #failpoint: ((name: string) => void) | undefined
+  readonly #timers = new Set<NodeJS.Timeout>()
+  #deferred: (() => void)[] = []
+  #isRunning = false
+  #isDead = false
+
+  constructor(options: RealEnvOptions) {
+    this.name = options.name
+    this.clock = options.clock ?? { monotonicMs: () => performance.now(), wallMs: Date.now }
+    this.random = new SeededRandom()
+    this.#log = options.log
+    this.#failpoint = options.failpoint
+    this.network = options.network(this)
+  }
+
+  setTimer(delayMs: number, run: () => void, isRough = false): Timer {
+    if (this.#isDead) return { cancel: () => {} }
+    const exactMs = this.clock.monotonicMs() + delayMs
+    const stepMs = isRough ? coarse.find(({ fromMs }) => delayMs >= fromMs)?.stepMs : undefined
+    const dueMs = stepMs === undefined ? exactMs : Math.ceil((exactMs - earlyMsMax) / stepMs) * stepMs
+    const wait = (leftMs: number): NodeJS.Timeout => {
+      const armed = setTimeout(() => {
+        this.#timers.delete(armed)
+        // Node counts whole milliseconds, so it may be up to one early, and knows no long ones.
+        const stillMs = dueMs - this.clock.monotonicMs()
+        if (stillMs > 0) {
+          timeout = wait(stillMs)
+          return
+        }
+        timerDelays.record(1 + Math.round(-stillMs * 1e6))
+        run()
+      }, Math.min(Math.max(0, Math.ceil(leftMs) + (leftMs > roughMs ? 1 : 0)), timeoutMsMax))
+      this.#timers.add(armed)
+      return armed
+    }
+    let timeout = wait(dueMs - this.clock.monotonicMs())
+    return {
+      cancel: () => {
+        this.#timers.delete(timeout)
+        clearTimeout(timeout)
+      },
+    }
+  }
+
+  /** One setImmediate for all that is deferred in a turn: it runs after everything that this poll brought was handled. */
+  defer(run: () => void): void {
+    if (this.#isDead) return
+    if (this.#deferred.push(run) === 1 && !this.#isRunning) setImmediate(this.#runDeferred)
+  }
+
+  /**
+   * What deferred calls defer in their turn (a store's turn its answers, which wait for the socket's flush) runs in the
+   * same pass, once: a further poll would only delay it. Whatever comes after that lets the poll go first, and so does all
+   * that follows a long round: nobody else is served until the pass ends.
+   */
+  readonly #runDeferred = (): void => {
+    this.#isRunning = true
+    try {
+      const startMs = this.clock.monotonicMs()
+      this.#runRound()
+      if (this.#deferred.length > 0 && this.clock.monotonicMs() - startMs < longRoundMs) this.#runRound()
+    } finally {
+      this.#isRunning = false
+      if (this.#deferred.length > 0) setImmediate(this.#runDeferred)
+    }
+  }
+
+  #runRound(): void {
+    const due = this.#deferred
+    this.#deferred = []
+    for (let i = 0; i < due.length; i++) {
+      if (this.#isDead) return
+      due[i]!()
+    }
+  }
+
+  log(level: LogLevel, event: string, fields?: LogFields): void { this.#log(this.name, level, event, fields) }
+
+  failpoint(name: string): void { if (this.#failpoint !== undefined) this.#failpoint(name) }
+
+  /** Timers and deferred calls never run again. Connections are ended by whoever listens and dials. */
+  close(): void {
+    this.#isDead = true
+    this.#deferred = []
+    for (const timeout of this.#timers) clearTimeout(timeout)
+    this.#timers.clear()
+  }
+}
+
+/** sfc32 seeded by the kernel: dice for time-outs and back-off, not for secrets. */
+class SeededRandom implements Random {
+  readonly #state = new Uint32Array(4)
+
+  constructor() {
+    this.#state.set(new Uint32Array(new Uint8Array(randomBytes(16)).buffer))
+    for (let i = 0; i < 15; i++) this.#next()
+  }
+
+  #next(): number {
+    const s = this.#state
+    const result = (s[0]! + s[1]! + s[3]!) >>> 0
+    s[3] = s[3]! + 1
+    s[0] = s[1]! ^ (s[1]! >>> 9)
+    s[1] = s[2]! + (s[2]! << 3)
+    s[2] = ((s[2]! << 21) | (s[2]! >>> 11)) + result
+    return result
+  }
+
+  float(): number { return this.#next() / 2 ** 32 }
+  below(bound: number): number { return Math.floor(this.float() * bound) }
+  bytes(count: number): Uint8Array { return new Uint8Array(randomBytes(count)) }
+}

@@ -1,0 +1,139 @@
+import { reportException } from '../../common/containment.js'
+import type { Env } from '../../common/env.js'
+import { isUnreadable, StorageError } from '../../common/errors.js'
+import type { StoreId } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import type { CheckPoint, Pin, StoreChecks } from '../../store/api.js'
+import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
+import type { Requests, Responses } from '../../wire/messages.js'
+import type { ReplicaVerdict } from '../../wire/upkeep-messages.js'
+import { digestOf, digestParts } from './region-digest.js'
+
+export interface ChecksPlace {
+  readonly env: Env
+  readonly storeId: StoreId
+  readonly checks: StoreChecks
+  readonly channelTo: (to: StoreId) => RpcChannel | undefined
+}
+
+type Digest = Responses['GetDigest']
+
+/** Anybody may ask for a check, so the store decides what that may cost: so many regions are read at a time, and so many compared. */
+const runningMax = 2
+const keptMax = 64
+const checkMsMax = 600_000
+/** For a replica to come to the entry. */
+const lagMsMax = 3_000
+const pollMs = 20
+
+const without = (state: string, reason = ''): Digest => ({ state, reason, parts: [] })
+const keyOf = ({ regionId, index }: Requests['GetDigest']): string => `${regionId}/${index}`
+
+/** Consistency checks: each replica makes a digest of its rows at one entry, and the leader compares them. Nothing is repaired. */
+export class RegionChecks {
+  readonly #place: ChecksPlace
+  /** The latest, oldest first. */
+  readonly #digests = new Map<string, Digest>()
+  readonly #reading = new Set<Pin>()
+  readonly #verdicts = new Map(['equal', 'differs', 'unreadable', 'skipped'].map(verdict => [verdict, 0]))
+  #comparing = 0
+
+  constructor(place: ChecksPlace) {
+    this.#place = place
+    place.checks.listen(point => { this.#onPoint(point) })
+  }
+
+  readonly handlers: RpcHandlers = {
+    GetDigest: (asked, respond) => { respond(ok(this.#own(asked))) },
+    CheckRegion: ({ context, safePoint }, respond, { arrivedAtMs }) => {
+      if (this.#comparing >= runningMax) return respond(err({ kind: 'ServerIsBusy', reason: 'other checks are under way', backoffMs: 200 }))
+      this.#comparing++
+      const finish: typeof respond = result => {
+        this.#comparing--
+        respond(result)
+      }
+      // A tenth of the time is left for the answer, which says who was not done.
+      const deadlineMs = arrivedAtMs + 0.9 * Math.min(context.timeoutMs > 0 ? context.timeoutMs : checkMsMax, checkMsMax)
+      this.#place.checks.propose(context, safePoint, point => {
+        if (!point.ok) finish(point)
+        else void this.#compare(point.value, deadlineMs).then(replicas => { finish(ok({ ...point.value, replicas })) })
+      })
+    },
+  }
+
+  #own(asked: Requests['GetDigest']): Digest { return this.#digests.get(keyOf(asked)) ?? without('unknown') }
+
+  #onPoint(point: CheckPoint): void {
+    const keep = (digest: Digest): void => {
+      this.#digests.set(keyOf({ regionId: point.region.regionId, index: point.index }), digest)
+      if (this.#digests.size > keptMax) this.#digests.delete(this.#digests.keys().next().value!)
+    }
+    if (!point.pin.ok) return keep(without('skipped', `its rows could not be held: ${point.pin.error.kind}`))
+    const pin = point.pin.value
+    if (this.#reading.size >= runningMax) {
+      pin.release()
+      return keep(without('skipped', 'other checks are under way there'))
+    }
+    keep(without('running'))
+    this.#reading.add(pin)
+    void digestOf(this.#place.env, pin, point).then(parts => ({ state: 'done', reason: '', parts }), (error: unknown) => {
+      if (!(error instanceof StorageError)) return without('skipped', reportException(this.#place.env, error))
+      const { message } = error
+      return without(isUnreadable(error) ? 'unreadable' : 'skipped', message)
+    }).then(digest => {
+      this.#reading.delete(pin)
+      pin.release()
+      keep(digest)
+    })
+  }
+
+  async #compare({ region, index }: Pick<CheckPoint, 'region' | 'index'>, deadlineMs: number): Promise<readonly ReplicaVerdict[]> {
+    const { regionId, peers } = region
+    const replicas = judge(await Promise.all(peers.map(async ({ storeId }) =>
+      ({ storeId, ...await this.#await(storeId, { regionId, index }, deadlineMs) }))))
+    for (const { storeId: store, verdict, detail } of replicas) {
+      this.#verdicts.set(verdict, this.#verdicts.get(verdict)! + 1)
+      if (verdict === 'equal' || verdict === 'skipped') continue
+      this.#place.env.log('error', 'region.inconsistent', { region: regionId, index, store, verdict, detail })
+    }
+    return replicas
+  }
+
+  async #await(store: StoreId, asked: Requests['GetDigest'], deadlineMs: number): Promise<Digest> {
+    const { env, storeId } = this.#place
+    const lateMs = env.clock.monotonicMs() + lagMsMax
+    for (;;) {
+      const digest = store === storeId ? this.#own(asked) : await this.#fetch(store, asked)
+      const nowMs = env.clock.monotonicMs()
+      if (digest.state !== 'unknown' && digest.state !== 'running') return digest
+      if (digest.state === 'unknown' && nowMs > lateMs) return without('skipped', 'it lags, or passed the entry by a snapshot or a restart')
+      if (nowMs > deadlineMs) return without('skipped', 'it was not done in time')
+      await new Promise<void>(resolve => { env.setTimer(pollMs, resolve) })
+    }
+  }
+
+  async #fetch(store: StoreId, asked: Requests['GetDigest']): Promise<Digest> {
+    const answer = await this.#place.channelTo(store)?.call('GetDigest', asked, { timeoutMs: lagMsMax })
+    return answer?.answered === true && answer.result.ok ? answer.result.value : without('skipped', 'its store does not answer')
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    return Object.fromEntries([...this.#verdicts].map(([verdict, count]) => [`store_replicas_checked_total{verdict="${verdict}"}`, count]))
+  }
+
+  /** Before the engine is closed. */
+  close(): void { for (const pin of this.#reading) pin.release() }
+}
+
+/** What most replicas have counts as right, whoever leads. Without such a majority all of them differ. */
+function judge(digests: readonly (Digest & { readonly storeId: StoreId })[]): readonly ReplicaVerdict[] {
+  const done = digests.filter(one => one.state === 'done')
+  const most = done.find(one => 2 * done.filter(other => other.parts.join() === one.parts.join()).length > done.length)
+  return digests.map(({ storeId, state, reason, parts }) => {
+    if (state !== 'done') return { storeId, verdict: state === 'unreadable' ? state : 'skipped', detail: reason }
+    const other = most ?? done.find(one => one.parts.join() !== parts.join())!
+    const odd = digestParts.flatMap((name, at) =>
+      parts[at] === other.parts[at] ? [] : [`${name}: ${parts[at]}, on store ${other.storeId}: ${other.parts[at]}`])
+    return { storeId, verdict: odd.length === 0 ? 'equal' : 'differs', detail: odd.join('; ') }
+  })
+}

@@ -1,0 +1,95 @@
+import { createHash } from 'node:crypto'
+import { concatBytes } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import { PackedKeys } from '../../common/packed-keys.js'
+import { isTxnValueKey } from '../../common/row-kinds.js'
+import { Cf } from '../../engine/api.js'
+import type { PendingRead, ReadDone, Row, ScanPage, ValuesPage } from '../../engine/api.js'
+import { GcRule, longValueKey } from '../../mvcc/gc.js'
+import { versionKey } from '../../mvcc/keys.js'
+import { decodeLock, LockType } from '../../mvcc/lock.js'
+import { rawExpiring } from '../../rawkv/codec.js'
+import type { CheckPoint, Pin } from '../../store/api.js'
+
+export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as const
+
+/** Read on another thread, and hashed in one turn of the loop. */
+const page = { rowsMax: 512, bytesMax: 256 << 10 } as const
+const crowdedPauseMs = 20
+
+class Part {
+  readonly #hash = createHash('sha256')
+  #count = 0
+
+  add({ key, value }: Row): void {
+    this.#count++
+    this.#hash.update(`${key.length},${value.length},`).update(key).update(value)
+  }
+
+  finish(): string { return `${this.#count} #${this.#hash.digest('hex').substring(0, 16)}` }
+}
+
+/**
+ * What a reader may see of a replica: live raw rows, all locks, the versions that mvcc/gc.ts keeps at the horizon, and the long values of
+ * those locks and versions. It depends neither on how far garbage has been collected nor on files, settings or the size of pages.
+ * @returns one text for each of `digestParts`
+ * @throws StorageError; PinEndedError when the rows went meanwhile
+ */
+export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoint): Promise<readonly string[]> {
+  const [raw, locks, versions, values] = [new Part(), new Part(), new Part(), new Part()]
+  const reader = new PinReader(env, pin)
+  for await (const rows of reader.pages(Cf.Default)) {
+    for (const row of rows) if (!isTxnValueKey(row.key.length) && !rawExpiring.isExpired(row, wallMs)) raw.add(row)
+  }
+  for await (const rows of reader.pages(Cf.Lock)) {
+    for (const row of rows) locks.add(row)
+    await reader.addValues(rows.map(lockedValueKey), values)
+  }
+  const rule = new GcRule(horizon)
+  for await (const rows of reader.pages(Cf.Write)) {
+    const kept = rows.filter(row => rule.judge(row) === 'keep')
+    for (const row of kept) versions.add(row)
+    await reader.addValues(kept.map(longValueKey), values)
+  }
+  return [raw, locks, versions, values].map(part => part.finish())
+}
+
+function lockedValueKey({ key, value }: Row): Uint8Array | undefined {
+  const { type, shortValue, startTs } = decodeLock(value)
+  return type === LockType.Put && shortValue === undefined ? versionKey(key, startTs) : undefined
+}
+
+class PinReader {
+  constructor(readonly env: Env, readonly pin: Pin) {}
+
+  async *pages(cf: Cf): AsyncGenerator<readonly Row[]> {
+    const { startKey, endKey: end } = this.pin.region
+    for (let start = startKey; ;) {
+      const { rows, more, resume } = await this.#read<ScanPage>(done => this.pin.scanLater({ cf, start, end, ...page, isOnce: true }, done))
+      yield rows
+      if (!more) return
+      start = resume ?? concatBytes(rows.at(-1)!.key, Uint8Array.of(0))
+    }
+  }
+
+  async addValues(wanted: readonly (Uint8Array | undefined)[], part: Part): Promise<void> {
+    const keys = wanted.filter(key => key !== undefined)
+    while (keys.length > 0) {
+      const { values } = await this.#read<ValuesPage>(done => this.pin.multiGetLater(Cf.Default, PackedKeys.of(keys), page.bytesMax, done))
+      for (const [at, value] of values.entries()) if (value !== undefined) part.add({ key: keys[at]!, value })
+      keys.splice(0, values.length)
+    }
+  }
+
+  /** Gives way while enough reads wait; if that lasts, the pin's time ends it. */
+  #read<T>(start: (done: ReadDone<T>) => PendingRead | undefined): Promise<T> {
+    this.pin.renew()
+    return new Promise((resolve, reject) => {
+      const attempt = (): void => {
+        const pending = start(result => { if (result.ok) resolve(result.value); else reject(result.error) })
+        if (pending === undefined) this.env.setTimer(crowdedPauseMs, attempt)
+      }
+      attempt()
+    })
+  }
+}

@@ -1,0 +1,265 @@
+import { boundaryMistake, boundaryOf } from '../../common/boundary.js'
+import { logging } from '../../common/containment.js'
+import type { Env } from '../../common/env.js'
+import { mergeFigures } from '../../common/figures.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { createPdClient } from '../../client/pd-client.js'
+import { LogStateKind } from '../../engine/api.js'
+import type { Engine, RaftLog } from '../../engine/api.js'
+import { garbageOf, versionsAt } from '../../mvcc/gc.js'
+import type { PdClient } from '../../pd/api.js'
+import { rawExpiring } from '../../rawkv/codec.js'
+import { rawEvaluator } from '../../rawkv/evaluator.js'
+import type { StoreApi, StoreConfig, StoreDependencies } from '../../store/api.js'
+import { flushFirstRegion } from '../../store/recovery/recovery.js'
+import { createStore } from '../../store/store.js'
+import type { RaftLinks, RpcHandlers } from '../../transport/api.js'
+import { Bearers } from '../../transport/bearers.js'
+import type { ClusterSecret } from '../../transport/handshake.js'
+import { createRaftLinks } from '../../transport/raft-links.js'
+import { openChannel } from '../../transport/rpc-channel.js'
+import { listenRpc } from '../../transport/rpc-server.js'
+import type { RpcServer } from '../../transport/rpc-server.js'
+import type { LeaderLockLimits } from '../../txn/leader-locks.js'
+import { openTxns } from '../../txn/txn-service.js'
+import type { Txns } from '../../txn/txn-service.js'
+import type { FindDetector } from '../../txn/wait-reports.js'
+import { spoken } from '../../wire/features.js'
+import type { Hello, StoreMeta } from '../../wire/messages.js'
+import { BadRecords } from './bad-records.js'
+import { ClockSources } from './clock-sources.js'
+import { Closers } from '../process/closers.js'
+import { ClusterClock } from './cluster-clock.js'
+import { containedEnv, containedHandler } from './contained-requests.js'
+import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { RegionChecks } from './region-checks.js'
+import { RpcEndpoint, storeRequests } from '../network/rpc-endpoint.js'
+import { defaultSlowLogSettings } from '../metrics/slow-log.js'
+import type { SlowLogSettings } from '../metrics/slow-log.js'
+import { StoreDirectory } from './store-directory.js'
+import { joinCluster } from './store-join.js'
+import type { JoinOptions } from './store-join.js'
+import { StorePdAdapter } from './store-pd.js'
+import { storeHandlers } from './store-services.js'
+import { VitalsRecorder } from '../metrics/store-vitals.js'
+
+/** What the place has to give in which a store lives: a machine, a test, the simulator. */
+export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'registerAfter' | 'serveAfter' | 'whoAnswers'> {
+  readonly env: Env
+  readonly secret: ClusterSecret
+  readonly pdAddresses: readonly string[]
+  readonly config: StoreConfig
+  /** Absent: as configured by default. */
+  readonly leaderLocks?: LeaderLockLimits
+  readonly advanceMs?: number
+  readonly slowLog?: SlowLogSettings
+  /** What this program says that it understands. */
+  readonly features: bigint
+  readonly keeper: IdentityKeeper
+  readonly engine: Engine
+  readonly raftLog: RaftLog
+  readonly checksum?: StoreDependencies['checksum']
+  readonly diskSpace?: StoreDependencies['diskSpace']
+  readonly onFatal: (error: Error) => void
+  /** PD does not want this store any more. */
+  readonly onRefused: (storeId: StoreId, error: Error) => void
+  /** Another process bears its id. */
+  readonly onSuperseded: (storeId: StoreId) => void
+  /** PD has given it a place. Throws when the start shall not go on. */
+  readonly onJoined?: () => void
+  /** From now on requests are answered. */
+  readonly onServing?: () => void
+  /** The simulator's wire is worse than the one that it stands on. */
+  readonly worsen?: (links: RaftLinks) => RaftLinks
+}
+
+/** A call to PD gives up after this; heartbeats come again by themselves. */
+const pdDeadlineMs = 3_000
+/** A restarted PD serves only after the stores have reported, so idle stores have to notice the restart soon. */
+const pdReconnectMs = 500
+
+/** One store, put together: its sockets, its place in the cluster, and the regions behind them. Production and simulator use this one. */
+export class StoreAssembly {
+  readonly #place: StorePlace
+  readonly vitals: VitalsRecorder
+  readonly #door: RpcEndpoint
+  readonly #bearers = new Bearers()
+  readonly #closers = new Closers()
+  #links: ReturnType<typeof createRaftLinks> | undefined
+  #checks: RegionChecks | undefined
+  identity: StoreIdentity | undefined
+  /** Since PD knows it. */
+  incarnation: number | undefined
+  /** The newest one: for joining, then in the name of this store. */
+  pd: PdClient | undefined
+  adapter: StorePdAdapter | undefined
+  /** Serves. */
+  store: StoreApi | undefined
+  txns: Txns | undefined
+  /** What PD said last, and when. */
+  knownStores: readonly StoreMeta[] = []
+  clusterFeatures = 0n
+  pdHeardAtMs = Number.NEGATIVE_INFINITY
+
+  /** @throws StartupError when the data is not that of one store */
+  constructor(place: StorePlace) {
+    this.#place = place
+    this.identity = place.keeper.load()
+    this.vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
+    this.#door = new RpcEndpoint(storeRequests, (name, handler) => this.vitals.timed(name, containedHandler(place.env, name, handler)))
+  }
+
+  readonly hello = (): Hello => ({
+    ...spoken, features: this.#place.features, clusterId: this.identity?.clusterId ?? 0n, role: 'store',
+    nodeId: this.identity?.storeId ?? 0, incarnation: this.incarnation, pdGeneration: this.#place.keeper.pdGeneration,
+  })
+
+  listen(address: string, more: Partial<Pick<Parameters<typeof listenRpc>[0], 'handlers' | 'budgets'>> = {}): Promise<RpcServer> {
+    const { env, secret } = this.#place
+    return listenRpc({
+      env, address, hello: this.hello, secret, bearers: this.#bearers, onRaft: envelope => { this.store?.onRaft(envelope) },
+      ...more, handlers: { ...this.#door.handlers, ...more.handlers },
+    })
+  }
+
+  /** Its requests, for who asks from inside the process. */
+  get handlers(): RpcHandlers { return this.#door.handlers }
+
+  /** Finds its place in the cluster, and serves. @throws StartupError */
+  async join(): Promise<void> {
+    const { env, secret, keeper, raftLog, leaderLocks, advanceMs, onJoined, onServing } = this.#place
+    // PD is greeted without a cluster id: which one it is of is compared afterwards, in words for the operator.
+    const joining = this.#openPd(() => ({ ...this.hello(), clusterId: 0n }))
+    const { identity, firstRegion, incarnation } = await joinCluster({ ...this.#place, pd: joining })
+    onJoined?.()
+    this.identity = identity
+    this.incarnation = incarnation
+    // From now on in the name of this store and of its cluster: PD takes heartbeats of nobody else.
+    joining.close()
+    const pd = this.#openPd(this.hello)
+    const directory = new StoreDirectory({ env, pd, openChannel: address => openChannel({ env, address, hello: this.hello, secret }) })
+    this.#closers.add(() => { directory.close() })
+    const clock = this.#openClock(identity.storeId, directory)
+    const store = this.#create(identity.storeId, incarnation, pd, directory, clock)
+    if (firstRegion !== undefined) {
+      if (!isWritten(raftLog, firstRegion.regionId)) {
+        await new Promise<void>(resolve => { flushFirstRegion(this.#place.engine, firstRegion, resolve) })
+        store.bootstrapRegion(firstRegion)
+      }
+      env.failpoint('join.after-first-region')
+    }
+    store.start()
+    this.store = store
+    const serviceEnv = containedEnv(env)
+    this.txns = openTxns({
+      store, env: serviceEnv, storeId: identity.storeId,
+      askTimestamp: done => { this.adapter!.timestamp(logging(env, done)) },
+      findDetector: done => { this.#findDetector(identity.storeId, directory, logging(env, done)) },
+      channelTo: to => directory.requestChannel(to),
+      ...(leaderLocks !== undefined && { leaderLocks }), ...(advanceMs !== undefined && { advanceMs }),
+    })
+    const checks = this.#checks = new RegionChecks({
+      env, storeId: identity.storeId, checks: store.checks, channelTo: to => directory.requestChannel(to),
+    })
+    this.#closers.add(() => { checks.close() })
+    const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
+    store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
+    this.#door.open({ ...storeHandlers(store, serviceEnv, this.txns, clock), ...checks.handlers, StoreVitals: this.vitals.answer })
+    onServing?.()
+    // Durable behind the region that it speaks of: the log is durable in order.
+    if (firstRegion !== undefined) await keeper.save(identity, undefined)
+  }
+
+  #openClock(ownId: StoreId, directory: StoreDirectory): ClusterClock {
+    const { env, secret, keeper, pdAddresses } = this.#place
+    const sources = new ClockSources({
+      pdAddresses: () => [...pdAddresses, ...keeper.pdAddresses],
+      openChannel: address => openChannel({ env, address, hello: this.hello, secret }),
+      timestamp: done => { this.adapter!.timestamp(done) },
+      otherStores: () => this.knownStores.filter(one => one.storeId !== ownId && one.state !== 'tombstone').map(one => one.storeId),
+      channelTo: to => directory.requestChannel(to),
+    })
+    const clock = new ClusterClock(env, () => sources.list())
+    this.#closers.add(() => {
+      clock.close()
+      sources.close()
+    })
+    return clock
+  }
+
+  #findDetector(ownId: StoreId, directory: StoreDirectory, done: Parameters<FindDetector>[0]): void {
+    this.adapter!.firstRegion(route => {
+      const leader = route?.leader?.storeId
+      const channel = leader === undefined || leader === ownId ? undefined : directory.requestChannel(leader)
+      done(route && channel && { regionId: route.region.regionId, channel })
+    })
+  }
+
+  #openPd(hello: () => Hello): PdClient {
+    const { env, secret, keeper, pdAddresses } = this.#place
+    const pd = this.pd = createPdClient({
+      env, addresses: pdAddresses, deadlineMs: pdDeadlineMs, reconnectMs: pdReconnectMs, generation: keeper.pdGeneration,
+      onGeneration: generation => { void keeper.obeyPd(generation) },
+      remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
+      onMembers: addresses => { if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one))) },
+      channelFor: address => openChannel({ env, address, hello, secret }),
+      onLeaderFound: () => {
+        this.adapter?.onLeaderFound()
+        this.store?.onPdForgot()
+      },
+    })
+    this.#closers.add(() => { pd.close() })
+    return pd
+  }
+
+  #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory, clock: ClusterClock): StoreApi {
+    const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
+    const adapter = this.adapter = new StorePdAdapter({
+      env, pd, storeId, incarnation, raftLog, onNewStore: () => { this.store?.onPdForgot() },
+      onStores: stores => {
+        this.pdHeardAtMs = env.clock.monotonicMs()
+        directory.learn(stores)
+        if (stores.length !== this.knownStores.length) clock.refresh()
+        this.knownStores = stores
+      },
+      resolved: () => this.txns?.resolved(),
+      takeTraffic: () => this.store?.traffic.take(env.clock.monotonicMs()),
+      onShortOfSpace: (full, low) => { this.store?.onShortOfSpace(full, low) },
+      onSafePoint: safePoint => { this.store?.onSafePoint(safePoint) },
+      onFeatures: features => {
+        this.clusterFeatures = features
+        this.store?.onFeatures(features)
+      },
+      onRefused: error => { onRefused(storeId, error) },
+    })
+    const links = this.#links = createRaftLinks({
+      env, hello: this.hello, secret, bearers: this.#bearers, addressOf: to => directory.addressOf(to),
+      onSuperseded: () => { onSuperseded(storeId) },
+      onUp: to => { this.store?.onLinkUp(to) },
+      onDown: to => { this.store?.onLinkDown(to) },
+    })
+    this.#closers.add(() => {
+      adapter.close()
+      links.close()
+    })
+    return createStore({
+      env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
+      bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
+      versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf,
+      diskTimes: this.vitals,
+      ...(diskSpace !== undefined && { diskSpace }),
+    })
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    return mergeFigures([this.store, this.txns, this.#links, this.#checks, this.vitals].map(part => part?.metrics()))
+  }
+
+  /** Ends a wait for PD. */
+  giveUp(): void { this.pd?.close() }
+  /** What was opened here. The store itself is stopped before, or its process ends. */
+  close(): Promise<void> { return this.#closers.run() }
+}
+
+const isWritten = (raftLog: RaftLog, id: RegionId): boolean =>
+  raftLog.region(id) !== undefined || raftLog.state(id, LogStateKind.Region) !== undefined

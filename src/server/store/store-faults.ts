@@ -1,0 +1,63 @@
+import type { Connection, ConnectionHandler, Env, Network } from '../../common/env.js'
+import type { RaftLog } from '../../engine/api.js'
+
+export type InnerFault = 'slow' | 'cut' | 'none'
+
+/** Well above what makes a store slow, well below an election. */
+export const slowDiskMs = 120
+const cutReason = 'cut off by the playground'
+
+/** The faults that a playground causes inside a store. Other stores have none of this between them and the world. */
+export class StoreFaults {
+  readonly #connections = new Set<Connection>()
+  #fault: InnerFault = 'none'
+
+  set(fault: InnerFault): void {
+    this.#fault = fault
+    if (fault === 'cut') for (const connection of this.#connections) connection.close(cutReason)
+  }
+
+  /** While the store is cut off, each connection ends with its first message. */
+  network(real: Network): Network {
+    return {
+      listen: (address, accept) => real.listen(address, connection => {
+        this.#connections.add(connection)
+        return this.#guarded(accept(connection), () => connection)
+      }),
+      dial: (address, handler) => {
+        const connection: Connection = real.dial(address, this.#guarded(handler, () => connection))
+        this.#connections.add(connection)
+        return connection
+      },
+    }
+  }
+
+  #guarded(handler: ConnectionHandler, connection: () => Connection): ConnectionHandler {
+    return {
+      onOpen: () => handler.onOpen?.(),
+      onDrain: () => handler.onDrain?.(),
+      onMessage: bytes => this.#fault === 'cut' ? connection().close(cutReason) : handler.onMessage(bytes),
+      onClose: reason => {
+        this.#connections.delete(connection())
+        handler.onClose(reason)
+      },
+    }
+  }
+
+  /** While the disk is slow, the store hears late that something is durable; always in order. */
+  raftLog(real: RaftLog, env: Env): RaftLog {
+    const late: (() => void)[] = []
+    const report = (onDurable: () => void): void => {
+      if (this.#fault !== 'slow' && late.length === 0) return onDurable()
+      late.push(onDurable)
+      env.setTimer(this.#fault === 'slow' ? slowDiskMs : 0, () => { late.shift()!() })
+    }
+    return {
+      append: (batch, sync, onDurable) => { real.append(batch, sync, () => { report(onDurable) }) },
+      batch: real.batch.bind(real), regions: real.regions.bind(real), region: real.region.bind(real), state: real.state.bind(real),
+      term: real.term.bind(real), entries: real.entries.bind(real), oldestRegions: real.oldestRegions.bind(real),
+      firstCached: real.firstCached.bind(real), cache: real.cache.bind(real), close: real.close.bind(real),
+      get space() { return real.space },
+    }
+  }
+}

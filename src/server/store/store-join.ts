@@ -1,0 +1,195 @@
+import type { Env } from '../../common/env.js'
+import { emptyBytes } from '../../common/bytes.js'
+import { peerId, regionId, storeId } from '../../common/ids.js'
+import type { StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import type { RaftLog } from '../../engine/api.js'
+import { apiLabel } from '../../gateway/door-label.js'
+import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import type { Hello, StoreMeta } from '../../wire/messages.js'
+import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from './identity.js'
+import { loadPdPosition } from './pd-position.js'
+import { StartupError } from '../process/startup-error.js'
+
+export interface JoinOptions {
+  readonly env: Env
+  readonly pd: PdClient
+  readonly pdAddresses: readonly string[]
+  readonly keeper: IdentityKeeper
+  readonly raftLog: RaftLog
+  readonly metaOf: (storeId: StoreId) => StoreMeta
+  /** Ends the wait for PD. */
+  readonly signal: AbortSignal
+  /** A fresh store asks for its id when PD knows so many stores, or after a while: then names and ids agree. */
+  readonly registerAfter?: number
+  /** And serves when PD knows so many: before, no replica is made, which would take the id of a store that is late. */
+  readonly serveAfter?: number
+  /** Who answers at an address. Default: nobody is asked. */
+  readonly whoAnswers?: (address: string) => Promise<Hello | undefined>
+}
+
+export interface Joined {
+  readonly identity: StoreIdentity
+  /** The first region of the cluster is this store's to write, perhaps again, before it starts. */
+  readonly firstRegion: Region | undefined
+  /** This life of the store, as PD knows it. */
+  readonly incarnation: number
+}
+
+const logAgainMs = 10_000
+/** Others are waited for, as long as that costs nobody much. */
+const othersMsMax = 30_000
+const othersPollMs = 10
+
+/**
+ * Finds this node's place in the cluster. A fresh one gets an id from PD and offers the first region; one store of all is
+ * told that the cluster is its own. Every step may be repeated after a crash:
+ *
+ *   ids from PD ─► identity and intent, durable ─► offer to PD ─► first region, durable ─► intent cleared
+ *
+ * Who comes back with an intent offers the same region again, and PD answers it as the first time.
+ * @throws StartupError
+ */
+export async function joinCluster(options: JoinOptions): Promise<Joined> {
+  return await new Join(options).run()
+}
+
+class Join {
+  readonly #options: JoinOptions
+
+  constructor(options: JoinOptions) { this.#options = options }
+
+  async run(): Promise<Joined> {
+    const { env, pd, keeper, serveAfter = 0 } = this.#options
+    const known = keeper.load()
+    await this.#ask(() => pd.getMembers())
+    if (known !== undefined && known.clusterId !== pd.clusterId) {
+      throw new StartupError('clusterMismatch', `the data is of store ${known.storeId} of cluster ${known.clusterId}, but PD at `
+        + `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. Point --pd to the right cluster, or --data-dir to `
+        + 'the right folder; an empty folder joins this cluster as a new store. If PD was started on an empty folder because its data is '
+        + 'lost, stop it: `karst ctl recover-pd` makes it anew from what the stores know.')
+    }
+    if (known !== undefined) await this.#lookForBearer(known)
+    const identity = known ?? await this.#takeIdentity()
+    const { intent } = keeper
+    const firstRegion = intent && await this.#offer(identity, intent)
+    if (intent !== undefined && firstRegion === undefined) await keeper.save(identity, undefined)
+    const incarnation = await this.#register(identity)
+    if (firstRegion === undefined) env.log('info', 'store.registered', { store: identity.storeId, cluster: identity.clusterId })
+    if (known === undefined) await this.#waitForOthers(serveAfter)
+    return { identity, firstRegion, incarnation }
+  }
+
+  /**
+   * A copy of a folder does not take over from a process that lives: what that one has promised since is not in the copy. PD
+   * knows where the store was last; who answers there in its name, and bears it, is another process than this one.
+   */
+  async #lookForBearer({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
+    const { pd, metaOf, whoAnswers } = this.#options
+    const address = (await this.#ask(() => pd.getStores())).find(store => store.storeId === id)?.address
+    if (address === undefined || address === '' || address === metaOf(id).address) return
+    const found = await whoAnswers?.(address)
+    if (found?.role !== 'store' || found.nodeId !== id || found.clusterId !== clusterId || found.incarnation === undefined) return
+    throw new StartupError('storeRefused', `store ${id} is running at ${address}, and this folder is a copy of its: one folder serves at `
+      + 'a time. To move the store here, stop it there and copy the folder again; for one more store, start on an empty --data-dir.')
+  }
+
+  async #takeIdentity(): Promise<StoreIdentity> {
+    const { env, pd, keeper, registerAfter = 0 } = this.#options
+    await this.#waitForOthers(registerAfter)
+    // One id each: the stores of a fresh cluster are called 1, 2, 3.
+    const identity = { clusterId: pd.clusterId, storeId: storeId(await this.#ask(() => pd.allocIds(1))) }
+    const isBootstrapped = await this.#ask(() => pd.isBootstrapped())
+    env.failpoint('join.before-identity')
+    // Nobody else has this number: it serves as the id of the first region and of its replica as well.
+    await keeper.save(identity, isBootstrapped ? undefined : { regionId: identity.storeId, peerId: identity.storeId })
+    env.failpoint('join.after-identity')
+    env.log('info', 'store.identity', { store: identity.storeId, cluster: identity.clusterId })
+    return identity
+  }
+
+  async #waitForOthers(stores: number): Promise<void> {
+    const { env, pd } = this.#options
+    const untilMs = env.clock.monotonicMs() + othersMsMax
+    while (stores > 0 && env.clock.monotonicMs() < untilMs && (await this.#ask(() => pd.getStores())).length < stores) {
+      await new Promise<void>(resolve => { env.setTimer(othersPollMs, resolve) })
+    }
+  }
+
+  /** @returns the region when the cluster is ours */
+  async #offer(identity: StoreIdentity, intent: BootstrapIntent): Promise<Region | undefined> {
+    const { env, pd, metaOf } = this.#options
+    const region: Region = {
+      regionId: regionId(intent.regionId), startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 1, version: 1 },
+      peers: [{ peerId: peerId(intent.peerId), storeId: identity.storeId, role: 'voter' }],
+    }
+    const isOurs = await this.#registering(identity, () => pd.bootstrap(metaOf(identity.storeId), region))
+    env.failpoint('join.after-offer')
+    if (!isOurs) return undefined
+    env.log('info', 'store.bootstraps', { store: identity.storeId, cluster: identity.clusterId, region: region.regionId })
+    return region
+  }
+
+  /** Where it lives, which may have changed, and which of its lives this is. Nothing is served before. */
+  async #register(identity: StoreIdentity): Promise<number> {
+    const { env, pd, metaOf, keeper, raftLog } = this.#options
+    checkApi(metaOf(identity.storeId), await this.#ask(() => pd.getStores()))
+    const bearer = { ...await keeper.beginLife(env.random), position: loadPdPosition(raftLog) }
+    await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, bearer))
+    await keeper.lifeIsKnown(bearer.incarnation)
+    return bearer.incarnation
+  }
+
+  async #registering<T>(identity: StoreIdentity, call: () => Promise<T>): Promise<T> {
+    const { pd } = this.#options
+    try {
+      return await this.#ask(call)
+    } catch (error) {
+      if (!(error instanceof PdRefusedError)) throw error
+      const stores = await this.#ask(() => pd.getStores())
+      const own = stores.find(store => store.storeId === identity.storeId)
+      throw own?.state === 'tombstone' ? tombstoneError(identity.storeId, error)
+        : new StartupError('storeRefused', `PD does not take store ${identity.storeId}: ${error.message}`, { cause: error })
+    }
+  }
+
+  /** Asks until PD answers; says so while it does not. */
+  async #ask<T>(call: () => Promise<T>): Promise<T> {
+    const { env, pdAddresses, signal } = this.#options
+    let saidAtMs = Number.NEGATIVE_INFINITY
+    for (;;) {
+      try {
+        return await call()
+      } catch (error) {
+        if (signal.aborted) throw new StartupError('stopped', 'stopped while it waited for PD', { cause: error })
+        if (!(error instanceof PdUnavailableError)) throw error
+        const nowMs = env.clock.monotonicMs()
+        if (nowMs - saidAtMs < logAgainMs) continue
+        saidAtMs = nowMs
+        env.log('warn', 'store.waits-for-pd', { pd: pdAddresses.join(','), reason: error.message, hint: 'is `karst pd` running there?' })
+      }
+    }
+  }
+}
+
+/** Keys that one store finds must be found by all, also by this one in its next life. */
+function checkApi({ labels }: StoreMeta, stores: readonly StoreMeta[]): void {
+  const own = labels[apiLabel]
+  const other = stores.find(store => store.labels[apiLabel] !== own)
+  if (other === undefined) return
+  throw new StartupError('clusterMismatch', `this cluster has ${apiSettings(other.labels[apiLabel])}, and keeps that; this store was `
+    + `started with ${apiSettings(own)}. Start it with the settings of the others.`)
+}
+
+const apiSettings = (api: string | undefined): string => api === undefined ? 'storage.api-version = 2'
+  : `storage.api-version = 1 and storage.enable-ttl = ${api === '1ttl'}`
+
+export const supersededError = (id: StoreId): StartupError => new StartupError('storeRefused', `store ${id} was started again since, `
+  + 'from another copy of this folder. That one bears the id now, and this one is behind: other stores do not listen to it any more. '
+  + 'Remove this folder, or start this node on an empty --data-dir: it joins under a new id.')
+
+export function tombstoneError(id: StoreId, cause: unknown): StartupError {
+  return new StartupError('storeTombstone', `store ${id} was taken out of the cluster for good and must not come back. `
+    + 'Give this node an empty --data-dir: it joins under a new id.', { cause })
+}

@@ -1,0 +1,281 @@
+import { ignore } from '../../common/assert.js'
+import type { Env } from '../../common/env.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { apiLabel, doorLabel } from '../../gateway/door-label.js'
+import type { StoreApi } from '../../store/api.js'
+import type { ClusterSecret } from '../../transport/handshake.js'
+import { whoAnswers } from '../../transport/knock.js'
+import type { RpcServer } from '../../transport/rpc-server.js'
+import { ownFeatures } from '../../wire/features.js'
+import type { StoreMeta } from '../../wire/messages.js'
+import { advertised } from '../network/advertise.js'
+import { Closers } from '../process/closers.js'
+import type { StoreSettings } from '../config/store-schema.js'
+import { openStoreGrpc } from '../network/grpc-endpoints.js'
+import type { GrpcEndpoint } from '../network/grpc-endpoints.js'
+import { IdentityKeeper } from './identity.js'
+import type { LogSink } from '../process/logging.js'
+import { NodeMetrics } from '../metrics/metrics.js'
+import { openNodeEnv } from '../process/node-env.js'
+import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-files.js'
+import { StartupError } from '../process/startup-error.js'
+import { StatusServer } from '../http/status-http.js'
+import type { NodeState } from '../http/status-http.js'
+import { startupErrorOf } from '../data/storage.js'
+import type { StoreStorage } from '../data/storage.js'
+import { StoreAssembly } from './store-assembly.js'
+import type { StoreFaults } from './store-faults.js'
+import { supersededError, tombstoneError } from './store-join.js'
+import { surveyHandler } from './store-survey.js'
+import type { SurveyedStore } from './store-survey.js'
+import { storePages } from '../http/store-pages.js'
+import type { StoreFace } from '../http/store-pages.js'
+import { karstVersion } from '../version.js'
+
+export interface StoreNodeOptions {
+  /** In log lines until it has an id; then it is `store-1`. */
+  readonly name: string
+  readonly settings: StoreSettings
+  readonly log: LogSink
+  readonly secret: ClusterSecret
+  readonly openStorage: (env: Env, onDiskError: (error: Error) => void) => Promise<StoreStorage>
+  /** The node must end: a broken invariant, a broken disk, or PD does not want it. Nothing was closed. */
+  readonly onFatal: (error: Error) => void
+  readonly failpoints?: readonly string[]
+  /** In a playground. */
+  readonly faults?: StoreFaults | undefined
+  /** What it says that it understands; default: all that it does. For clusters of several versions. */
+  readonly features?: bigint
+  /** Everything in force, for /config. */
+  readonly config?: () => unknown
+  /** Ends a start that still waits for PD. */
+  readonly signal?: AbortSignal
+}
+
+const diskSpaceMs = 1_000
+
+/** One store, put together: its folder, log and engine, its sockets, its place in the cluster, its pages. */
+export class StoreNode implements StoreFace {
+  readonly #options: StoreNodeOptions
+  readonly #closers = new Closers()
+  readonly #wait = new AbortController()
+  readonly #closeEnv: () => void
+  readonly #socketFigures: () => Record<string, number>
+  readonly env: Env
+  readonly startedAtWallMs: number
+  /** On the monotonic clock: the wall may step back. */
+  readonly startedAtMs: number
+  #state: NodeState = 'starting'
+  #isTimed: boolean
+  #server: RpcServer | undefined
+  #door: GrpcEndpoint | undefined
+  #status: StatusServer | undefined
+  #storage: StoreStorage | undefined
+  #keeper: IdentityKeeper | undefined
+  #assembly: StoreAssembly | undefined
+  #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number }
+    = { atMs: Number.NEGATIVE_INFINITY, capacityBytes: 0, availableBytes: 0 }
+  #starting: Promise<void> | undefined
+  #stopping: Promise<void> | undefined
+
+  constructor(options: StoreNodeOptions) {
+    this.#options = options
+    this.#isTimed = options.settings.isTimed
+    const { env, metrics, close } = openNodeEnv({
+      ...options, connections: connectionLimits(options.settings.connections, openFilesMax()),
+      log: (_node, level, event, fields) => { options.log(this.name, level, event, fields) },
+    })
+    this.env = env
+    this.#closeEnv = close
+    this.#socketFigures = metrics
+    this.#closers.add(close)
+    this.startedAtWallMs = env.clock.wallMs()
+    this.startedAtMs = env.clock.monotonicMs()
+    options.signal?.addEventListener('abort', () => { this.#wait.abort() }, { once: true })
+  }
+
+  /** As the cluster calls it, once it has an id. */
+  get name(): string { return this.storeId === 0 ? this.#options.name : `store-${this.storeId}` }
+  get settings(): StoreSettings { return this.#options.settings }
+  get state(): NodeState { return this.#state }
+  get clusterId(): bigint { return this.#assembly?.identity?.clusterId ?? 0n }
+  get storeId(): StoreId | 0 { return this.#assembly?.identity?.storeId ?? 0 }
+  get store(): StoreApi | undefined { return this.#assembly?.store }
+  get pdHeardAtMs(): number { return this.#assembly?.pdHeardAtMs ?? Number.NEGATIVE_INFINITY }
+  /** Where others reach it. */
+  get address(): string { return advertised(this.settings.advertiseAddress, this.listenAddress) }
+  get listenAddress(): string { return this.#server?.address ?? this.settings.address }
+  get statusAddress(): string { return advertised(this.settings.advertiseStatusAddress, this.#status?.address ?? '') }
+  /** Where clients of TiKV reach it; '': nowhere. */
+  get grpcAddress(): string { return this.#door?.address ?? '' }
+  get freeBytes(): number | undefined {
+    return this.#storage?.diskSpace === undefined ? undefined : this.#diskSpace(this.#storage.diskSpace).availableBytes
+  }
+  readonly config = (): unknown => this.#options.config?.() ?? {}
+
+  /** `server.time-requests`, from now on. */
+  timeRequests(isOn: boolean): void {
+    this.#isTimed = isOn
+    if (this.#assembly !== undefined) this.#assembly.vitals.isOn = isOn
+  }
+
+  get isServing(): boolean { return this.#state === 'serving' }
+  /** For `systemctl status`. */
+  get statusLine(): string {
+    if (this.#state === 'stopping') return 'stops: leaderships go to other stores, then the data is closed'
+    const store = this.store
+    if (store === undefined) {
+      return this.#server === undefined ? 'reads its data' : `asks PD at ${this.settings.pdAddresses.join(', ')} for its place`
+    }
+    const { regionCount, leaderCount, isDiskFull } = store.stats()
+    const disk = isDiskFull ? '; the disk is full, writes are refused' : ''
+    return `store ${this.storeId} serves at ${this.address}: ${regionCount} regions, leads ${leaderCount}${disk}`
+  }
+
+  /** @throws StartupError; everything is closed again then */
+  start(): Promise<void> {
+    this.#starting = this.#assemble().catch(async (error: unknown) => {
+      await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
+      throw error
+    })
+    return this.#starting
+  }
+
+  /** What was opened while somebody asked us to stop is closed by `start`. */
+  #goOn(): void {
+    if (this.#wait.signal.aborted) throw new StartupError('stopped', `${this.name} was stopped while it started`)
+  }
+
+  async #assemble(): Promise<void> {
+    const { env } = this
+    checkOpenFiles(env, this.settings.connections, openFilesMax())
+    const storage = await this.#options.openStorage(env, this.#options.onFatal)
+    this.#closers.add(() => storage.close())
+    this.#storage = storage
+    this.#goOn()
+    const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
+    const assembly = this.#assembly = this.#assemblyOn({ ...storage, raftLog })
+    await this.#listen(assembly)
+    this.#closers.add(() => assembly.close())
+    this.#goOn()
+    this.#wait.signal.addEventListener('abort', () => { if (this.#state === 'starting') assembly.giveUp() }, { once: true })
+    await assembly.join().catch((error: unknown) => { throw startupErrorOf(error, storage.folder ?? 'the data') })
+    env.log('info', 'store.ready', {
+      store: this.storeId, cluster: this.clusterId, addr: this.address, status: this.statusAddress, version: karstVersion(),
+    })
+  }
+
+  #assemblyOn(storage: StoreStorage): StoreAssembly {
+    const { env, settings } = this
+    const { secret, onFatal, features } = this.#options
+    const { engine, raftLog, checksum, diskSpace } = storage
+    const keeper = this.#keeper = new IdentityKeeper(storage)
+    const assembly: StoreAssembly = new StoreAssembly({
+      env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
+      advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
+      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
+      metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
+      whoAnswers: address => whoAnswers({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
+      onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
+      onRefused: (storeId, error) => {
+        if (/tombstone/.test(error.message)) onFatal(tombstoneError(storeId, error))
+        else onFatal(new StartupError('storeRefused', `PD does not want store ${storeId} any more: ${error.message}`, { cause: error }))
+      },
+      ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
+    })
+    assembly.vitals.isOn = this.#isTimed
+    return assembly
+  }
+
+  async #listen(assembly: StoreAssembly): Promise<void> {
+    const { settings } = this
+    this.#server = await assembly.listen(settings.address, {
+      handlers: { SurveyStore: surveyHandler(() => this.#surveyed()) }, budgets: settings.budgets,
+    }).catch((error: unknown) => {
+      throw new StartupError('addressInUse', `${(error as Error).message}. If another store runs here, give this one its own --addr `
+        + '(port 0 takes any free one).', { cause: error })
+    })
+    const server = this.#server
+    this.#closers.add(() => { server.close() })
+    if (settings.grpcAddress !== '') {
+      const door = this.#door = await openStoreGrpc({ address: settings.grpcAddress, nearAddress: this.address }, {
+        env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
+        name: this.#options.name, log: this.#options.log, pdAddresses: settings.pdAddresses, bareApi: settings.bareApi,
+      })
+      this.#closers.add(() => { door.close() })
+    }
+    if (settings.statusAddress === '') return
+    const metrics = new NodeMetrics({ node: settings.address }, () => this.storeId === 0 ? {} : { store: String(this.storeId) })
+    metrics.add(() => server.metrics())
+    metrics.add(this.#socketFigures)
+    metrics.add(() => assembly.metrics())
+    const status = await StatusServer.listen(settings.statusAddress, storePages(this, metrics))
+    this.#status = status
+    this.#closers.add(() => { status.close() })
+  }
+
+  /** Asking the file system may take its time. */
+  #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>): ReturnType<typeof ask> {
+    const nowMs = this.env.clock.monotonicMs()
+    if (nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask() }
+    return this.#space
+  }
+
+  /** undefined: it has only just begun to start. */
+  #surveyed(): SurveyedStore | undefined {
+    const [keeper, storage, assembly] = [this.#keeper, this.#storage, this.#assembly]
+    if (keeper === undefined || storage === undefined || assembly?.pd === undefined) return undefined
+    const { pd, knownStores, identity, incarnation, adapter, clusterFeatures } = assembly
+    return {
+      keeper, pd, engine: storage.engine, raftLog: storage.raftLog, knownStores, identity, meta: this.#meta(this.storeId as StoreId),
+      incarnation: incarnation ?? keeper.knownLife ?? 0, timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
+      features: clusterFeatures,
+    }
+  }
+
+  #meta(storeId: StoreId): StoreMeta {
+    const { labels: given, bareApi } = this.settings
+    const labels = { ...given, ...(this.#door && { [doorLabel]: this.#door.address }), ...(bareApi && { [apiLabel]: bareApi }) }
+    return {
+      storeId, address: this.address, statusAddress: this.statusAddress, labels, version: karstVersion(), state: 'up',
+      startedAtWallMs: this.startedAtWallMs,
+    }
+  }
+
+  /** Regions this store leads now. */
+  get ledRegions(): readonly RegionId[] {
+    return (this.store?.peers(0) ?? []).filter(peer => peer.leaderId === peer.peerId).map(peer => peer.region.regionId)
+  }
+
+  /**
+   * Hands leaderships over for at most `handOverMs`, then closes everything. A node that still waits for PD gives up at once.
+   * Idempotent.
+   */
+  stop(handOverMs = this.settings.shutdownMsMax): Promise<void> {
+    this.#stopping ??= this.#stop(handOverMs)
+    return this.#stopping
+  }
+
+  async #stop(handOverMs: number): Promise<void> {
+    this.#wait.abort()
+    const isUp = this.#state === 'serving'
+    this.#state = 'stopping'
+    if (!isUp) await this.#starting?.catch((error: unknown) => { ignore(error, 'start() tells its caller') })
+    const { store } = this
+    if (isUp && store !== undefined) {
+      this.env.log('info', 'store.stopping', { leaders: store.stats().leaderCount, handOverMs })
+      await new Promise<void>(resolve => { store.stop(handOverMs, resolve) })
+    }
+    this.env.log('info', 'store.stopped', {})
+    await this.#closers.run()
+  }
+
+  /** Ends without a word, as SIGKILL would: for clusters inside one process. */
+  abandon(): Promise<void> {
+    this.#wait.abort()
+    this.#state = 'stopping'
+    this.#closeEnv()
+    this.#stopping ??= this.#closers.run()
+    return this.#stopping
+  }
+}

@@ -1,0 +1,69 @@
+import { compareBytes } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import type { RequestError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
+import { limits } from '../../common/limits.js'
+import { err, ok } from '../../common/result.js'
+import { tsZero } from '../../common/ts-codec.js'
+import { createRawHandlers } from '../../rawkv/raw-service.js'
+import type { StoreApi, TtlClock } from '../../store/api.js'
+import type { RpcHandlers } from '../../transport/api.js'
+import type { Txns } from '../../txn/txn-service.js'
+import { surveyLocks } from '../pd/lock-survey.js'
+
+/** New regions that one SplitRegion request asks for. */
+export const splitKeysMax = 1_024
+/** Engine keys are memcomparable: 9 bytes for each 8 of the key, and the prefix of API v2. */
+const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
+
+/** Everything a store answers: raw keys, transactions, operators' requests, snapshots from other stores. */
+export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock): RpcHandlers {
+  return {
+    ...createRawHandlers(store, env, ttlClock),
+    ...txns.handlers,
+    GetSafeTs: ({ start, end }, respond) => { respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) })) },
+    SurveyLocks: surveyLocks(store, env, txns),
+    Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs() })) },
+    SplitRegion: ({ context, keys }, respond) => {
+      const refusal = splitRefusal(keys)
+      if (refusal !== undefined) respond(err(refusal))
+      else store.splitRegion(context, keys, result => { respond(result.ok ? ok({ regions: result.value }) : result) })
+    },
+    TransferLeader: ({ context, toStoreId }, respond) => {
+      store.transferLeader(context, toStoreId, error => { respond(error === undefined ? ok({}) : err(error)) })
+    },
+    WarmLog: ({ regionId, fromIndex }, respond) => { store.warmLog(regionId, fromIndex, () => { respond(ok({})) }) },
+    SurveyReplicas: store.salvage.survey,
+    Salvage: store.salvage.carryOut,
+    ListPeers: ({ regionId }, respond) => { respond(ok({ peers: store.peers(regionId) })) },
+    SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
+      store.snapshots.begin(snapshotId, envelope, totalBytes, error => { respond(error === undefined ? ok({}) : err(error)) })
+    },
+    SnapshotChunk: ({ snapshotId, sequence, rows, crc32c }, respond) => {
+      store.snapshots.chunk(snapshotId, sequence, rows, crc32c, error => { respond(error === undefined ? ok({}) : err(error)) })
+    },
+    SnapshotEnd: ({ snapshotId, chunks, crc32c }, respond) => {
+      store.snapshots.end(snapshotId, chunks, crc32c, error => { respond(error === undefined ? ok({}) : err(error)) })
+    },
+  }
+}
+
+/** Of all replicas here with a key in [start, end). */
+function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8Array): Ts {
+  let lowest: Ts | undefined
+  for (const { region } of store.peers(0)) {
+    const { startKey, endKey } = region
+    const isBeside = (end.length > 0 && compareBytes(startKey, end) >= 0) || (endKey.length > 0 && compareBytes(endKey, start) <= 0)
+    if (isBeside) continue
+    const safeTs = txns.safeTs(region)
+    if (lowest === undefined || safeTs < lowest) lowest = safeTs
+  }
+  return lowest ?? tsZero
+}
+
+function splitRefusal(keys: readonly Uint8Array[]): RequestError | undefined {
+  if (keys.length > splitKeysMax) return { kind: 'LimitExceeded', limit: 'splitKeysMax', actual: keys.length, max: splitKeysMax }
+  const tooLong = keys.find(key => key.length > engineKeyBytesMax)
+  if (tooLong) return { kind: 'LimitExceeded', limit: 'keyBytesMax', actual: tooLong.length, max: engineKeyBytesMax }
+  return undefined
+}

@@ -1,0 +1,85 @@
+import { concatBytes } from '../../common/bytes.js'
+import { StorageError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import type { RegionId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import { Cf, LogStateKind } from '../../engine/api.js'
+import type { Engine, RaftLog } from '../../engine/api.js'
+import type { PdClient } from '../../pd/api.js'
+import { SafePoint } from '../../store/gc/safe-point.js'
+import { decodeLogRecord, decodeRaftKey, decodeRegion, raftKeysEnd, raftKeysStart, regionKey } from '../../store/apply/state-records.js'
+import type { RpcHandler } from '../../transport/api.js'
+import type { StoreMeta } from '../../wire/messages.js'
+import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { loadPdPosition } from './pd-position.js'
+
+/** What a store can say of itself, whether it serves or still waits for PD. */
+export interface SurveyedStore {
+  readonly identity: StoreIdentity | undefined
+  readonly keeper: IdentityKeeper
+  readonly engine: Engine
+  readonly raftLog: RaftLog
+  readonly pd: PdClient
+  readonly meta: StoreMeta
+  readonly incarnation: number
+  readonly knownStores: readonly StoreMeta[]
+  readonly timestampMs: number
+  readonly features: bigint
+}
+
+const rowsPerAnswer = 4_096
+
+/**
+ * Answers whoever makes PD anew. With a generation it also promises to obey no older PD, durably, before it says what it knows:
+ * nothing that an older one still gives away can be missing from the answer and be believed here.
+ */
+export const surveyHandler = (look: () => SurveyedStore | undefined): RpcHandler<'SurveyStore'> => (request, respond) => {
+  const store = look()
+  if (store?.identity === undefined) {
+    respond(err({ kind: 'InvalidArgument', reason: 'this store has not joined a cluster yet' }))
+    return
+  }
+  const { identity, keeper, pd } = store
+  const answer = async (): Promise<void> => {
+    // It is asked first: who claims generation after generation while PD lives would cut the store off from it.
+    const pdAnswers = await pd.answering(identity.clusterId)
+    if (request.generation > 0 && pdAnswers.length === 0) {
+      await keeper.obeyPd(request.generation)
+      pd.obey(request.generation)
+    }
+    const { regions, more } = regionsAfter(store.engine, request.afterRegionId)
+    const { idBound = 0, tsoBoundMs = 0 } = loadPdPosition(store.raftLog) ?? {}
+    respond(ok({
+      clusterId: identity.clusterId, store: store.meta, incarnation: store.incarnation, generation: keeper.pdGeneration, pdAnswers,
+      knownStores: store.knownStores, timestampMs: Math.max(Math.ceil(store.timestampMs), tsoBoundMs), regions, more,
+      features: store.features, safePoint: new SafePoint(store.raftLog).ts,
+      idMax: Math.max(identity.storeId, idBound, highestOf(regions), request.afterRegionId === 0 ? highestInLog(store.raftLog) : 0),
+    }))
+  }
+  answer().catch((error: unknown) => {
+    if (!(error instanceof StorageError)) throw error
+    respond(err({ kind: 'InvalidArgument', reason: `what this store knows of its regions cannot be read: ${error.message}` }))
+  })
+}
+
+function regionsAfter(engine: Engine, after: RegionId | 0): { readonly regions: readonly Region[]; readonly more: boolean } {
+  const start = after === 0 ? raftKeysStart : concatBytes(regionKey(after), Uint8Array.of(0))
+  const page = engine.scan({ cf: Cf.Raft, start, end: raftKeysEnd, rowsMax: rowsPerAnswer, bytesMax: limits.responseBytesMax / 4 })
+  const rows = page.rows.filter(row => !decodeRaftKey(row.key).isApply)
+  return { regions: rows.map(row => decodeRegion(row.value)), more: page.more }
+}
+
+const highestOf = (regions: readonly Region[]): number =>
+  regions.reduce((highest, { regionId, peers }) => peers.reduce((most, peer) => Math.max(most, peer.peerId, peer.storeId),
+    Math.max(highest, regionId)), 0)
+
+/** Also of replicas that are gone: their ids are never given again. */
+function highestInLog(log: RaftLog): number {
+  let highest = 0
+  for (const { regionId } of log.regions()) {
+    const record = regionId === 0 ? undefined : decodeLogRecord(log.state(regionId, LogStateKind.Region))
+    highest = Math.max(highest, regionId, record?.peerId ?? 0)
+  }
+  return highest
+}

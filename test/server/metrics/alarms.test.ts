@@ -1,0 +1,223 @@
+/** Each alarm of ops/alerts.yml: the thing is made to happen to real nodes in virtual time, and Prometheus' own code judges their figures. */
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import type { Test } from 'tap'
+import { LockCleaner } from '../../../src/client/txn/lock-cleaner.js'
+import { composeTs, physicalOf } from '../../../src/common/ids.js'
+import { tsZero } from '../../../src/common/ts-codec.js'
+import { Cf } from '../../../src/engine/api.js'
+import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import { GcWorker } from '../../../src/server/pd/gc-worker.js'
+import { engineKey, play } from '../../pd/cluster-kit.js'
+import type { Cluster, Shape } from '../../pd/cluster-kit.js'
+import { opsFile } from './promtool.js'
+import { metricsIn, Scraper } from './scraper.js'
+
+const minute = 60_000
+const rules = readFileSync(opsFile('alerts.yml'), 'utf8')
+const fired = new Set<string>()
+
+/** With default settings. When the script has ended, so has every alarm. */
+async function watch(t: Test, shape: Partial<Shape>, script: (c: Cluster, expect: Scraper['expect']) => Promise<void>): Promise<void> {
+  let scraper!: Scraper
+  await play(t, { members: 1, stores: 3, hasDiskSpace: true, msMax: 120 * minute, ...shape }, async c => {
+    for (const name of c.stores.keys()) c.machine(name).disk.availableBytes = 5e11
+    for (const node of c.members.values()) {
+      void new GcWorker({ env: node.env, node, openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }) })
+    }
+    scraper = new Scraper(c, metricsIn(rules))
+    await c.sleep(11_000)
+    await script(c, (...alarms) => {
+      for (const alarm of alarms) fired.add(`Karst${alarm.split(' ')[0]}`)
+      scraper.expect(...alarms)
+    })
+    scraper.expectNow()
+  })
+  t.equal(scraper.verdict(), '')
+}
+
+t.test('a quiet hour of reads, writes and contended transactions, with splits, a restart and a new store', t => watch(t, {}, async (c, expect) => {
+  const client = c.client()
+  const count = (pessimistic: boolean): Promise<void> => client.transact(async txn => {
+    await (pessimistic ? txn.getForUpdate('count') : txn.get('count'))
+    txn.put('count', 'v')
+  }, { pessimistic, onePc: false })
+  const end = c.load(round => Promise.all([
+    client.raw.put(`k${round % 9}`, 'v'), client.raw.get(`k${round % 9}`), ...round % 2 === 0 ? [count(true), count(true), count(false)] : [],
+  ]), 7_000)
+  await c.sleep(20 * minute)
+  await c.stop('store-1')
+  await c.sleep(20_000)
+  await c.startStore('store-1')
+  await c.sleep(35 * minute)
+  await c.split('k3', 'k6')
+  c.machine('store-4').disk.availableBytes = 5e11
+  await c.startStore('store-4')
+  await c.sleep(5 * minute)
+  const { errors, rounds } = await end()
+  t.same(errors, [])
+  t.ok(rounds > 500)
+  expect()
+}))
+
+t.test('a store dies, then a second one', t => watch(t, {}, async (c, expect) => {
+  c.kill('store-3')
+  await c.sleep(70_000)
+  expect('StoreDown store-3')
+  await c.sleep(5 * minute)
+  expect('StoreDown store-3', 'ReplicasMissing')
+  c.kill('store-1')
+  await c.sleep(90_000)
+  expect('StoreDown store-1', 'StoreDown store-3', 'ReplicasMissing', 'RegionsUnavailable')
+  for (const name of ['store-1', 'store-3']) await c.startStore(name)
+  await c.sleep(30_000)
+}))
+
+t.test('PD changes its leader, and then loses a member', t => watch(t, { members: 3, stores: 0 }, async (c, expect) => {
+  await c.pd.transferPdLeader(c.memberId(c.followers[0]!))
+  await c.sleep(70_000)
+  expect()
+  const { leader } = c
+  c.kill(leader)
+  await c.sleep(80_000)
+  expect('PdMemberDown')
+  await c.startMember(leader)
+  await c.sleep(15_000)
+}))
+
+t.test('PD is gone, so no timestamp is resolved', t => watch(t, {}, async (c, expect) => {
+  c.kill('pd-1')
+  await c.sleep(40_000)
+  expect('PdWithoutLeader')
+  await c.sleep(90_000)
+  expect('PdWithoutLeader', 'ResolvedTsLagging store-1')
+  await c.startMember('pd-1')
+  await c.sleep(20_000)
+}))
+
+t.test('one disk is full, another nearly', t => watch(t, {}, async (c, expect) => {
+  c.machine('store-2').disk.availableBytes = 1 << 20
+  c.machine('store-3').disk.availableBytes = 5e10
+  await c.sleep(25_000)
+  expect('DiskFull store-2', 'DiskFull store-3')
+  for (const name of c.stores.keys()) c.machine(name).disk.availableBytes = 5e11
+  await c.sleep(10_000)
+}))
+
+for (const [name, role, delayMs] of [['store-1', 'leader', 200], ['store-2', 'follower', 50]] as const) {
+  t.test(`the slow disk of a ${role} has one name in status, alarm and log within 30 s`, t => watch(t, {}, async (c, expect) => {
+    const { raw } = c.client()
+    const end = c.load(() => raw.put('k', 'v'), 200)
+    const { disk } = c.machine(name)
+    const store = `store ${c.storeIds.get(name)}`
+    disk.syncDelayMs = delayMs
+    // The other five seconds are for a Prometheus that evaluates its rules just before it scrapes.
+    await c.sleep(25_000)
+    expect(`StoreSlow ${name}`)
+    t.same((await c.pd.getHealth()).problems.map(({ text }) => text.split(':')[0]), [`${store} has a slow disk`])
+    t.same([...new Set(c.slowLines.map(line => line['on']))], [store])
+    t.ok(c.slowLines.every(line => Number(line['appendMs']) >= delayMs))
+    disk.syncDelayMs = 0
+    await c.sleep(20_000)
+    await end()
+  }))
+}
+
+t.test('all disks are slow, so none stands out', t => watch(t, {}, async (c, expect) => {
+  const { raw } = c.client()
+  for (const name of c.stores.keys()) c.machine(name).disk.syncDelayMs = 600
+  const end = c.load(() => raw.put('k', 'v'), 500)
+  await c.sleep(150_000)
+  expect('RequestsSlow store-1')
+  for (const name of c.stores.keys()) c.machine(name).disk.syncDelayMs = 0
+  await c.sleep(70_000)
+  await end()
+}))
+
+t.test('a transaction has written and does not end', t => watch(t, {}, async (c, expect) => {
+  const txn = c.client().beginLarge({ flushBytes: 1 << 16, idleMs: 10 * minute })
+  for (const key of ['a', 'b']) await txn.put(key, 'v'.repeat(1 << 16))
+  await c.sleep(150_000)
+  expect('LockHeld store-1', 'ResolvedTsLagging store-1')
+  await txn.rollback()
+  await c.sleep(10_000)
+}))
+
+t.test('others wait for a pessimistic lock for minutes', t => watch(t, {}, async (c, expect) => {
+  const [holder, waiter] = [1, 2].map(() => c.client().begin({ pessimistic: true, idleMs: 10 * minute }))
+  await holder!.lock(['k'])
+  const waiting = waiter!.lock(['k'], { waitMs: 10 * minute })
+  await c.sleep(150_000)
+  expect('LockHeld store-1')
+  t.equal(c.figures.get('store-1')!()['txn_lock_waiters'], 1)
+  await holder!.rollback()
+  await waiting
+  await c.sleep(40_000)
+}))
+
+t.test('a barrier holds the safe point for forty minutes', t => watch(t, { stores: 1, pd: { maxReplicas: 1 } }, async (c, expect) => {
+  const ts = composeTs(physicalOf(await c.pd.tso(1)) - 37 * minute, 0)
+  await c.pd.setGcBarrier({ owner: 'backup', ts, reason: 'hangs', ttlMs: 600 * minute })
+  await c.sleep(3 * minute)
+  expect()
+  await c.sleep(2 * minute)
+  expect('GcStalled')
+  await c.pd.dropGcBarrier('backup')
+  await c.sleep(3 * minute)
+}))
+
+t.test('an unlimited GC hold has not moved for a day', t => watch(t, {}, async (c, expect) => {
+  await c.pd.setGcBarrier({ owner: 'gc_worker', ts: await c.pd.tso(1), ttlMs: Number.MAX_SAFE_INTEGER, reason: 'a service safe point' })
+  await c.sleep(2 * minute)
+  expect()
+  const names = ['pd-1', ...c.stores.keys()]
+  for (const name of names) c.kill(name)
+  for (const name of names) c.machine(name).node.clock.jumpWall(25 * 60 * minute)
+  const node = await c.startMember('pd-1')
+  void new GcWorker({ env: node.env, node, openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }) })
+  for (const name of names.slice(1)) await c.startStore(name)
+  await c.sleep(2 * minute)
+  expect('GcHoldStale')
+  await c.pd.dropGcBarrier('gc_worker')
+  await c.sleep(13 * minute)
+}))
+
+t.test('a replica has lost a row', t => watch(t, {}, async (c, expect) => {
+  await c.client().raw.put('k', 'v')
+  await c.sleep(1_000)
+  c.machine('store-2').disk.engine.write(new BatchWriter().del(Cf.Default, engineKey('k')).finish())
+  const { region: { regionId, epoch }, leader } = (await c.routes())[0]!
+  const context = { regionId, epoch, peerId: leader!.peerId, timeoutMs: 10_000 }
+  await c.channel('store-1:20160').call('CheckRegion', { context, safePoint: tsZero }, context)
+  await c.sleep(10_000)
+  expect('ReplicaDamaged store-1')
+  await c.sleep(5 * minute)
+}))
+
+t.test('a value is malformed on every replica', t => watch(t, {}, async (c, expect) => {
+  const malformed = new BatchWriter().put(Cf.Default, engineKey('k'), Uint8Array.of(0xff)).finish()
+  for (const name of c.stores.keys()) c.machine(name).disk.engine.write(malformed)
+  await t.rejects(c.client().raw.get('k'), /is malformed/)
+  await c.sleep(10_000)
+  expect('BadRecord store-1')
+  await c.sleep(5 * minute)
+}))
+
+t.test('an alarm that was not expected is found, also when it is over', async t => {
+  let scraper!: Scraper
+  await play(t, { members: 1, stores: 0 }, async c => {
+    scraper = new Scraper(c, metricsIn(rules))
+    c.kill('pd-1')
+    await c.sleep(45_000)
+    await c.startMember('pd-1')
+    await c.sleep(15_000)
+    scraper.expect()
+  })
+  t.match(scraper.verdict(), /got:.*KarstPdWithoutLeader/)
+})
+
+t.test('every alert has fired above, and each says what to do', async t => {
+  const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
+  t.equal(named.length, 14)
+  t.same(named.sort(), [...fired].sort())
+})

@@ -1,0 +1,74 @@
+/** The pages of real nodes on real disks, and the files of ops/ against them. */
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { Ajv } from 'ajv'
+import t from 'tap'
+import { createGenerator } from 'ts-json-schema-generator'
+import { utf8 } from '../../../src/common/bytes.js'
+import { peerId, regionId } from '../../../src/common/ids.js'
+import { clientMetrics, startCluster } from '../../../src/index.js'
+import { folder } from '../../cli/kit.js'
+import { useSteadyClock } from '../../steady-clock.js'
+import { opsFile, promtool, testRules } from './promtool.js'
+import { metricsIn } from './scraper.js'
+
+useSteadyClock()
+
+const [boardText, rules] = [readFileSync(opsFile('grafana.json'), 'utf8'), readFileSync(opsFile('alerts.yml'), 'utf8')]
+const board = JSON.parse(boardText) as { readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[] }
+/** None has a value for each region, key or client. */
+const boundedLabels = [
+  'node', 'store', 'le', 'quantile', 'kind', 'stage', 'error', 'cause', 'of', 'ms', 'name', 'outcome', 'role', 'state', 'verdict', 'reason',
+]
+
+/** Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs seconds of writes. */
+async function pagesUnderLoad(dataDir: string): Promise<string[]> {
+  const cluster = await startCluster({ dataDir, timeoutMs: 300_000, storeConfig: { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' } })
+  try {
+    const [client, connection] = [cluster.client({ timeoutMs: 60_000 }), cluster.connection()]
+    const addresses = [...cluster.stores.map(store => store.statusAddress), ...cluster.pdStatusAddresses]
+    for (const untilMs = Date.now() + 120_000; ; await new Promise(resolve => { setTimeout(resolve, 200) })) {
+      // One of the two meets a conflict, and each store refuses a request.
+      await Promise.allSettled([1, 2].map(() => client.transact(async txn => { txn.put('k', await txn.get('k') ?? 'v') })))
+      await Promise.all(cluster.stores.map(({ address }) => connection.channel(address).call('RawGet', refused, { timeoutMs: 60_000 })))
+      const pages = await Promise.all([clientMetrics(client), ...addresses.map(pageAt)])
+      if (missingIn(pages).length === 0 || Date.now() > untilMs) return pages
+    }
+  } finally {
+    await cluster.close()
+  }
+}
+
+const refused = { context: { regionId: regionId(999), epoch: { confVer: 1, version: 1 }, peerId: peerId(0), timeoutMs: 0 }, key: utf8('r\0\0\0k') }
+const pageAt = async (address: string): Promise<string> => await (await fetch(`http://${address}/metrics`, { headers: { connection: 'close' } })).text()
+
+function missingIn(pages: readonly string[]): string[] {
+  const told = new Set(pages.join('\n').match(/^karst_\w+/gm))
+  return [...metricsIn(boardText + rules), 'karst_client_retry_seconds_bucket'].filter(name => !told.has(name))
+}
+
+t.test('promtool accepts the pages of client, stores and PD, and ops/ names only what is on them', async t => {
+  const pages = await pagesUnderLoad(folder(t))
+  t.same(missingIn(pages), [])
+  for (const page of pages) t.equal(promtool(['check', 'metrics'], page), '')
+  const all = pages.join('\n')
+  t.same(all.match(/.*Not described yet.*/g), null)
+  t.same([...new Set(all.match(/\w+(?==")/g))].filter(label => !boundedLabels.includes(label)), [])
+  t.match(all, /^karst_store_disk_full\{node="[^"]+",store="\d+"\}/m)
+  for (const kind of ['Tso', 'StoreHeartbeat', 'RegionHeartbeat', 'KvPrewrite']) t.match(all, `karst_request_seconds_count{kind="${kind}"`)
+})
+
+t.test('promtool accepts the configuration, the rules and the queries of the board', async t => {
+  t.equal(promtool(['check', 'config', opsFile('prometheus.yml')]), '')
+  const parse = (queries: readonly string[]): string =>
+    testRules({ tests: [{ interval: '5s', promql_expr_test: queries.map(expr => ({ expr: expr.replaceAll('$__rate_interval', '1m') })) }] })
+  t.equal(parse(board.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr))), '')
+  t.not(parse(['rate(karst_store_leaders)']), '')
+})
+
+t.test('the board passes the schema that Grafana publishes', async t => {
+  const path = fileURLToPath(new URL('../../../../node_modules/@grafana/schema/dist/types/raw/dashboard/x/types.gen.d.ts', import.meta.url))
+  const validate = new Ajv({ allowUnionTypes: true }).compile(createGenerator({ path, skipTypeCheck: true }).createSchema('Dashboard') as object)
+  t.ok(validate(board), JSON.stringify(validate.errors))
+  t.notOk(validate(JSON.parse(boardText.replace('"unit"', '"units"'))), 'a misspelt field does not')
+})

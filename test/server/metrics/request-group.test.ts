@@ -1,0 +1,63 @@
+/** Puts that share a trace are counted one by one, and none is served under what another one said of itself. */
+import t from 'tap'
+import { emptyBytes } from '../../../src/common/bytes.js'
+import { peerId, regionId, storeId } from '../../../src/common/ids.js'
+import { Stage } from '../../../src/common/request-trace.js'
+import { ok } from '../../../src/common/result.js'
+import { defaultSlowLogSettings } from '../../../src/server/metrics/slow-log.js'
+import { VitalsRecorder } from '../../../src/server/metrics/store-vitals.js'
+import type { RequestExtras } from '../../../src/wire/context.js'
+import type { RequestContext, Requests } from '../../../src/wire/messages.js'
+import { TestEnv, World } from '../../pd/kit.js'
+
+const plain: RequestContext = { regionId: regionId(1), epoch: { confVer: 1, version: 1 }, peerId: peerId(1), timeoutMs: 1_000 }
+
+class GrpcEndpoint {
+  readonly world = new World(1)
+  readonly #env = new TestEnv(this.world, 'store')
+  readonly vitals = new VitalsRecorder(this.#env, () => storeId(1), defaultSlowLogSettings)
+  readonly answers: (() => void)[] = []
+  readonly #handler = this.vitals.timed('RawPut', (request, respond) => {
+    (request as Requests['RawPut']).context.trace?.continueAs(Stage.propose)
+    this.answers.push(() => { respond(ok({})) })
+  })
+
+  /** @returns the context under which it is served */
+  put(context = plain): RequestContext {
+    const request = { context, key: emptyBytes, value: emptyBytes, ttlSeconds: 0 }
+    this.#handler(request, () => {}, { remote: '', role: 'client', nodeId: 0, features: 0n, arrivedAtMs: this.#env.clock.monotonicMs() })
+    return request.context
+  }
+}
+
+t.test('each has its own latency, and counts in the stages', async t => {
+  const door = new GrpcEndpoint()
+  t.equal(new Set([door.put(), door.put(), door.put()].map(({ trace }) => trace)).size, 1)
+  door.vitals.isOn = false
+  t.equal(door.put().trace, undefined)
+  for (const answer of door.answers) {
+    door.world.runFor(40)
+    answer()
+  }
+  t.has(door.vitals.metrics(), {
+    'request_seconds_count{kind="RawPut"}': 3, 'request_seconds_sum{kind="RawPut"}': 0.24, 'request_stage_seconds_count{stage="propose"}': 3,
+    slow_requests_total: 1,
+  })
+})
+
+t.test('whoever differs in anything, or comes late, has a trace of his own', async t => {
+  const door = new GrpcEndpoint()
+  const differences: Partial<RequestContext>[] = [
+    { regionId: regionId(2) }, { peerId: peerId(2) }, { timeoutMs: 2 }, { epoch: { confVer: 2, version: 1 } },
+    { epoch: { confVer: 1, version: 2 } }, { extras: { explain: true } as RequestExtras },
+  ]
+  for (const difference of differences) {
+    t.equal(new Set([door.put(), door.put({ ...plain, ...difference }), door.put()].map(({ trace }) => trace)).size, 3)
+  }
+  const early = door.put()
+  door.world.runFor(1)
+  const late = door.put()
+  t.not(late.trace, early.trace)
+  late.trace!.enter(Stage.append)
+  t.not(door.put().trace, late.trace)
+})

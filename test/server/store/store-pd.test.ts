@@ -1,0 +1,150 @@
+import t from 'tap'
+import type { Env, Timer } from '../../../src/common/env.js'
+import { regionId, storeId } from '../../../src/common/ids.js'
+import { tsZero } from '../../../src/common/ts-codec.js'
+import { PdRefusedError, PdUnavailableError } from '../../../src/pd/api.js'
+import type { PdClient } from '../../../src/pd/api.js'
+import { StorePdAdapter } from '../../../src/server/store/store-pd.js'
+import type { LedRegions, Operator, ReceivedOperator, RegionBeat, Responses, StoreMeta, StoreStats } from '../../../src/wire/messages.js'
+
+interface Waiting<T> { readonly resolve: (value: T) => void; readonly reject: (error: Error) => void }
+
+/** PD as the adapter sees it: every request waits until the test answers it. */
+class World {
+  nowMs = 0
+  readonly timers: { atMs: number; run: () => void }[] = []
+  readonly beats: (Waiting<readonly ReceivedOperator[]> & { readonly sent: readonly RegionBeat[]; readonly led: LedRegions | undefined })[] = []
+  knowsAll = true
+  newStores = 0
+  readonly reports: Waiting<readonly StoreMeta[]>[] = []
+  readonly learnt: (readonly StoreMeta[])[] = []
+  readonly refused: PdRefusedError[] = []
+  readonly adapter: StorePdAdapter
+
+  constructor() {
+    const env = {
+      clock: { monotonicMs: () => this.nowMs }, log: () => {},
+      setTimer: (delayMs: number, run: () => void): Timer => {
+        this.timers.push({ atMs: this.nowMs + delayMs, run })
+        return { cancel: () => {} }
+      },
+    } as unknown as Env
+    const pd = {
+      regionHeartbeat: (sent: readonly RegionBeat[], led?: LedRegions) => new Promise<Responses['RegionHeartbeat']>((resolve, reject) => {
+        this.beats.push({ sent, led, resolve: operators => { resolve({ operators, knowsAll: this.knowsAll }) }, reject })
+      }),
+      storeHeartbeat: () => new Promise<Responses['StoreHeartbeat']>((resolve, reject) => {
+        this.reports.push({
+          resolve: stores => { resolve({ stores, fullStoreIds: [], lowStoreIds: [], features: 0n, tsoBoundMs: 0, safePoint: tsZero, pollMs: 0 }) }, reject,
+        })
+      }),
+    } as unknown as PdClient
+    this.adapter = new StorePdAdapter({
+      env, pd, storeId: storeId(1), onNewStore: () => { this.newStores++ }, onStores: stores => { this.learnt.push(stores) },
+      onShortOfSpace: () => {}, onFeatures: () => {}, onSafePoint: () => {}, onRefused: error => { this.refused.push(error) },
+    })
+  }
+
+  async advance(ms: number): Promise<void> {
+    this.nowMs += ms
+    for (const timer of this.timers.splice(0)) {
+      if (timer.atMs <= this.nowMs) timer.run()
+      else this.timers.push(timer)
+    }
+    await settle()
+  }
+}
+
+const settle = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
+const beat = (id: number, term = 1): RegionBeat => ({ region: { regionId: regionId(id) }, term }) as RegionBeat
+const meta = (id: number): StoreMeta => ({ storeId: storeId(id), state: 'up' }) as StoreMeta
+const stats = { storeId: storeId(1) } as StoreStats
+const idsOf = (beats: readonly RegionBeat[]): number[] => beats.map(one => one.region.regionId)
+
+t.test('while PD is away heartbeats do not pile up: the newest of each region waits', async t => {
+  const { adapter, beats } = new World()
+  const got: (readonly ReceivedOperator[])[] = []
+  const done = (operators: readonly ReceivedOperator[]): void => { got.push(operators) }
+  adapter.regionHeartbeat([beat(1), beat(2)], done)
+  for (let term = 2; term < 50; term++) adapter.regionHeartbeat([beat(1, term), beat(3, term)], done)
+  t.equal(beats.length, 1, 'one request is under way')
+  t.strictSame(idsOf(beats[0]!.sent), [1, 2])
+  beats[0]!.reject(new PdUnavailableError('gone'))
+  await settle()
+  t.equal(beats.length, 2)
+  t.strictSame(beats[1]!.sent.map(one => [one.region.regionId, one.term]), [[1, 49], [3, 49]])
+  const operator = { kind: 'addLearner' } as Operator
+  beats[1]!.resolve([operator])
+  await settle()
+  t.strictSame(got.flat(), [operator], 'an operator is carried out once, however many waited')
+})
+
+t.test('many regions go in several requests', async t => {
+  const { adapter, beats } = new World()
+  adapter.regionHeartbeat(Array.from({ length: 600 }, (_, at) => beat(at + 1)), () => {})
+  for (let at = 0; at < 3; at++) {
+    beats[at]!.resolve([])
+    await settle()
+  }
+  t.strictSame(beats.map(one => one.sent.length), [256, 256, 88])
+})
+
+t.test('the digest of all regions leaves with the last of them, as it is then', async t => {
+  const world = new World()
+  const { adapter, beats } = world
+  const heard: (boolean | undefined)[] = []
+  const led = { count: 257, digest: 1 }
+  const done = (_operators: readonly ReceivedOperator[], isKnown: boolean | undefined): void => { heard.push(isKnown) }
+  adapter.regionHeartbeat(Array.from({ length: 257 }, (_, at) => beat(at + 1)), done, () => ({ ...led }))
+  beats[0]!.resolve([])
+  led.digest = 2
+  await settle()
+  t.strictSame(beats.map(one => [one.sent.length, one.led]), [[256, undefined], [1, { storeId: 1, count: 257, digest: 2 }]])
+  beats[1]!.resolve([])
+  await settle()
+  adapter.regionHeartbeat([], done, () => led)
+  t.equal(beats[2]!.sent.length, 0, 'a store that has nothing else to say')
+  world.knowsAll = false
+  beats[2]!.resolve([])
+  await settle()
+  adapter.regionHeartbeat([], done, () => led)
+  beats[3]!.reject(new PdUnavailableError('gone'))
+  await settle()
+  t.strictSame(heard, [undefined, true, false, undefined])
+  adapter.close()
+  adapter.regionHeartbeat([beat(2)], () => {})
+  t.equal(beats.length, 4)
+})
+
+t.test('a young store asks often; when another one is new, PD hears of regions again', async t => {
+  const world = new World()
+  const { adapter, reports } = world
+  adapter.storeHeartbeat(stats)
+  reports[0]!.resolve([meta(1)])
+  await settle()
+  await world.advance(200)
+  t.equal(reports.length, 2, 'again, long before its clock says so')
+  reports[1]!.resolve([meta(1), meta(2)])
+  await settle()
+  t.equal(world.newStores, 1)
+  for (let i = 0; i < 60; i++) {
+    reports.at(-1)!.resolve([meta(1), meta(2)])
+    await settle()
+    await world.advance(200)
+  }
+  t.ok(reports.length < 40, 'it grows up')
+  t.equal(world.newStores, 1, 'nobody is new')
+  t.equal(world.learnt.at(-1)?.length, 2)
+})
+
+t.test('refusals', async t => {
+  const world = new World()
+  world.adapter.storeHeartbeat(stats)
+  world.reports[0]!.reject(new PdRefusedError('StoreHeartbeat', { kind: 'InvalidArgument', reason: 'store 1 is a tombstone' }))
+  await settle()
+  t.equal(world.refused.length, 1)
+  world.adapter.regionHeartbeat([beat(1)], () => {})
+  world.beats[0]!.reject(new PdRefusedError('RegionHeartbeat', { kind: 'InvalidArgument', reason: 'no' }))
+  await settle()
+  t.equal(world.refused.length, 1, 'only that of the store itself counts')
+})
