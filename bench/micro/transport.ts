@@ -12,8 +12,8 @@ import { RealEnv } from '../../src/server/process/real-env.js'
 import type { CallResult, RpcChannel } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
-import { defaultDoorLimits } from '../../src/transport/admission.js'
-import type { DoorLimits } from '../../src/transport/admission.js'
+import { defaultListenerLimits } from '../../src/transport/admission.js'
+import type { ListenerLimits } from '../../src/transport/admission.js'
 import { createWsNetwork } from '../../src/transport/ws-network.js'
 import type { Hello } from '../../src/wire/messages.js'
 import { context } from './samples.js'
@@ -23,10 +23,10 @@ const keyBytes = 20
 const valueBytes = 256
 const warmUpMs = 1_000
 
-function node(name: string, sockets: DoorLimits['sockets'] = 'auto'): { readonly env: Env; close(): void } {
+function node(name: string, sockets: ListenerLimits['sockets'] = 'auto'): { readonly env: Env; close(): void } {
   let network: (Network & { close(): void }) | undefined
   const env = new RealEnv({
-    name, log: () => {}, clock: bootClock(), network: of => network = createWsNetwork(of, { ...defaultDoorLimits, sockets }),
+    name, log: () => {}, clock: bootClock(), network: of => network = createWsNetwork(of, { ...defaultListenerLimits, sockets }),
   })
   return { env, close: () => { network?.close(); env.close() } }
 }

@@ -1,6 +1,6 @@
 import { noteOf, recordOf } from '../pd/core/operator-history.js'
 import type { Leadership } from '../pd/leadership.js'
-import { hotRegions, schedulingStatus } from '../pd/schedule-views.js'
+import { hotRegions, schedulingStatus } from '../pd/scheduling/schedule-views.js'
 import type { StoreHealth } from '../wire/messages.js'
 import type { OperatorRecord, StoreStatus } from '../wire/schedule-messages.js'
 import type { Overview, StoreRow, TransactionRow } from './api.js'

@@ -1,7 +1,7 @@
 import { ServerInterceptingCall } from '@grpc/grpc-js'
 import type { ServerInterceptor } from '@grpc/grpc-js'
 import type { Env } from '../common/env.js'
-import { AnswerRoom } from '../transport/answer-room.js'
+import { ResponseMemory } from '../transport/response-memory.js'
 
 /** Of all clients of a door together. */
 const bytesMaxDefault = 256 << 20
@@ -36,17 +36,17 @@ interface Account {
 
 /**
  * Memory for the answers of a door: those that are put together from pages (claimed), and those that were sent and are not read.
- * As in our own protocol (transport/answer-room.ts): who holds something gets more only while it holds less than half of what is free.
+ * As in our own protocol (transport/response-memory.ts): who holds something gets more only while it holds less than half of what is free.
  * Who stands still while others want room loses its connection: nothing less gives the memory back.
  */
 export class AnswerBudget {
   readonly #env: Env
-  readonly #room: AnswerRoom
+  readonly #room: ResponseMemory
   readonly #accounts = new Map<string, Account>()
 
   constructor(env: Env, bytesMax = bytesMaxDefault) {
     this.#env = env
-    this.#room = new AnswerRoom({ bytesMax, shareBytesMax: bytesMax / 2 })
+    this.#room = new ResponseMemory({ bytesMax, shareBytesMax: bytesMax / 2 })
   }
 
   get heldBytes(): number { return this.#room.heldBytes }

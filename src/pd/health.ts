@@ -14,7 +14,7 @@ import type { RegionTree } from './core/region-tree.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { isLowSpace } from './core/store-space.js'
-import { Lazy } from './replica-scheduler.js'
+import { Lazy } from './scheduling/replica-scheduler.js'
 
 export interface HealthPort {
   readonly config: PdConfig

@@ -5,8 +5,8 @@ import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import type { Leadership, Proposed } from './leadership.js'
-import type { MemberDirectory } from './member-directory.js'
-import type { RaftGroup } from './raft-group.js'
+import type { MemberDirectory } from './group/member-directory.js'
+import type { RaftGroup } from './group/raft-group.js'
 
 /** What PD's services know of the member that they run on. PdNode tells what each means. */
 export interface MemberNode {

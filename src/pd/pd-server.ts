@@ -8,11 +8,11 @@ import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta 
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/region-record.js'
 import { logicalMax } from './core/tso.js'
-import type { Greetings } from './greetings.js'
+import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
-import { Membership } from './membership.js'
+import { Membership } from './group/membership.js'
 import type { MemberNode } from './member-node.js'
-import { scheduleHandlers } from './schedule-handlers.js'
+import { scheduleHandlers } from './scheduling/schedule-handlers.js'
 
 /** Ids that one request may take. */
 const idsPerRequestMax = 1 << 16

@@ -1,5 +1,5 @@
 /** Who answers those who connect, and how many may. */
-export interface DoorLimits {
+export interface ListenerLimits {
   /** uWebSockets.js, or the `ws` package on node:http. auto: the first, where it can be loaded. */
   readonly sockets: 'auto' | 'uwebsockets' | 'ws'
   readonly connectionsMax: number
@@ -10,12 +10,12 @@ export interface DoorLimits {
   readonly filesMax: number
 }
 
-export const defaultDoorLimits: DoorLimits = {
+export const defaultListenerLimits: ListenerLimits = {
   sockets: 'auto', connectionsMax: 10_000, connectionsPerAddressMax: 4_096, largeMessageConnectionsMax: 32, filesMax: Infinity,
 }
 
 /** Of all connections, a tenth is kept for peers, but no more than this. */
-const reservedFor = ({ connectionsMax }: DoorLimits): number => Math.min(256, Math.floor(connectionsMax / 10))
+const reservedFor = ({ connectionsMax }: ListenerLimits): number => Math.min(256, Math.floor(connectionsMax / 10))
 
 /**
  * Who a connection is: before its Hello (and, of a peer, its proof) was understood, a stranger. One that was refused is gone for
@@ -31,13 +31,13 @@ export const provingMax = 64
  * Those who are too many are refused before anything is kept for them.
  */
 export class Admission {
-  readonly #limits: DoorLimits
+  readonly #limits: ListenerLimits
   readonly #counts = { stranger: 0, client: 0, peer: 0, refused: 0 }
   /** Strangers and clients, by address. */
   readonly #ofAddress = new Map<string, number>()
   #refused = 0
 
-  constructor(limits: DoorLimits) { this.#limits = limits }
+  constructor(limits: ListenerLimits) { this.#limits = limits }
 
   metrics(): Record<string, number> {
     const { stranger, client, peer } = this.#counts

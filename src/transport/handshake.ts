@@ -2,7 +2,7 @@ import { utf8 } from '../common/bytes.js'
 import type { Random } from '../common/env.js'
 import { commonVersion, features, versionsOf } from '../wire/features.js'
 import type { Hello } from '../wire/messages.js'
-import type { Bearers } from './bearers.js'
+import type { Incarnations } from './incarnations.js'
 
 /**
  * The beginning of a connection. A client says who it is and is believed. A store or a member of PD proves that it knows the
@@ -107,12 +107,12 @@ export class AcceptorHandshake {
   readonly #random: Random
   readonly #hello: () => Hello
   readonly #secret: ClusterSecret
-  readonly #bearers: Bearers | undefined
+  readonly #bearers: Incarnations | undefined
   #ours: Hello | undefined
   #theirs: Hello | undefined
   #isDone = false
 
-  constructor(random: Random, hello: () => Hello, secret: ClusterSecret, bearers?: Bearers) {
+  constructor(random: Random, hello: () => Hello, secret: ClusterSecret, bearers?: Incarnations) {
     this.#random = random
     this.#hello = hello
     this.#secret = secret

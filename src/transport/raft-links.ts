@@ -4,7 +4,7 @@ import { limits } from '../common/limits.js'
 import { FrameWriter } from '../wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
 import type { RaftLinks } from './api.js'
-import type { Bearers } from './bearers.js'
+import type { Incarnations } from './incarnations.js'
 import { Counters } from './counters.js'
 import type { ClusterSecret } from './handshake.js'
 import { RaftTarget, raftCounterNames } from './raft-target.js'
@@ -14,7 +14,7 @@ export interface RaftLinksOptions {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
-  readonly bearers?: Bearers | undefined
+  readonly bearers?: Incarnations | undefined
   /** Another node has proved that it heard of a newer life of ours: this one must end. */
   readonly onSuperseded?: (() => void) | undefined
   /** Asked at every dial; undefined: not known now. */

@@ -7,7 +7,7 @@ import type { FrameWriter } from '../wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
 import { envelopeBytes } from '../wire/raft-block.js'
 import { Backoff } from './backoff.js'
-import type { Bearers } from './bearers.js'
+import type { Incarnations } from './incarnations.js'
 import type { Counters } from './counters.js'
 import { olderLife } from './handshake.js'
 import type { ClusterSecret } from './handshake.js'
@@ -20,7 +20,7 @@ export interface RaftTargetParts {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
-  readonly bearers: Bearers | undefined
+  readonly bearers: Incarnations | undefined
   readonly addressOf: (to: StoreId) => string | undefined
   readonly counters: Counters
   /** Shared by all targets: it is empty between two frames. */

@@ -4,9 +4,9 @@ import { FrameDecoder } from '../wire/codec.js'
 import { features } from '../wire/features.js'
 import { frameErrorKinds } from '../wire/frame.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
-import { AnswerRoom } from './answer-room.js'
+import { ResponseMemory } from './response-memory.js'
 import type { RpcHandlers } from './api.js'
-import type { Bearers } from './bearers.js'
+import type { Incarnations } from './incarnations.js'
 import { Counters } from './counters.js'
 import type { ClusterSecret } from './handshake.js'
 import { defaultBudgets, transportLimits } from './limits.js'
@@ -28,7 +28,7 @@ export interface RpcServerOptions {
   /** Stores and members of PD that connect must know it. */
   readonly secret: ClusterSecret
   /** Of nodes that others of their role speak to; one for all that a node listens on and dials. */
-  readonly bearers?: Bearers | undefined
+  readonly bearers?: Incarnations | undefined
   readonly handlers: RpcHandlers
   /** Raft from other stores; without it raft frames are refused. Bytes are owned. */
   readonly onRaft?: ((envelope: RaftEnvelope) => void) | undefined
@@ -72,7 +72,7 @@ class Server implements RpcServer {
   readonly #connections = new Set<ServerConnection>()
   #dirty: ServerConnection[] = []
   readonly #turns: Turns
-  readonly #room: AnswerRoom
+  readonly #room: ResponseMemory
   readonly #held = { inboxBytes: 0, requestBytes: 0 }
   readonly #unfinished: UnfinishedFrames
   #listener: Listener | undefined
@@ -86,7 +86,7 @@ class Server implements RpcServer {
   constructor(options: RpcServerOptions) {
     this.#env = options.env
     const budgets = options.budgets ?? defaultBudgets
-    this.#room = new AnswerRoom({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
+    this.#room = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
     this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
     this.#turns = new Turns(options.env, () => { this.#armBeat() })
     this.#parts = {

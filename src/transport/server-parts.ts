@@ -3,9 +3,9 @@ import type { Env, LogFields } from '../common/env.js'
 import type { FrameDecoder } from '../wire/codec.js'
 import type { FrameError } from '../wire/frame.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
-import type { AnswerRoom } from './answer-room.js'
+import type { ResponseMemory } from './response-memory.js'
 import type { RpcHandlers } from './api.js'
-import type { Bearers } from './bearers.js'
+import type { Incarnations } from './incarnations.js'
 import type { Counters } from './counters.js'
 import type { ClusterSecret } from './handshake.js'
 import type { Held } from './inbox.js'
@@ -20,13 +20,13 @@ export interface ServerParts<C extends TurnTaker> {
   readonly env: Env
   readonly hello: () => Hello
   readonly secret: ClusterSecret
-  readonly bearers: Bearers | undefined
+  readonly bearers: Incarnations | undefined
   readonly handlers: RpcHandlers
   readonly onRaft: ((envelope: RaftEnvelope) => void) | undefined
   readonly budgets: ServerBudgets
   readonly counters: Counters
   readonly turns: Turns
-  readonly room: AnswerRoom
+  readonly room: ResponseMemory
   readonly held: Held
   /** For requests of clients. */
   readonly slab: ByteSlab

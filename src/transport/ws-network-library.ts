@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { installRoot } from '#package'
 import type * as uwebsockets from 'uWebSockets.js'
-import type { DoorLimits } from './admission.js'
+import type { ListenerLimits } from './admission.js'
 
 export type Uws = typeof uwebsockets
 
@@ -56,12 +56,12 @@ export function loadUws(root: string): SocketLibrary {
 let loaded: SocketLibrary | undefined
 
 /** The library that listeners with this `sockets` setting use. */
-export function socketLibrary(sockets: DoorLimits['sockets']): SocketLibrary {
+export function socketLibrary(sockets: ListenerLimits['sockets']): SocketLibrary {
   if (sockets === 'ws') return { library: 'ws', fallback: false, reason: 'chosen' }
   return loaded ??= loadUws(installRoot)
 }
 
-export function socketLibraryStatus(sockets: DoorLimits['sockets'] = 'auto'): SocketLibraryStatus {
+export function socketLibraryStatus(sockets: ListenerLimits['sockets'] = 'auto'): SocketLibraryStatus {
   const { library, fallback, reason } = socketLibrary(sockets)
   return { library, fallback, reason }
 }

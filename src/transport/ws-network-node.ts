@@ -10,7 +10,7 @@ import type { LowerSocket } from './accepted-socket.js'
 import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { Admission, provingMax } from './admission.js'
-import type { DoorLimits } from './admission.js'
+import type { ListenerLimits } from './admission.js'
 import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
@@ -47,7 +47,7 @@ export class WsListener implements Listener {
   #beat: NodeJS.Timeout | undefined
 
   constructor(
-    env: Env, limits: DoorLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
+    env: Env, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
   ) {
     this.#env = env
     this.#admission = new Admission(limits)

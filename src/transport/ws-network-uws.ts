@@ -5,7 +5,7 @@ import type { LowerSocket } from './accepted-socket.js'
 import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { Admission } from './admission.js'
-import type { DoorLimits } from './admission.js'
+import type { ListenerLimits } from './admission.js'
 import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
@@ -44,14 +44,14 @@ export class UwsListener implements Listener {
   readonly #accept: (connection: Connection) => ConnectionHandler
   readonly #admission: Admission
   readonly #slots: LargeMessageSlots
-  readonly #limits: DoorLimits
+  readonly #limits: ListenerLimits
   #accepted = 0
   #isClosed = false
   #listening: us_listen_socket | undefined
   #look: NodeJS.Timeout | undefined
 
   constructor(
-    env: Env, uws: Uws, limits: DoorLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
+    env: Env, uws: Uws, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
   ) {
     this.#admission = new Admission(limits)
     this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)

@@ -1,8 +1,8 @@
 import type { Connection, ConnectionHandler, Env, Listener, Network } from '../common/env.js'
 import { formatAddress, parseAddress } from './address.js'
 import type { HostAndPort } from './address.js'
-import { defaultDoorLimits } from './admission.js'
-import type { DoorLimits } from './admission.js'
+import { defaultListenerLimits } from './admission.js'
+import type { ListenerLimits } from './admission.js'
 import { UwsListener } from './ws-network-uws.js'
 import { WsListener } from './ws-network-node.js'
 import { DialNetwork } from './ws-network-dial.js'
@@ -22,17 +22,17 @@ export interface WsNetworkHandle extends Network {
  * Received bytes are lent: uWebSockets takes its buffer back when the callback returns, so whoever keeps them copies
  * once (the RPC classes do). After close() nothing of it keeps the process alive.
  */
-export function createWsNetwork(env: Env, limits: DoorLimits = defaultDoorLimits): WsNetworkHandle { return new WsNetwork(env, limits) }
+export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits): WsNetworkHandle { return new WsNetwork(env, limits) }
 
 class WsNetwork implements WsNetworkHandle {
   readonly #env: Env
-  readonly #limits: DoorLimits
+  readonly #limits: ListenerLimits
   readonly #listeners = new Set<UwsListener | WsListener>()
   readonly #outgoing: DialNetwork
   #isClosed = false
 
   /** The Env may still be under construction: it is only kept here. */
-  constructor(env: Env, limits: DoorLimits) {
+  constructor(env: Env, limits: ListenerLimits) {
     this.#env = env
     this.#limits = limits
     this.#outgoing = new DialNetwork(env)

@@ -26,9 +26,9 @@ import { Latches } from './latches.js'
 import type { Latch } from './latches.js'
 import { savedAfterMs } from './leader-locks.js'
 import type { LeaderLocks, Unsaved } from './leader-locks.js'
-import { Patience } from './patience.js'
+import { OverloadQueue } from './overload-queue.js'
 import { RangeDeletes } from './range-deletes.js'
-import { readPacked } from './records.js'
+import { readPacked } from './read/records.js'
 import { TermWrite } from './term-write.js'
 import type { Decided, WriteEnds } from './term-write.js'
 
@@ -82,14 +82,14 @@ export class Scheduler {
   readonly #latches = new Latches()
   readonly #writer = new BatchWriter()
   readonly #slab = new ByteSlab()
-  readonly #patience: Patience
+  readonly #patience: OverloadQueue
   readonly #deletes = new RangeDeletes()
   #running = 0
   #isSaving = false
 
   constructor(ports: SchedulerPorts) {
     this.#ports = ports
-    this.#patience = new Patience(ports.env, () => ports.store.isBusy)
+    this.#patience = new OverloadQueue(ports.env, () => ports.store.isBusy)
     ports.store.observe(this.#deletes)
   }
 

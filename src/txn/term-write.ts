@@ -13,7 +13,7 @@ import type { RegionStore } from '../store/api.js'
 import type { RequestContext } from '../wire/messages.js'
 import type { Modify } from './actions/changes.js'
 import type { LeaderLocks } from './leader-locks.js'
-import type { Patience } from './patience.js'
+import type { OverloadQueue } from './overload-queue.js'
 
 export interface Decided {
   readonly context: RequestContext
@@ -38,7 +38,7 @@ export interface WriteEnds {
 export interface WriteTools {
   readonly store: RegionStore
   readonly locks: LeaderLocks
-  readonly patience: Patience
+  readonly patience: OverloadQueue
 }
 
 type Written = Result<unknown, ServerError>
@@ -50,7 +50,7 @@ const storesValue = ({ cf, value }: Modify): boolean =>
 export class TermWrite {
   readonly #store: RegionStore
   readonly #locks: LeaderLocks
-  readonly #patience: Patience
+  readonly #patience: OverloadQueue
   readonly #write: Decided
   readonly #ends: WriteEnds
   #patientUntilMs: number | undefined

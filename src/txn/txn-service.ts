@@ -25,25 +25,25 @@ import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { prewrite } from './actions/prewrite.js'
 import { resolveLock, resolvedLocks } from './actions/resolve-lock.js'
 import { txnHeartBeat } from './actions/txn-heart-beat.js'
-import { DeadlockDetector } from './deadlock-detector.js'
+import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
-import { LeaderQuestions } from './leader-questions.js'
-import type { ChannelTo } from './leader-questions.js'
+import { LeaderQueries } from './read/leader-queries.js'
+import type { ChannelTo } from './read/leader-queries.js'
 import { checkBounds, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax } from './limits.js'
-import { LockRequests } from './lock-requests.js'
-import { LockWaits } from './lock-waits.js'
-import { ReplicaReads } from './replica-reads.js'
-import { ResolvedTs } from './resolved-ts.js'
-import { SafeTs } from './safe-ts.js'
-import { advanceMsDefault, SafeTsRounds } from './safe-ts-rounds.js'
+import { LockRequests } from './lock-wait/lock-requests.js'
+import { LockWaits } from './lock-wait/lock-waits.js'
+import { ReplicaReads } from './read/replica-reads.js'
+import { ResolvedTs } from './resolved-ts/resolved-ts.js'
+import { SafeTs } from './resolved-ts/safe-ts.js'
+import { advanceMsDefault, SafeTsRounds } from './resolved-ts/safe-ts-rounds.js'
 import { Scheduler } from './scheduler.js'
 import { Timestamps } from './timestamps.js'
 import type { AskTimestamp } from './timestamps.js'
-import { TxnReads } from './txn-reads.js'
-import { WaitReports } from './wait-reports.js'
-import type { FindDetector } from './wait-reports.js'
-import { WatchHub } from './watch-hub.js'
+import { TxnReads } from './read/txn-reads.js'
+import { WaitReports } from './lock-wait/wait-reports.js'
+import type { FindDetector } from './lock-wait/wait-reports.js'
+import { WatchHub } from './watch/watch-hub.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 type RespondErrors = (result: Result<{ readonly errors: readonly KeyError[] }, ServerError>) => void
@@ -181,7 +181,7 @@ class TxnService {
     this.#resolved = resolved
     this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
     this.rounds = new SafeTsRounds({ env, storeId: own, timestamps: this.#timestamps, resolved, safe: this.safe, channelTo, advanceMs })
-    this.#replicaReads = new ReplicaReads(store, this.reads, this.safe, new LeaderQuestions(env, store, channelTo))
+    this.#replicaReads = new ReplicaReads(store, this.reads, this.safe, new LeaderQueries(env, store, channelTo))
     this.#scheduler = new Scheduler({
       env, store, concurrency: this.#concurrency, locks, onReleased: keys => { for (const key of keys) waits.next(key) },
     })

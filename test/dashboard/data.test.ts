@@ -11,7 +11,7 @@ import { keyText } from '../../src/pd/core/key-text.js'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
 import { fc } from '../fast-check.js'
-import { sum } from '../pd/heat-kit.js'
+import { sum } from '../pd/regions/heat-kit.js'
 import { Model } from '../pd/model-kit.js'
 import { ModelBoard } from '../../bench/dashboard/model-board.js'
 

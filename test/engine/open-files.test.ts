@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { connectionLimits, grpcConnectionsMax } from '../../src/server/process/open-files.js'
-import { defaultDoorLimits } from '../../src/transport/admission.js'
+import { defaultListenerLimits } from '../../src/transport/admission.js'
 import { temporaryFolder } from './helpers.js'
 
 t.test('150 table files and 150 log segments are written, reopened and read with 128 descriptors', t => {
@@ -18,11 +18,11 @@ t.test('150 table files and 150 log segments are written, reopened and read with
 
 t.test('incoming connections of both protocols leave the table files their quarter of the limit', t => {
   for (const limit of [200, 256, 1_024, 4_096, 20_000]) {
-    const [native, grpc] = [connectionLimits(defaultDoorLimits, limit).connectionsMax, grpcConnectionsMax(limit)]
+    const [native, grpc] = [connectionLimits(defaultListenerLimits, limit).connectionsMax, grpcConnectionsMax(limit)]
     t.ok(grpc >= 8 && native >= 32 && native + grpc + limit / 4 + 96 <= limit, `${limit}: ${native} and ${grpc}`)
   }
   for (const limit of [65_536, Infinity, undefined]) {
-    t.same([connectionLimits(defaultDoorLimits, limit).connectionsMax, grpcConnectionsMax(limit)], [10_000, 4_096], `${limit}`)
+    t.same([connectionLimits(defaultListenerLimits, limit).connectionsMax, grpcConnectionsMax(limit)], [10_000, 4_096], `${limit}`)
   }
   t.end()
 })

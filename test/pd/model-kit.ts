@@ -1,7 +1,7 @@
 /** The model of sim/pd-model, asked as people ask PD. */
 import { emptyBytes } from '../../src/common/bytes.js'
 import type { PdConfig } from '../../src/pd/config.js'
-import { scheduleHandlers } from '../../src/pd/schedule-handlers.js'
+import { scheduleHandlers } from '../../src/pd/scheduling/schedule-handlers.js'
 import type { ModelMove } from '../../src/sim/pd-model/model-groups.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
 import { PdModel } from '../../src/sim/pd-model/model.js'

@@ -12,7 +12,7 @@ import { drawProgramPlan } from '../../src/sim/program/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Trace } from '../../src/sim/trace.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { heatOf, sum, totalOf } from '../pd/heat-kit.js'
+import { heatOf, sum, totalOf } from '../pd/regions/heat-kit.js'
 
 const keys = Array.from({ length: 12 }, (_, at) => `k${String(at).padStart(2, '0')}`)
 

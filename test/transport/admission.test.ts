@@ -3,7 +3,7 @@ import t from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
 import { ok } from '../../src/common/result.js'
 import { Admission } from '../../src/transport/admission.js'
-import type { DoorLimits } from '../../src/transport/admission.js'
+import type { ListenerLimits } from '../../src/transport/admission.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -12,7 +12,7 @@ import { hello, patienceMs, realNode, secret, usedSockets } from './real.js'
 
 useSteadyClock()
 
-const limits: DoorLimits = { sockets: usedSockets(), connectionsMax: 50, connectionsPerAddressMax: 20, largeMessageConnectionsMax: 4, filesMax: Infinity }
+const limits: ListenerLimits = { sockets: usedSockets(), connectionsMax: 50, connectionsPerAddressMax: 20, largeMessageConnectionsMax: 4, filesMax: Infinity }
 
 t.test('clients of one address fill their share and no more; peers of that address still come', t => {
   const admission = new Admission(limits)

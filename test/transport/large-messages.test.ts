@@ -4,8 +4,8 @@ import type { Test } from 'tap'
 import { WebSocket } from 'ws'
 import { utf8 } from '../../src/common/bytes.js'
 import { ok } from '../../src/common/result.js'
-import { defaultDoorLimits } from '../../src/transport/admission.js'
-import type { DoorLimits } from '../../src/transport/admission.js'
+import { defaultListenerLimits } from '../../src/transport/admission.js'
+import type { ListenerLimits } from '../../src/transport/admission.js'
 import { transportLimits } from '../../src/transport/limits.js'
 import { openChannel } from '../../src/transport/rpc-channel.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
@@ -21,8 +21,8 @@ const put = (id: number, valueBytes: number): Uint8Array =>
 
 interface Client { readonly socket: WebSocket; isClosed(): boolean }
 
-async function serve(t: Test, sockets: DoorLimits['sockets'], largeMessageConnectionsMax: number) {
-  const server = realNode('server', { ...defaultDoorLimits, sockets, largeMessageConnectionsMax })
+async function serve(t: Test, sockets: ListenerLimits['sockets'], largeMessageConnectionsMax: number) {
+  const server = realNode('server', { ...defaultListenerLimits, sockets, largeMessageConnectionsMax })
   t.teardown(() => { server.close() })
   const written: number[] = []
   const { address } = await listenRpc({

@@ -3,6 +3,6 @@ import { useSockets } from './real.js'
 
 useSockets('ws')
 await import('./admission.test.js')
-await import('./door.test.js')
+await import('./listener.test.js')
 await import('./loopback.test.js')
 await import('./garbage.test.js')

@@ -1,8 +1,8 @@
 import type { Env, LogFields, LogLevel } from '../../src/common/env.js'
 import { bootClock } from '../../src/server/process/boot-clock.js'
 import { RealEnv } from '../../src/server/process/real-env.js'
-import { defaultDoorLimits } from '../../src/transport/admission.js'
-import type { DoorLimits } from '../../src/transport/admission.js'
+import { defaultListenerLimits } from '../../src/transport/admission.js'
+import type { ListenerLimits } from '../../src/transport/admission.js'
 import { createWsNetwork } from '../../src/transport/ws-network.js'
 import { clusterSecretOf } from '../../src/server/network/cluster-secret.js'
 import type { ClusterSecret } from '../../src/transport/handshake.js'
@@ -18,13 +18,13 @@ export interface RealNode {
   close(): void
 }
 
-let sockets = defaultDoorLimits.sockets
+let sockets = defaultListenerLimits.sockets
 /** The tests of sockets run once for each kind (over-ws.test.ts). */
-export function useSockets(kind: DoorLimits['sockets']): void { sockets = kind }
-export const usedSockets = (): DoorLimits['sockets'] => sockets
+export function useSockets(kind: ListenerLimits['sockets']): void { sockets = kind }
+export const usedSockets = (): ListenerLimits['sockets'] => sockets
 
 /** A node of the real world: sockets on loopback, real time. */
-export function realNode(name: string, limits: DoorLimits = { ...defaultDoorLimits, sockets }): RealNode {
+export function realNode(name: string, limits: ListenerLimits = { ...defaultListenerLimits, sockets }): RealNode {
   const log: LogLine[] = []
   let network: WsNetworkHandle | undefined
   const env = new RealEnv({

@@ -13,7 +13,7 @@ import { noChange } from '../../src/mvcc/last-change.js'
 import { LockType, newLock } from '../../src/mvcc/lock.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { RegionStore, RegionView } from '../../src/store/api.js'
-import { TxnReads } from '../../src/txn/txn-reads.js'
+import { TxnReads } from '../../src/txn/read/txn-reads.js'
 import type { RequestContext, Responses } from '../../src/wire/messages.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 

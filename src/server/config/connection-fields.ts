@@ -1,5 +1,5 @@
-import { defaultDoorLimits } from '../../transport/admission.js'
-import type { DoorLimits } from '../../transport/admission.js'
+import { defaultListenerLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/admission.js'
 import { defaultBudgets } from '../../transport/limits.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { sizes } from './common-fields.js'
@@ -7,28 +7,28 @@ import type { Field, Values } from './fields.js'
 
 const { kib, mib, gib } = sizes
 const initial = defaultBudgets
-const choices = ['auto', 'uwebsockets', 'ws'] as const satisfies readonly DoorLimits['sockets'][]
+const choices = ['auto', 'uwebsockets', 'ws'] as const satisfies readonly ListenerLimits['sockets'][]
 
 /** Who may connect, and what strangers and clients may hold. `table` is the prefix of the keys, with its dot, or nothing. */
 export const connectionFields = (table: string): readonly Field[] => [
   {
-    key: `${table}sockets`, kind: 'choice', default: defaultDoorLimits.sockets, choices,
+    key: `${table}sockets`, kind: 'choice', default: defaultListenerLimits.sockets, choices,
     doc: 'Who speaks WebSocket with those who connect: uWebSockets.js, or the ws package on node:http, which costs more CPU and also '
       + 'stops reading from clients that do not read. auto: uWebSockets.js where it can be loaded; the log says which and why.',
   },
   {
-    key: `${table}max-connections`, kind: 'integer', default: defaultDoorLimits.connectionsMax, min: 16, max: 1_000_000,
+    key: `${table}max-connections`, kind: 'integer', default: defaultListenerLimits.connectionsMax, min: 16, max: 1_000_000,
     doc: 'Connections at a time; a tenth of them, at most 256, is kept for stores and PD. Never more than the open files of the process '
       + 'allow. The others are answered 503 and come again. Each may hold 16 KiB of an unfinished message, beside the budgets below.',
   },
   {
     key: `${table}max-connections-per-address`, kind: 'integer',
-    default: defaultDoorLimits.connectionsPerAddressMax, min: 1, max: 1_000_000,
+    default: defaultListenerLimits.connectionsPerAddressMax, min: 1, max: 1_000_000,
     doc: 'Connections of one IP address at a time, those of stores and PD apart.',
   },
   {
     key: `${table}max-large-message-connections`, kind: 'integer',
-    default: defaultDoorLimits.largeMessageConnectionsMax, min: 0, max: 1_000_000,
+    default: defaultListenerLimits.largeMessageConnectionsMax, min: 0, max: 1_000_000,
     doc: 'Connections that may send WebSocket messages of up to 17 MiB, as clients of the first release do. Each may buffer that much. '
       + 'Further connections, and clients that announce small messages, are limited to 16 KiB per message.',
   },
@@ -62,10 +62,10 @@ export const connectionFields = (table: string): readonly Field[] => [
   },
 ]
 
-export function connectionSettings(values: Values, table: string): DoorLimits {
+export function connectionSettings(values: Values, table: string): ListenerLimits {
   const sockets = values.text(`${table}sockets`)
   return {
-    sockets: choices.find(choice => choice === sockets) ?? defaultDoorLimits.sockets,
+    sockets: choices.find(choice => choice === sockets) ?? defaultListenerLimits.sockets,
     connectionsMax: values.number(`${table}max-connections`),
     connectionsPerAddressMax: values.number(`${table}max-connections-per-address`),
     largeMessageConnectionsMax: values.number(`${table}max-large-message-connections`), filesMax: Infinity,

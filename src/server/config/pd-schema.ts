@@ -1,6 +1,6 @@
 import { defaultPdConfig, parseInitialCluster } from '../../pd/config.js'
 import type { PdConfig } from '../../pd/config.js'
-import type { DoorLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/admission.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { isAnyHost } from '../network/advertise.js'
 import { logFields, securityFields, sizes } from './common-fields.js'
@@ -215,7 +215,7 @@ export interface PdSettings {
   readonly clusterSecretFile: string
   /** '': no token. */
   readonly statusTokenFile: string
-  readonly connections: DoorLimits
+  readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
   readonly config: Partial<PdConfig>
 }

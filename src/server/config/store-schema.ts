@@ -1,11 +1,11 @@
 import type { BareApi } from '../../gateway/bare-keys.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
-import type { DoorLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/admission.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { defaultLeaderLockLimits } from '../../txn/leader-locks.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
-import { advanceMsDefault } from '../../txn/safe-ts-rounds.js'
+import { advanceMsDefault } from '../../txn/resolved-ts/safe-ts-rounds.js'
 import { isAnyHost } from '../network/advertise.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
@@ -358,7 +358,7 @@ export interface StoreSettings {
   /** '': the default place. */
   readonly clusterSecretFile: string
   readonly shutdownMsMax: number
-  readonly connections: DoorLimits
+  readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
   readonly blockCacheBytes: number
   readonly memtableBytes: number

@@ -1,7 +1,7 @@
 import { lagFigures } from '../../pd/lag-figures.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
-import { scheduleFigures } from '../../pd/schedule-views.js'
+import { scheduleFigures } from '../../pd/scheduling/schedule-views.js'
 import { viewCluster, viewStatus } from '../../pd/status-views.js'
 import type { SocketLibraryStatus } from '../../transport/ws-network-library.js'
 import type { NodeMetrics } from '../metrics/metrics.js'

@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
 import { memberIdOf } from '../../pd/config.js'
-import type { JoinAnswer } from '../../pd/membership.js'
+import type { JoinAnswer } from '../../pd/group/membership.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import { withoutScheme } from '../config/fields.js'
 import type { PdIdentity, PdIdentityKeeper } from './pd-identity.js'

@@ -5,7 +5,7 @@ import { mergeFigures } from '../../common/figures.js'
 import { createPdNode } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RaftLinks, RpcChannel, RpcHandlers } from '../../transport/api.js'
-import { Bearers } from '../../transport/bearers.js'
+import { Incarnations } from '../../transport/incarnations.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { createRaftLinks } from '../../transport/raft-links.js'
@@ -38,7 +38,7 @@ export class PdAssembly {
   readonly #place: PdPlace
   readonly #door: RpcEndpoint
   readonly #peerDoor: RpcEndpoint
-  readonly #bearers = new Bearers()
+  readonly #bearers = new Incarnations()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   readonly timings: RequestTimings

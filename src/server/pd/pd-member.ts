@@ -8,7 +8,7 @@ import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
-import { whoAnswers } from '../../transport/knock.js'
+import { probeIdentity } from '../../transport/identity-probe.js'
 import { openChannel } from '../../transport/rpc-channel.js'
 import type { RpcServer } from '../../transport/rpc-server.js'
 import { socketLibraryStatus } from '../../transport/ws-network-library.js'
@@ -211,7 +211,7 @@ export class PdProcess implements PdFace {
     const hello = (): Hello => ({ ...this.#assembly.hello(), nodeId: 0 })
     for (const address of identity.addresses ?? []) {
       if (addresses.includes(address)) continue
-      const found = await whoAnswers({ env, address, secret: this.#options.secret, hello })
+      const found = await probeIdentity({ env, address, secret: this.#options.secret, hello })
       if (found?.role !== 'pd' || found.nodeId !== identity.memberId || found.incarnation === undefined) continue
       throw new StartupError('memberRefused', `${this.name} is running at ${address}, and this folder is a copy of its: ids and timestamps `
         + 'would be given twice. To move it here, stop it there and copy the folder again')

@@ -1,5 +1,5 @@
 import type { Env } from '../../common/env.js'
-import type { DoorLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/admission.js'
 import { createWsNetwork } from '../../transport/ws-network.js'
 import { bootClock } from './boot-clock.js'
 import { createFailpoints } from './failpoints.js'
@@ -19,7 +19,7 @@ export interface NodeEnvOptions {
   readonly name: string
   readonly log: LogSink
   /** How many may connect to it. */
-  readonly connections?: DoorLimits | undefined
+  readonly connections?: ListenerLimits | undefined
   /** Texts of `--failpoint`. */
   readonly failpoints?: readonly string[]
   readonly faults?: StoreFaults | undefined

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { Env } from '../../common/env.js'
-import type { DoorLimits } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/admission.js'
 import { StartupError } from './startup-error.js'
 
 /** Table files hold at most this share of the limit (native/table_files.h). The others are opened for each read. */
@@ -37,7 +37,7 @@ export const grpcConnectionsMax = (filesMax: number | undefined): number =>
   Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
 
 /** What was configured, as far as the open files of this process allow. */
-export function connectionLimits(configured: DoorLimits, filesMax: number | undefined): DoorLimits {
+export function connectionLimits(configured: ListenerLimits, filesMax: number | undefined): ListenerLimits {
   if (filesMax === undefined) return configured
   return {
     ...configured, connectionsMax: Math.max(1, Math.min(configured.connectionsMax, incomingMax(filesMax) - grpcConnectionsMax(filesMax))),
@@ -46,7 +46,7 @@ export function connectionLimits(configured: DoorLimits, filesMax: number | unde
 }
 
 /** @throws StartupError('openFiles') */
-export function checkOpenFiles(env: Env, configured: DoorLimits, filesMax: number | undefined): void {
+export function checkOpenFiles(env: Env, configured: ListenerLimits, filesMax: number | undefined): void {
   if (filesMax === undefined) return
   if (filesMax < filesMin) {
     throw new StartupError('openFiles', `this process may open ${filesMax} files, and a node needs ${filesMin} at the least: raise it with `

@@ -14,7 +14,7 @@ import type { StoreApi, StoreConfig, StoreDependencies } from '../../store/api.j
 import { flushFirstRegion } from '../../store/recovery/recovery.js'
 import { createStore } from '../../store/store.js'
 import type { RaftLinks, RpcHandlers } from '../../transport/api.js'
-import { Bearers } from '../../transport/bearers.js'
+import { Incarnations } from '../../transport/incarnations.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
 import { createRaftLinks } from '../../transport/raft-links.js'
 import { openChannel } from '../../transport/rpc-channel.js'
@@ -23,7 +23,7 @@ import type { RpcServer } from '../../transport/rpc-server.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
 import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
-import type { FindDetector } from '../../txn/wait-reports.js'
+import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
 import { spoken } from '../../wire/features.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
 import { BadRecords } from './bad-records.js'
@@ -83,7 +83,7 @@ export class StoreAssembly {
   readonly #place: StorePlace
   readonly vitals: VitalsRecorder
   readonly #door: RpcEndpoint
-  readonly #bearers = new Bearers()
+  readonly #bearers = new Incarnations()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   #checks: RegionChecks | undefined

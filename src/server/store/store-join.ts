@@ -26,7 +26,7 @@ export interface JoinOptions {
   /** And serves when PD knows so many: before, no replica is made, which would take the id of a store that is late. */
   readonly serveAfter?: number
   /** Who answers at an address. Default: nobody is asked. */
-  readonly whoAnswers?: (address: string) => Promise<Hello | undefined>
+  readonly probeIdentity?: (address: string) => Promise<Hello | undefined>
 }
 
 export interface Joined {
@@ -86,10 +86,10 @@ class Join {
    * knows where the store was last; who answers there in its name, and bears it, is another process than this one.
    */
   async #lookForBearer({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
-    const { pd, metaOf, whoAnswers } = this.#options
+    const { pd, metaOf, probeIdentity } = this.#options
     const address = (await this.#ask(() => pd.getStores())).find(store => store.storeId === id)?.address
     if (address === undefined || address === '' || address === metaOf(id).address) return
-    const found = await whoAnswers?.(address)
+    const found = await probeIdentity?.(address)
     if (found?.role !== 'store' || found.nodeId !== id || found.clusterId !== clusterId || found.incarnation === undefined) return
     throw new StartupError('storeRefused', `store ${id} is running at ${address}, and this folder is a copy of its: one folder serves at `
       + 'a time. To move the store here, stop it there and copy the folder again; for one more store, start on an empty --data-dir.')

@@ -4,7 +4,7 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { apiLabel, doorLabel } from '../../gateway/door-label.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
-import { whoAnswers } from '../../transport/knock.js'
+import { probeIdentity } from '../../transport/identity-probe.js'
 import type { RpcServer } from '../../transport/rpc-server.js'
 import { ownFeatures } from '../../wire/features.js'
 import type { StoreMeta } from '../../wire/messages.js'
@@ -175,7 +175,7 @@ export class StoreNode implements StoreFace {
       advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
       registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
-      whoAnswers: address => whoAnswers({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
+      probeIdentity: address => probeIdentity({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
       onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
       onRefused: (storeId, error) => {
         if (/tombstone/.test(error.message)) onFatal(tombstoneError(storeId, error))

@@ -30,9 +30,9 @@ import { Barriers } from './barriers.js'
 import { ClientHost } from './client-host.js'
 import { DiskFaults } from './disk-faults.js'
 import { ClusterOracles } from './oracles.js'
-import { OldLetters } from './old-letters.js'
+import { DelayedMessages } from './delayed-messages.js'
 import { MergeFaults } from './merge-faults.js'
-import { Mortals } from './mortals.js'
+import { ClientCrashes } from './client-crashes.js'
 import { PdHost, pdClientPort, pdMembers } from './pd-host.js'
 import { PdAudit } from './pd-audit.js'
 import { PdMembers } from './pd-members.js'
@@ -92,12 +92,12 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly prober: Prober
   readonly pdProber: PdProber
   readonly replicaProber: ReplicaProber
-  readonly mortals: Mortals = new Mortals(this)
+  readonly mortals: ClientCrashes = new ClientCrashes(this)
   readonly transactions: Transactions
   /** Where there are transactions. */
   readonly watcher: Watcher | undefined
-  readonly letters: OldLetters
-  readonly pdLetters: OldLetters
+  readonly letters: DelayedMessages
+  readonly pdLetters: DelayedMessages
   readonly #operatorPd: PdClient
   readonly secret = clusterSecretOf('the secret of the simulated cluster')
   isHealed = true
@@ -155,8 +155,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.replicaProber = new ReplicaProber(this, prober, this.#operatorPd, () => this.infos())
     this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
     this.#checker = new RegionChecker(this, prober, this.book)
-    this.letters = new OldLetters(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
-    this.pdLetters = new OldLetters(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
+    this.letters = new DelayedMessages(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
+    this.pdLetters = new DelayedMessages(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
   }
 
   get txnKeys(): readonly string[] {

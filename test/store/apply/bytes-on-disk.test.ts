@@ -3,7 +3,7 @@ import { toHex, utf8 } from '../../../src/common/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/region.js'
 import { encodeProposal } from '../../../src/pd/core/commands.js'
-import { encodeStateRecord } from '../../../src/pd/raft-storage.js'
+import { encodeStateRecord } from '../../../src/pd/group/raft-storage.js'
 import { encodePeerContext, encodeSplit } from '../../../src/store/apply/entry.js'
 import { encodeLogRecord, encodeRegion } from '../../../src/store/apply/state-records.js'
 

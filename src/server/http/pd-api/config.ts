@@ -7,7 +7,7 @@ import { parsePlacement, ruleJson } from '../../../pd/core/rules/placement-json.
 import { defaultGroup, defaultRule, defaultRuleId } from '../../../pd/core/rules/rule.js'
 import { everything } from '../../../pd/core/schedule/scheduling-state.js'
 import type { Setting } from '../../../pd/core/schedule/tuning.js'
-import { quoted } from '../../../pd/core/schedule/wishes.js'
+import { quoted } from '../../../pd/core/schedule/scheduler-requests.js'
 import { parseField } from '../../config/fields.js'
 import { pdSchema } from '../../config/pd-schema.js'
 import { runtimeFields } from '../../config/runtime-keys.js'

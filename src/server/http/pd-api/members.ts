@@ -1,5 +1,5 @@
 import { listText } from '../../../common/error-text.js'
-import { quoted } from '../../../pd/core/schedule/wishes.js'
+import { quoted } from '../../../pd/core/schedule/scheduler-requests.js'
 import type { Member } from '../../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'

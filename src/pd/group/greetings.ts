@@ -1,0 +1,102 @@
+import { storeId } from '../../common/ids.js'
+import type { StoreId } from '../../common/ids.js'
+import { ok } from '../../common/result.js'
+import type { RpcChannel, RpcHandler } from '../../transport/api.js'
+import type { Requests } from '../../wire/messages.js'
+import type { MemberNode } from '../member-node.js'
+
+const greetMs = 1_000
+
+/**
+ * What members tell each other outside raft, once a second, because raft cannot: where a member is that has moved, that a member was
+ * removed while it was away, and that stores do not reach the leader although its followers do.
+ */
+export class Greetings {
+  readonly #node: MemberNode
+  readonly #openChannel: ((url: string) => RpcChannel) | undefined
+  readonly #channels = new Map<number, { readonly url: string; readonly channel: RpcChannel }>()
+  readonly #searching = new Set<StoreId>()
+  #dueMs = 0
+  /** Monotonic ms at which this member heard that it is out of the group. */
+  removedAtMs: number | undefined
+
+  /** @param openChannel  undefined: it only answers */
+  constructor(node: MemberNode, openChannel: ((url: string) => RpcChannel) | undefined) {
+    this.#node = node
+    this.#openChannel = openChannel
+  }
+
+  get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
+
+  /** A store has asked this member who leads. */
+  onSearch(nodeId: number): void {
+    const { leadership, state } = this.#node
+    if (!state.stores.has(storeId(nodeId))) return
+    if (leadership === undefined) this.#searching.add(storeId(nodeId))
+    else leadership.lockout.heard(storeId(nodeId), this.#nowMs)
+  }
+
+  readonly answer: RpcHandler<'GreetMember'> = ({ peerUrls, searchingStoreIds }, respond, { nodeId }) => {
+    const { memberId, state, group, directory, isLeader } = this.#node
+    const members = this.#node.members()
+    const isRetired = state.retiredMembers.has(nodeId)
+    const isOut = isRetired && !members.some(member => member.memberId === nodeId)
+    if (!isOut && nodeId !== memberId) directory.told(nodeId, peerUrls)
+    respond(ok({ memberId, members, isRemoved: isOut && isLeader && group.areMembersSettled }))
+    if (!isRetired && searchingStoreIds.length > 0) this.#onSearches(nodeId, searchingStoreIds)
+  }
+
+  #onSearches(at: number, stores: readonly StoreId[]): void {
+    const { leadership, state, group, env } = this.#node
+    if (leadership === undefined) return
+    const { lockout } = leadership
+    for (const store of stores) if (state.stores.has(store)) lockout.searches(store, this.#nowMs)
+    if (!lockout.isMajority(this.#nowMs) || !group.handOver(id => id === at)) return
+    env.log('warn', 'pd.stores-locked-out', { stores: lockout.count(this.#nowMs), handsOverTo: at })
+  }
+
+  onTick(): void {
+    if (this.#nowMs < this.#dueMs) return
+    this.#dueMs = this.#nowMs + greetMs
+    const { memberId, directory } = this.#node
+    const others = new Set([...this.#node.members().map(member => member.memberId), ...directory.listedIds])
+    others.delete(memberId)
+    for (const id of this.#channels.keys()) if (!others.has(id)) this.#hangUp(id)
+    const request = { peerUrls: directory.describe(memberId).peerUrls, searchingStoreIds: [...this.#searching] }
+    this.#searching.clear()
+    for (const id of others) this.#greet(id, request)
+  }
+
+  #greet(id: number, request: Requests['GreetMember']): void {
+    const { directory } = this.#node
+    const url = directory.urlOf(id)
+    if (url === undefined) return
+    this.channelTo(id)?.send('GreetMember', request, { timeoutMs: greetMs }, answer => {
+      if (!answer.answered) return directory.failed(id, url)
+      // It is there, and starts or is of an older version.
+      if (!answer.result.ok) return
+      const { memberId, members, isRemoved } = answer.result.value
+      // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
+      if (memberId !== id) directory.failed(id, url)
+      if (members.some(member => member.isLeader)) directory.listed(members)
+      if (isRemoved) this.removedAtMs ??= this.#nowMs
+    })
+  }
+
+  /** To where the member is believed to be now. */
+  channelTo(id: number): RpcChannel | undefined {
+    const url = this.#node.directory.urlOf(id)
+    if (this.#channels.get(id)?.url !== url) {
+      this.#hangUp(id)
+      if (url !== undefined && this.#openChannel !== undefined) this.#channels.set(id, { url, channel: this.#openChannel(url) })
+    }
+    return this.#channels.get(id)?.channel
+  }
+
+  #hangUp(id: number): void {
+    this.#channels.get(id)?.channel.close()
+    this.#channels.delete(id)
+  }
+
+  close(): void { for (const id of this.#channels.keys()) this.#hangUp(id) }
+}

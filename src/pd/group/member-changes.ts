@@ -1,0 +1,121 @@
+import type { Random } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { hasFeature } from '../../wire/features.js'
+import type { Empty, Member } from '../../wire/messages.js'
+import type { PdCommand } from '../core/commands.js'
+import type { MemberNode } from '../member-node.js'
+
+/** Ids of members that the group began with are 32-bit hashes of their names: these are above. */
+export const drawMemberId = (random: Random): number => 2 ** 32 + random.below(2 ** 20) * 2 ** 30 + random.below(2 ** 30)
+
+/** Five, and two that are about to take the place of others. */
+const membersMax = 7
+const namePattern = /^[^\s,=\p{C}]{1,128}$/u
+
+type Respond<T> = (answer: Result<T, ServerError>) => void
+const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
+const namesOf = (members: readonly Member[]): string => members.map(member => member.name).join(', ')
+
+/**
+ * The leader's part of adding and removing members, one at a time, and of handing leadership over. Success means that it is so now:
+ * until then the answer is ServerIsBusy or NotLeader, and the client repeats its request as it does any other.
+ */
+export class MemberChanges {
+  readonly #node: MemberNode
+  #isProposing = false
+
+  constructor(node: MemberNode) { this.#node = node }
+
+  /** It is awaited, and has no vote before it has started and caught up. Repeating it until then gives the same id. */
+  add(name: string, respond: Respond<{ readonly memberId: number }>): void {
+    const members = this.#node.members().filter(member => member.role !== 'leaving')
+    const known = members.find(member => member.name === name)
+    if (known?.role === 'awaited') return respond(ok({ memberId: known.memberId }))
+    if (known !== undefined) return respond(err(invalid(`PD has a member ${name} already; names in use: ${namesOf(members)}`)))
+    if (!namePattern.test(name)) return respond(err(invalid('the name of a member has 1 to 128 characters, and no space, comma or =')))
+    if (members.length >= membersMax) return respond(err(invalid(`PD has ${membersMax} members at most, and has ${namesOf(members)}`)))
+    const obstacle = this.#obstacle(members)
+    if (obstacle !== undefined) return respond(err(obstacle))
+    const memberId = drawMemberId(this.#node.env.random)
+    this.#propose({ kind: 'addMember', member: { name, memberId, clientUrls: [], peerUrls: [] } }, error => {
+      respond(error === undefined ? ok({ memberId }) : err(error))
+    })
+  }
+
+  remove(memberId: number, respond: Respond<Empty>): void {
+    const { state, group } = this.#node
+    const members = this.#node.members()
+    const member = members.find(one => one.memberId === memberId)
+    const underWay = busy(`member ${memberId} is being removed`)
+    if (state.retiredMembers.has(memberId)) return respond(member === undefined && group.areMembersSettled ? ok({}) : err(underWay))
+    if (member === undefined) return respond(err(this.#unknown(memberId)))
+    const others = members.filter(one => one !== member)
+    const obstacle = this.#obstacle(others) ?? this.#quorumRefusal(member, others.filter(one => one.role === 'voter'))
+    if (obstacle !== undefined) return respond(err(obstacle))
+    if (!member.isLeader) return this.#propose({ kind: 'removeMember', memberId }, error => { respond(err(error ?? underWay)) })
+    respond(err(this.#handOver(() => true)))
+  }
+
+  /** @returns undefined: that member leads */
+  transfer(memberId: number): ServerError | undefined {
+    const node = this.#node
+    if (memberId === node.memberId) return undefined
+    const member = node.members().find(one => one.memberId === memberId)
+    if (member === undefined) return this.#unknown(memberId)
+    if (member.role !== 'voter') return invalid(`only a voter can lead PD; the role of ${member.name} is: ${member.role}`)
+    return node.group.answers(memberId) ? this.#handOver(id => id === memberId) : busy(`${member.name} does not answer the leader`)
+  }
+
+  /**
+   * The next leader would begin at the durable bound, seconds ahead: many transfers in a row would carry timestamps away, and end locks
+   * and old versions before their time. So the unused part of the window is given back first.
+   */
+  #handOver(isWanted: (memberId: number) => boolean): ServerError {
+    const node = this.#node
+    if (this.#isKnownTo(node.members())) {
+      const fromMs = node.leadership?.tso.release()
+      if (fromMs === undefined) return busy('a window of timestamps is being saved')
+      node.propose({ kind: 'tsoRelease', fromMs }, () => {})
+    }
+    node.group.handOver(isWanted)
+    return node.notLeader()
+  }
+
+  #unknown(memberId: number): ServerError {
+    return invalid(`PD has no member ${memberId}; it has ${this.#node.members().map(one => `${one.memberId} (${one.name})`).join(', ')}`)
+  }
+
+  /** @param voters  those that would be left */
+  #quorumRefusal({ name }: Member, voters: readonly Member[]): ServerError | undefined {
+    if (voters.length === 0) return invalid(`${name} is the last voter of PD: let another member join first`)
+    const silent = voters.filter(one => !this.#node.group.answers(one.memberId))
+    if (2 * silent.length < voters.length) return undefined
+    // Not final: a leader that has just begun has not heard everybody yet.
+    return busy(`without ${name} no majority of PD would answer: start or remove ${namesOf(silent)} first`)
+  }
+
+  /** @param readers  members that will have to read the command */
+  #obstacle(readers: readonly Member[]): ServerError | undefined {
+    if (this.#isProposing || readers.some(one => one.role === 'leaving')) return busy('another change of members is under way')
+    return this.#isKnownTo(readers) ? undefined : busy('members are added and removed once every node has said that its version knows how')
+  }
+
+  #isKnownTo(readers: readonly Member[]): boolean {
+    const node = this.#node
+    if (hasFeature(node.state.features, 'pdMembers')) return true
+    // No feature is on before the first store is there, and PD is often put together earlier.
+    const knows = (one: Member): boolean => one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, 'pdMembers')
+    return !node.state.isBootstrapped && readers.every(knows)
+  }
+
+  #propose(command: PdCommand, done: (error: ServerError | undefined) => void): void {
+    this.#isProposing = true
+    this.#node.propose(command, result => {
+      this.#isProposing = false
+      done(result === undefined ? this.#node.notLeader() : result.ok ? undefined : result.error)
+    })
+  }
+}

@@ -1,0 +1,467 @@
+import { assert } from '../../common/assert.js'
+import { emptyBytes } from '../../common/bytes.js'
+import type { Env, Timer } from '../../common/env.js'
+import { logIndex, peerId, storeId, term } from '../../common/ids.js'
+import type { LogIndex, PeerId, Term } from '../../common/ids.js'
+import type { PeerRef } from '../../common/region.js'
+import { LogStateKind } from '../../engine/api.js'
+import type { RaftLog } from '../../engine/api.js'
+import { decodeConfChange } from '../../raft/confchange/conf-change.js'
+import type { ConfChangeSingle } from '../../raft/confchange/conf-change.js'
+import { localAppendThread, localApplyThread } from '../../raft/message.js'
+import { Driver } from '../../raft/driver.js'
+import type { RawNode } from '../../raft/raw-node.js'
+import { EntryType, MessageType } from '../../raft/types.js'
+import type { Entry, Message, RaftSnapshot, Role } from '../../raft/types.js'
+import type { RaftLinks } from '../../transport/api.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import type { PdConfig } from '../config.js'
+import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
+import type { StateRecord } from './raft-storage.js'
+
+/** What the group replicates. All calls come from within the group's turn. */
+export interface Machine {
+  apply(data: Uint8Array): void
+  encode(): Uint8Array
+  restore(data: Uint8Array): void
+}
+
+export interface RaftGroupDependencies {
+  readonly env: Env
+  readonly memberId: number
+  /** Whom the group began with; who came later is in the log. */
+  readonly founderIds: readonly number[]
+  readonly raftLog: RaftLog
+  readonly links: RaftLinks
+  readonly config: PdConfig
+  readonly machine: Machine
+  /** Leader, term or readiness changed; the machine is up to date with it. */
+  readonly onChange: () => void
+  readonly onTick: () => void
+  /** The lease was confirmed or proposals may have been dropped: who waits may try again. */
+  readonly onLease: () => void
+  readonly onFatal: (error: Error) => void
+}
+
+export interface RaftGroupStatus {
+  readonly role: Role
+  readonly term: Term
+  readonly leader: PeerId
+  readonly committed: LogIndex
+  readonly applied: LogIndex
+  readonly first: LogIndex
+  readonly last: LogIndex
+  readonly voters: readonly number[]
+  readonly isJoint: boolean
+}
+
+const noEpoch = { confVer: 0, version: 0 }
+const mebibyte = 1 << 20
+const snapshotTicksMax = 10
+/** A leader whose log has made no durable progress for so long hands over to a member whose log has; later it serves nobody. */
+const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
+
+export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId: storeId(id), role: 'voter' })
+
+/**
+ * PD's own raft group: RawNode in async-storage mode over a RaftLog, ticks, messages to the other members,
+ * log cuts, and the leader's lease. Each turn: what arrived was stepped, one batch goes to the log, the rest
+ * leaves at once.
+ *
+ * The lease is measured from the moment before a round of ReadIndex leaves until a quorum has answered it.
+ * Followers that answered refuse votes for leaseTicks - 1 full ticks at least, which is longer. While leadership
+ * is handed over, TimeoutNow goes round that guard: so the lease is void from then on, until a new term.
+ */
+export class RaftGroup {
+  readonly #deps: RaftGroupDependencies
+  readonly #env: Env
+  readonly #storage: PdRaftStorage
+  readonly #driver: Driver
+  readonly #node: RawNode
+  #applied: LogIndex = logIndex(0)
+  #appliedTerm: Term = term(0)
+  #savedIndex: LogIndex = logIndex(0)
+  #timer: Timer | undefined
+  #isScheduled = false
+  #isStopped = false
+  /** A raft snapshot is being written: the state in memory is older than the log. */
+  #isRestoring = false
+  /** Links lose messages without a word: ticks until a snapshot counts as lost, by member. */
+  readonly #snapshotTicks = new Map<PeerId, number>()
+  #seen = { leader: peerId(0), term: term(0), isReady: false }
+  /** When a leader was heard last, or this member held the lease. */
+  #heardAtMs: number | undefined
+  /** From outside, and impossible. */
+  #refused = 0
+  /** When each other member last sent something, as long as the link to it stands. */
+  readonly #answeredAtMs = new Map<number, number>()
+  /** The last entry of the log when the latest change of members was applied. */
+  #changedAtIndex = 0
+  /** The last term in which a leader was known. */
+  #ledTerm = 0
+  #syncsPending = 0
+  /** Ticks for which a sync has been under way and none has ended. Ticks, not time: a paused process has no stalled disk. */
+  #stalledTicks = 0
+
+  constructor(deps: RaftGroupDependencies) {
+    this.#deps = deps
+    this.#env = deps.env
+    const { config, memberId } = deps
+    this.#storage = new PdRaftStorage(deps.raftLog, deps.founderIds.map(peerId), () => this.#record())
+    const record = this.#storage.loadRecord()
+    if (record !== undefined) {
+      deps.machine.restore(record.data)
+      this.#applied = this.#savedIndex = record.index
+      this.#appliedTerm = record.term
+    }
+    this.#driver = new Driver(this.#env.clock, {
+      id: peerId(memberId), electionTicks: config.electionTicks, heartbeatTicks: config.heartbeatTicks,
+      storage: this.#storage, applied: this.#applied,
+      maxSizePerMessage: mebibyte, maxCommittedSizePerReady: mebibyte, maxUncommittedEntriesSize: 16 * mebibyte,
+      maxInflightMessages: 256, maxInflightBytes: 0, random: this.#env.random, forwardProposals: true,
+      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: true,
+    })
+    this.#node = this.#driver.node
+  }
+
+  get leaderId(): PeerId { return this.#node.lead }
+  get term(): Term { return this.#node.term }
+  get applied(): LogIndex { return this.#applied }
+  get isLeader(): boolean { return this.#node.role === 'leader' }
+  /** Leader, and everything that was ever acknowledged is applied here. */
+  get isReadyLeader(): boolean { return this.isLeader && this.#appliedTerm === this.#node.term }
+  /** Nobody else can lead before the lease ends. */
+  get hasLease(): boolean {
+    return this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
+  }
+  /** For how long the log has had something to sync and has synced nothing. */
+  get stalledMs(): number { return this.#stalledTicks * this.#deps.config.tickMs }
+  /**
+   * Of a leader: an entry is applied that left after the last change of members was committed. So a majority has that commit on disk,
+   * and no restart makes the vote of a removed member necessary again.
+   */
+  get areMembersSettled(): boolean { return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex) }
+  /** undefined: no leader was heard since this member started. */
+  get sinceHeardMs(): number | undefined {
+    return this.#heardAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#heardAtMs
+  }
+  get #isSole(): boolean {
+    const { voters, votersOutgoing } = this.#node.confState
+    return votersOutgoing.length === 0 && voters.length === 1 && voters[0] === this.#node.id
+  }
+
+  /** Members of all kinds, also those on their way out or in. */
+  get memberIds(): readonly number[] {
+    const { voters, learners, votersOutgoing, learnersNext } = this.#node.confState
+    return [...new Set([...voters, ...learners, ...votersOutgoing, ...learnersNext])]
+  }
+
+  /** As the leader sees it. */
+  isHeard(memberId: number): boolean {
+    return this.#node.status().progress.get(peerId(memberId))?.recentActive === true
+  }
+
+  /** Of a leader: is it this one, or was it heard within an election time-out, over a link that has not broken since? */
+  answers(memberId: number): boolean {
+    const { electionTicks, tickMs } = this.#deps.config
+    return memberId === this.#node.id || this.#driver.now() - (this.#answeredAtMs.get(memberId) ?? -Infinity) < electionTicks * tickMs
+  }
+
+  /**
+   * The leader takes the next step towards a group without `retired` and with all of `awaited`: out and in as learners in
+   * one joint step, which leaves itself; a learner becomes a voter once it has what we have. So an empty newcomer
+   * never counts, and the retired one never counts beside it.
+   */
+  reconcile(retired: ReadonlySet<number>, awaited: ReadonlyMap<number, number>): void {
+    if (!this.isReadyLeader || this.#node.pendingConfIndex > this.#applied) return
+    const { voters, learners, votersOutgoing } = this.#node.confState
+    if (votersOutgoing.length > 0) return
+    if (retired.has(this.#node.id)) return void this.handOver()
+    if (this.#changedAtIndex === this.#node.lastIndex) this.propose(emptyBytes)
+    const present = new Set<number>([...voters, ...learners])
+    const changes: ConfChangeSingle[] = []
+    for (const id of present) if (retired.has(id)) changes.push({ type: 'removeNode', nodeId: peerId(id) })
+    for (const id of awaited.keys()) if (!present.has(id)) changes.push({ type: 'addLearner', nodeId: peerId(id) })
+    if (changes.length === 0) {
+      const ready = learners.find(id => this.#hasCaughtUp(id))
+      if (ready !== undefined) changes.push({ type: 'addNode', nodeId: ready })
+    }
+    if (changes.length === 0) return
+    this.#node.proposeConfChange({ changes, transition: changes.length > 1 ? 'implicit' : 'auto', context: emptyBytes })
+    this.#schedule()
+  }
+
+  #hasCaughtUp(id: PeerId): boolean {
+    const progress = this.#node.status().progress.get(id)
+    return progress !== undefined && progress.recentActive && progress.match >= this.#node.committed
+  }
+
+  describe(): RaftGroupStatus {
+    const node = this.#node
+    return {
+      role: node.role, term: node.term, leader: node.lead, committed: node.committed, applied: this.#applied,
+      first: node.firstIndex, last: node.lastIndex, voters: node.confState.voters, isJoint: node.confState.votersOutgoing.length > 0,
+    }
+  }
+
+  start(): void {
+    if (this.#isSole) this.#node.campaign()
+    else this.#campaignSoon(5)
+    this.#armTick()
+    this.#schedule()
+  }
+
+  #armTick(): void {
+    this.#timer = this.#env.setTimer(this.#deps.config.tickMs, () => {
+      // The next tick is a full interval away, however late this one is: ticks are never nearer than that.
+      this.#armTick()
+      this.#guarded(() => {
+        this.#retryCampaign(this.#driver.tick())
+        this.#forgetLostSnapshots()
+        this.#watchDisk()
+        if (this.isLeader) this.#confirmLease()
+        this.#deps.onTick()
+      })
+    })
+  }
+
+  /** Campaigns a tick after the vote guard has run out, plus dice, unless a leader is heard before. */
+  #campaignSoon(dice: number): void {
+    this.#driver.hurry((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(dice), 1)
+  }
+
+  /** A pre-vote may come a tick too early for the others' guards. It costs nothing to ask again soon. */
+  #retryCampaign(isNew: boolean): void {
+    const { role, electionElapsed } = this.#node
+    // A split vote is tried again soon, one voter after the other, and later each time: on slow disks votes need the whole time-out.
+    if (this.#node.lead !== 0) this.#ledTerm = this.#node.term
+    const ticks = 4 * (this.#node.term - this.#ledTerm)
+    if (role === 'candidate' && electionElapsed === 1 && ticks < this.#deps.config.electionTicks) {
+      this.#node.setRandomizedElectionTicks(ticks + 2 * this.#node.confState.voters.indexOf(this.#node.id))
+    }
+    if (role !== 'preCandidate' || (electionElapsed > 0 && !isNew)) return
+    this.#node.setRandomizedElectionTicks(electionElapsed + 3 + this.#env.random.below(4))
+  }
+
+  /** A follower that got its snapshot has answered by now and this says nothing new; otherwise we send another. */
+  #forgetLostSnapshots(): void {
+    for (const [id, ticks] of this.#snapshotTicks) {
+      if (ticks > 1) {
+        this.#snapshotTicks.set(id, ticks - 1)
+        continue
+      }
+      this.#snapshotTicks.delete(id)
+      this.#node.reportSnapshot(id, false)
+    }
+  }
+
+  /** Heartbeats need no disk, so nobody else would ever campaign. Where all disks are as slow, the leader stays. */
+  #watchDisk(): void {
+    if (this.#syncsPending > 0) this.#stalledTicks++
+    if (this.stalledMs < stall.handOverMs || !this.isLeader || this.#node.leadTransferee !== 0) return
+    const { progress } = this.#node.status()
+    const durable = progress.get(this.#node.id)?.match ?? 0
+    if (this.handOver(id => progress.get(peerId(id))!.match > durable)) this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
+  }
+
+  #confirmLease(): void {
+    if (this.#isSole) return
+    // Rounds that are older than a lease bring none.
+    this.#driver.rounds.drop(this.#driver.now() - this.#deps.config.leaseMs)
+    this.#driver.askQuorum()
+  }
+
+  /** @returns false when it certainly goes nowhere now */
+  propose(data: Uint8Array): boolean {
+    if (this.#isStopped) return false
+    const result = this.#node.propose(data)
+    this.#schedule()
+    return result === 'ok'
+  }
+
+  onMessage(envelope: RaftEnvelope): void {
+    if (this.#isStopped || envelope.regionId !== pdRegionId || envelope.to.peerId !== this.#node.id) return
+    if (envelope.message.from !== envelope.from.peerId) return
+    this.#guarded(() => {
+      const mistake = this.#node.receive(envelope.message)
+      if (mistake !== undefined) return this.#refuse(envelope, mistake)
+      this.#answeredAtMs.set(envelope.message.from, this.#driver.now())
+      if (envelope.message.from === this.#node.lead) this.#heardAtMs = this.#env.clock.monotonicMs()
+    })
+  }
+
+  #refuse({ from, message: { type, term: at } }: RaftEnvelope, mistake: string): void {
+    if (this.#refused++ % 1_000 > 0) return
+    this.#env.log('warn', 'raft.refused', { region: pdRegionId, from: from.peerId, type, term: at, mistake })
+  }
+
+  onLinkDown(memberId: number): void {
+    if (this.#isStopped) return
+    this.#guarded(() => {
+      this.#answeredAtMs.delete(memberId)
+      this.#node.reportUnreachable(peerId(memberId))
+      if (memberId === this.#node.lead) this.#campaignSoon(3)
+    })
+  }
+
+  /** Hands leadership to the most advanced other voter that is wanted. Our lease is void from now on in this term. */
+  handOver(isWanted: (memberId: number) => boolean = () => true): boolean {
+    if (!this.isLeader || this.#isSole) return false
+    const others = [...this.#node.status().progress.values()]
+      .filter(one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id))
+    const heir = others.sort((left, right) => right.match - left.match || left.id - right.id)[0]
+    if (heir === undefined) return false
+    this.#guarded(() => { this.#node.transferLeader(heir.id) })
+    return true
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#isStopped) return
+    this.#isScheduled = true
+    this.#env.defer(() => {
+      this.#isScheduled = false
+      this.#guarded(() => { this.#turn() })
+    })
+  }
+
+  /** A broken invariant or disk stops this node; it never goes on half-way. */
+  #guarded(run: () => void): void {
+    if (this.#isStopped) return
+    try {
+      run()
+      if (this.#node.hasReady()) this.#schedule()
+    } catch (error) {
+      this.stop()
+      this.#deps.onFatal(error instanceof Error ? error : new Error(String(error)))
+    }
+  }
+
+  #turn(): void {
+    let isConfirmed = false
+    while (this.#node.hasReady() && !this.#isStopped) {
+      const ready = this.#node.ready()
+      for (const message of ready.messages) this.#carryOut(message, ready.mustSync)
+      if (ready.readStates.length === 0) continue
+      this.#driver.confirm(ready.readStates)
+      if (this.isLeader) this.#heardAtMs = this.#driver.now()
+      isConfirmed = true
+    }
+    this.#deps.links.flush()
+    this.#cutLog()
+    this.#reportChange()
+    if (isConfirmed) this.#deps.onLease()
+  }
+
+  #reportChange(): void {
+    const now = { leader: this.#node.lead, term: this.#node.term, isReady: this.isReadyLeader }
+    const { leader, term: seenTerm, isReady } = this.#seen
+    if (leader === now.leader && seenTerm === now.term && isReady === now.isReady) return
+    this.#seen = now
+    if (this.isLeader) this.#confirmLease()
+    this.#deps.onChange()
+  }
+
+  #carryOut(message: Message, mustSync: boolean): void {
+    if (message.to === localAppendThread) this.#append(message, mustSync)
+    else if (message.to === localApplyThread) this.#apply(message)
+    else this.#send(message)
+  }
+
+  #send(message: Message): void {
+    // A proposal is forwarded once. A second hop would carry another member's id, and the receiver would close the link over it.
+    if (message.from !== this.#node.id) return
+    if (message.type === MessageType.Snapshot) this.#snapshotTicks.set(message.to, snapshotTicksMax)
+    this.#deps.links.send(storeId(message.to), {
+      regionId: pdRegionId, epoch: noEpoch, from: memberRef(this.#deps.memberId), to: memberRef(message.to), message,
+      startKey: emptyBytes, endKey: emptyBytes, isTombstone: false,
+    })
+  }
+
+  #append(work: Message, mustSync: boolean): void {
+    const { raftLog } = this.#deps
+    const batch = raftLog.batch()
+    const { snapshot } = work
+    if (snapshot !== undefined) {
+      this.#isRestoring = true
+      const { index, term: at, confState } = snapshot.meta
+      batch.state(pdRegionId, LogStateKind.Region,
+        encodeStateRecord({ index, term: at, confState, data: snapshot.data }))
+      batch.reset(pdRegionId, index, at)
+    }
+    if (work.entries.length > 0) batch.entries(pdRegionId, work.entries)
+    if (work.term !== 0) batch.hardState(pdRegionId, { term: work.term, vote: work.vote, commit: work.commit })
+    const sync = mustSync || snapshot !== undefined || work.responses.length > 0
+    if (sync) this.#syncsPending++
+    raftLog.append(batch, sync, () => {
+      if (sync) this.#syncsPending--
+      this.#stalledTicks = 0
+      this.#guarded(() => {
+        if (snapshot !== undefined) this.#restore(snapshot)
+        this.#deliver(work.responses)
+      })
+    })
+  }
+
+  #deliver(responses: readonly Message[]): void {
+    let sent = false
+    for (const response of responses) {
+      if (response.to === this.#node.id) this.#node.step(response)
+      else {
+        this.#send(response)
+        sent = true
+      }
+    }
+    if (sent) this.#deps.links.flush()
+  }
+
+  #restore(snapshot: RaftSnapshot): void {
+    this.#isRestoring = false
+    if (snapshot.meta.index <= this.#applied) return
+    this.#deps.machine.restore(snapshot.data)
+    this.#applied = this.#savedIndex = snapshot.meta.index
+    this.#appliedTerm = snapshot.meta.term
+  }
+
+  #apply(work: Message): void {
+    for (const entry of work.entries) {
+      assert(entry.index === this.#applied + 1, () => `applies ${entry.index} after ${this.#applied}`)
+      this.#applied = entry.index
+      this.#appliedTerm = entry.term
+      this.#applyEntry(entry)
+    }
+    this.#deliver(work.responses)
+  }
+
+  #applyEntry(entry: Entry): void {
+    if (entry.type === EntryType.Normal) {
+      if (entry.data.length > 0) this.#deps.machine.apply(entry.data)
+      return
+    }
+    const change = decodeConfChange(entry.type, entry.data)
+    assert(change !== undefined, 'a committed configuration change cannot be read')
+    this.#node.applyConfChange(change)
+    this.#changedAtIndex = this.#node.lastIndex
+  }
+
+  #record(): StateRecord {
+    return {
+      index: this.#applied, term: this.#appliedTerm, confState: this.#node.confState, data: this.#deps.machine.encode(),
+    }
+  }
+
+  /** The HardState whose commit covers #applied was appended before, so the record can never be ahead of it. */
+  #cutLog(): void {
+    const { raftLog, config } = this.#deps
+    if (this.#isRestoring || this.#applied - this.#savedIndex < config.compactEntries) return
+    const batch = raftLog.batch()
+    writeStateAndCut(batch, this.#record(), this.#storage, config.compactKeepEntries)
+    this.#savedIndex = this.#applied
+    raftLog.append(batch, false, () => {})
+  }
+}
+

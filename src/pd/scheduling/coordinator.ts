@@ -1,0 +1,267 @@
+import type { Env } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import { Histogram } from '../../common/histogram.js'
+import type { StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { hasFeature } from '../../wire/features.js'
+import { scatterName } from '../../wire/schedule-messages.js'
+import type { StoreLoad } from '../../wire/schedule-messages.js'
+import type { PdConfig } from '../config.js'
+import type { ClusterState, CommandResult } from '../core/cluster-state.js'
+import type { PdCommand } from '../core/commands.js'
+import { MoveHistory } from '../core/move-history.js'
+import { noteOf, OperatorHistory } from '../core/operator-history.js'
+import type { OperatorPlan } from '../core/operator-steps.js'
+import type { EndListener } from '../core/operators.js'
+import type { RegionRecord } from '../core/region-record.js'
+import type { RegionTree } from '../core/region-tree.js'
+import { Cooldowns } from '../core/schedule/cooldowns.js'
+import { Decisions } from '../core/schedule/decisions.js'
+import { HotRegions } from '../core/schedule/hot-regions.js'
+import { placeOf } from '../core/schedule/moves.js'
+import { Round } from '../core/schedule/round.js'
+import type { Cluster, Scheduler } from '../core/schedule/round.js'
+import { Scatterer } from '../core/schedule/scatterer.js'
+import { createScheduler, needsAllRegions } from '../core/schedule/schedulers.js'
+import type { SchedulerEntry, SchedulingChange } from '../core/schedule/scheduling-state.js'
+import { StoreConditions } from '../core/schedule/store-conditions.js'
+import { StoreProgresses } from '../core/schedule/store-progress.js'
+import { isTuning } from '../core/schedule/tuning.js'
+import { withdrawalReason } from '../core/schedule/withdrawal.js'
+import type { StoreLiveness } from '../core/store-liveness.js'
+import { pollIntervalMs } from './operator-dispatch.js'
+import type { RegionMerger } from './region-merger.js'
+import type { ReplicaScheduler } from './replica-scheduler.js'
+
+export interface CoordinatorPort extends Pick<Cluster, 'takeId' | 'isLed'> {
+  readonly env: Env
+  readonly config: PdConfig
+  readonly tree: RegionTree
+  readonly liveness: StoreLiveness
+  readonly checker: ReplicaScheduler
+  readonly merger: RegionMerger
+  readonly state: () => ClusterState
+  /** A change of scheduling was applied. */
+  readonly onChanged: () => void
+  readonly notLeader: () => ServerError
+  readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
+}
+
+export interface Running {
+  readonly entry: SchedulerEntry
+  readonly scheduler: Scheduler
+  readonly decisions: Decisions
+}
+
+/** Between two rounds while nothing is under way. */
+const idleMs = 1_000
+/** A store has told of all its regions so long after it learned that PD does not know them. */
+const tellAllMs = 5_000
+
+export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, while some node of the cluster does not know it' }
+const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, while some node of the cluster is too old for it' }
+
+/** Runs the schedulers (core/schedule) on PD's leader, and tells them what heartbeats bring. */
+export class Coordinator {
+  readonly cluster: Cluster
+  readonly history = new OperatorHistory()
+  readonly moves = new MoveHistory()
+  readonly scatterer = new Scatterer(this.history)
+  readonly progress = new StoreProgresses()
+  readonly roundTimes = new Histogram()
+  /** Of operators that were carried out, whoever made them. */
+  readonly operatorTimes = new Histogram()
+  readonly #port: CoordinatorPort
+  #running = new Map<string, Running>()
+  readonly #firstDigestAtMs = new Map<StoreId, number>()
+  /** Stores of which PD has heard all that they lead. */
+  readonly #toldAll = new Set<StoreId>()
+  readonly #reportedWeights = new Map<StoreId, number>()
+  #knowsAll = false
+  #roundAtMs = -Infinity
+  #isBusy = false
+  #isJudging = false
+  #rules: PdConfig['rules']
+
+  constructor(port: CoordinatorPort) {
+    const { env, config, tree, liveness, checker, takeId, isLed } = this.#port = port
+    const { operators, limits, priority } = checker
+    const settings: Cluster['settings'] = () => port.state().scheduling
+    this.cluster = {
+      config, random: env.random, tree, liveness, operators, limits, priority, settings, takeId, isLed, heat: new HotRegions(tree),
+      conditions: new StoreConditions(settings, config.slowRecoveryMs), cooldowns: new Cooldowns(config.cooldownMs),
+      joiningOn: store => checker.learners.on(store), isPreparing: store => this.progress.isPreparing(store),
+      reportedWeight: store => this.#reportedWeights.get(store) ?? tree.byStore.weightOn(store),
+      mergePlan: (source, target) => this.#mergePlan(source, target), start: (plan, reason) => { checker.addScheduled(plan, reason) },
+    }
+    operators.onEnd(this.#onEnd)
+    operators.onEnd(({ startedAtMs }, outcome) => { if (outcome === 'done') this.operatorTimes.observe(this.nowMs - startedAtMs) })
+  }
+
+  get nowMs(): number { return this.#port.env.clock.monotonicMs() }
+  get wallMs(): number { return Math.floor(this.#port.env.clock.wallMs()) }
+  get isPossible(): boolean {
+    const { features } = this.#port.state()
+    return hasFeature(features, 'scheduling') && hasFeature(features, 'jointMembers')
+  }
+
+  /** As the replicated state has them now. */
+  running(): readonly Running[] {
+    this.#running = new Map(this.cluster.settings().schedulers.map(entry => {
+      const known = this.#running.get(entry.name)
+      if (known?.entry === entry) return [entry.name, known]
+      return [entry.name, { entry, scheduler: createScheduler(entry), decisions: known?.decisions ?? new Decisions(entry.name) }]
+    }))
+    return [...this.#running.values()]
+  }
+
+  round(): Round { return new Round(this.cluster, this.#port.checker.storeViews(), this.nowMs) }
+  leaderBar(store: StoreId): string | undefined { return this.cluster.conditions.leaderBar(store) }
+
+  /** Why the sums of stores cannot be trusted yet in this leadership. A store that stays silent is waited for only so long. */
+  unknown(): string | undefined {
+    const { state, liveness, config, tree } = this.#port
+    if (this.#knowsAll) return undefined
+    // A digest may have matched the regions that this leader inherited.
+    for (const store of this.#firstDigestAtMs.keys()) if (tree.isConfirmed(store)) this.#toldAll.add(store)
+    const awaited = [...state().stores.values()].find(({ storeId, state: life }) =>
+      life !== 'tombstone' && !this.#toldAll.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
+    if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this leader of PD yet`
+    this.#knowsAll = this.#toldAll.size > 0
+    return this.#knowsAll ? undefined : 'no store has confirmed its regions to this leader of PD yet'
+  }
+
+  /** Why a scheduler does not run now. */
+  hindrance(entry: SchedulerEntry): string | undefined {
+    if (!this.isPossible) return 'some node of the cluster does not know scheduling, or has not been heard'
+    if (this.cluster.settings().isPaused) return 'all scheduling is paused'
+    return entry.isPaused ? 'it is paused' : needsAllRegions(entry) ? this.unknown() : undefined
+  }
+
+  onTick(): void {
+    const { nowMs, cluster: { operators, cooldowns } } = this
+    const busyMs = pollIntervalMs(this.#port.state().stores.size)
+    // Ticks come a little early or late.
+    const sinceMs = nowMs - this.#roundAtMs + this.#port.config.tickMs / 2
+    if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
+    this.#roundAtMs = nowMs
+    cooldowns.expire(nowMs)
+    this.#judgeSlowStores()
+    this.#endPauses()
+    const first = this.round()
+    const round = this.#withdraw(first) ? this.round() : first
+    this.scatterer.run(round)
+    for (const { entry, scheduler, decisions } of this.running()) {
+      decisions.concluded(this.hindrance(entry) ?? scheduler.run(round, decisions), nowMs)
+    }
+    if (this.unknown() === undefined) this.progress.observe(round)
+    this.#isBusy = operators.countOf('scheduler') > 0
+    this.roundTimes.observe(this.nowMs - nowMs)
+  }
+
+  /** @returns was any withdrawn? */
+  #withdraw(round: Round): boolean {
+    const { operators, config: { rules } } = this.cluster
+    const before = operators.size
+    for (const pending of operators.all()) {
+      if (pending.source !== 'scheduler') continue
+      const reason = rules === this.#rules ? withdrawalReason(round, pending) : 'the placement rules have changed'
+      if (reason !== undefined) operators.cancel(pending.operator.regionId, reason)
+    }
+    this.#rules = rules
+    return operators.size < before
+  }
+
+  #endPauses(): void {
+    const { wallMs: nowMs, cluster: { settings } } = this
+    // If it fails, the next round tries again.
+    if (settings().tuning.pausesOver(nowMs).length > 0) this.change({ kind: 'endPauses', nowMs }, () => {})
+  }
+
+  #judgeSlowStores(): void {
+    const { env, liveness, config } = this.#port
+    const { conditions: { slow }, settings } = this.cluster
+    if (this.#isJudging || !this.isPossible || !settings().isOn('evict-slow-store')) return
+    const change = slow.next(settings().slowStore, store => liveness.silentMs(store, this.nowMs) >= config.storeDisconnectMs)
+    if (change === undefined) return
+    if (change.kind === 'recovered') slow.recovered(change.storeId, this.nowMs)
+    env.log(change.kind === 'slow' ? 'warn' : 'info', `pd.store-${change.kind}`, { store: change.storeId })
+    this.#isJudging = true
+    this.change(change, () => { this.#isJudging = false })
+  }
+
+  /** @param done  gets undefined when it holds */
+  change(change: SchedulingChange, done: (error: ServerError | undefined) => void): void {
+    // A PD that was made anew is paused even while a missing store keeps features off. Members that read its state know this command.
+    const endsPause = change.kind === 'resume' && !this.cluster.settings().isUntouched
+    if (!this.isPossible && !endsPause) return done(schedulingOff)
+    if (isTuning(change) && !hasFeature(this.#port.state().features, 'tuning')) return done(tuningOff)
+    this.#port.propose({ kind: 'changeScheduling', change }, result => {
+      this.#isBusy = true
+      this.#port.onChanged()
+      done(result === undefined ? this.#port.notLeader() : result.ok ? undefined : result.error)
+    })
+  }
+
+  #mergePlan(source: RegionRecord, target: RegionRecord): OperatorPlan | string {
+    const { merger, takeId } = this.#port
+    const wish = { kind: 'mergeRegion', ...placeOf(source), target: target.regionId } as const
+    const refusal = merger.refusal(source, wish)
+    if (refusal !== undefined) return 'reason' in refusal ? refusal.reason : refusal.kind
+    const ids = Array.from({ length: merger.newPeersOf(source, wish) }, takeId).filter(id => id !== undefined)
+    return merger.planFor(wish, ids) ?? 'no ids are at hand'
+  }
+
+  // —— what PD hears
+
+  onStoreBeat(store: StoreId, load: StoreLoad | undefined): void {
+    if (this.#knowsAll) this.#reportedWeights.set(store, this.#port.tree.byStore.weightOn(store))
+    this.cluster.conditions.heard(store, load, this.nowMs)
+    if (load !== undefined) this.cluster.heat.heard(store, load, this.nowMs)
+  }
+
+  /** After a digest that differs the store tells all. The next one may differ again, for as long as some region has no leader. */
+  onDigest(store: StoreId, isSame: boolean): void {
+    const firstAtMs = this.#firstDigestAtMs.get(store) ?? this.nowMs
+    this.#firstDigestAtMs.set(store, firstAtMs)
+    if (isSame || this.nowMs - firstAtMs >= tellAllMs) this.#toldAll.add(store)
+  }
+
+  onSplit(regions: readonly Region[]): void {
+    for (const { regionId } of regions) this.cluster.cooldowns.changed(regionId, 'split', this.nowMs)
+  }
+
+  onBeat(before: RegionRecord | undefined, after: RegionRecord): void {
+    if (before === undefined || (before.leaderId === after.leaderId && before.confVer === after.confVer)) return
+    const { nowMs, cluster: { cooldowns, conditions, heat, operators } } = this
+    const [regionId, from, to] = [after.regionId, before.leaderStore, after.leaderStore]
+    this.moves.observe(before, after, nowMs)
+    if (before.confVer !== after.confVer) cooldowns.changed(regionId, 'replica', nowMs)
+    if (from === to || from === undefined || to === undefined) return
+    heat.leaderMoved(regionId, from, to, nowMs)
+    // Who had to give its leaders away may have them back as soon as it is able to.
+    if (conditions.leaderBar(from) === undefined) cooldowns.changed(regionId, 'leader', nowMs)
+    const pending = operators.pendingOf(regionId)
+    if (pending === undefined && before.term > 0) conditions.doubt(from, 'has lost a leader')
+    if (pending?.source === 'scheduler' && pending.operator.kind === 'transferLeader' && pending.operator.peer.storeId !== to) {
+      operators.cancel(regionId, `store ${to} has taken the lead meanwhile`)
+    }
+  }
+
+  readonly #onEnd: EndListener = (ended, outcome, detail) => {
+    const { nowMs, cluster: { cooldowns, conditions } } = this
+    const { operator, source, by } = ended
+    this.history.add(noteOf(ended, outcome, detail), nowMs)
+    if (by === scatterName) this.scatterer.onEnd(operator.regionId, outcome, nowMs)
+    if (source !== 'scheduler' || outcome === 'done') return
+    // Other regions are tried before this one is again.
+    cooldowns.changed(operator.regionId, 'failure', nowMs)
+    if (operator.kind === 'transferLeader') conditions.doubt(operator.peer.storeId, 'has not taken a leader')
+  }
+
+  /** The store is buried. */
+  forget(store: StoreId): void {
+    this.cluster.conditions.forget(store)
+    this.cluster.heat.forget(store)
+  }
+}

@@ -1,0 +1,114 @@
+import { assert } from '../../common/assert.js'
+import { listText, noStoreText } from '../../common/error-text.js'
+import type { RequestError, ServerError } from '../../common/errors.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { hasFeature } from '../../wire/features.js'
+import type { Requests } from '../../wire/messages.js'
+import type { PdConfig } from '../config.js'
+import type { ClusterState, CommandResult } from '../core/cluster-state.js'
+import type { PdCommand } from '../core/commands.js'
+import { Layout } from '../core/rules/layout.js'
+import { bundlesJson, parsePlacement } from '../core/rules/placement-json.js'
+import type { PlacementChange, PlacementState } from '../core/rules/placement-state.js'
+import { defaultRule, ruleName } from '../core/rules/rule.js'
+import { changedLabels, labelsMistake, strictMistake } from '../core/store-labels.js'
+
+export interface PlacementPorts {
+  readonly config: PdConfig
+  readonly state: () => ClusterState
+  readonly notLeader: () => ServerError
+  readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
+}
+
+type Done = (result: Result<Record<string, never>, ServerError>) => void
+
+const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
+const off: ServerError = { kind: 'Unimplemented', what: 'placement rules, while some node of the cluster does not know them' }
+/** Of a request: JSON is longer than what is kept of it. */
+const textLengthMax = 8 << 20
+
+/** What people say of where replicas and stores stand: read, judged and passed on by PD's leader. */
+export class PlacementKeeper {
+  readonly #ports: PlacementPorts
+  /** With the settings and rules that hold at the moment. */
+  readonly config: PdConfig
+  #settings: object | undefined
+  #known: { readonly state: PlacementState; readonly layout: Layout } | undefined
+
+  constructor(ports: PlacementPorts) {
+    this.#ports = ports
+    const rules = (): Layout => this.rules
+    this.config = { ...ports.config, get rules() { return rules() } }
+    this.reconfigure()
+  }
+
+  /** Takes over what was set at run time. In place: checkers and schedulers hold this one object, and read it for each region. */
+  reconfigure(): void {
+    const { settings } = this.#ports.state().scheduling.tuning
+    if (settings === this.#settings) return
+    this.#settings = settings
+    const before = JSON.stringify(defaultRule(this.config))
+    Object.assign(this.config, this.#ports.config, settings)
+    if (JSON.stringify(defaultRule(this.config)) !== before) this.#known = undefined
+  }
+
+  get #state(): PlacementState { return this.#ports.state().placement }
+
+  get rules(): Layout {
+    const state = this.#state
+    if (this.#known?.state === state) return this.#known.layout
+    const layout = Layout.of(state.effective(this.config), state.groups)
+    assert(layout.ok, 'what is in the state was looked at before')
+    this.#known = { state, layout: layout.value }
+    return layout.value
+  }
+
+  /** PD's JSON of all groups. */
+  describe(): string {
+    const state = this.#state
+    return JSON.stringify(bundlesJson(state.effective(this.config), state.groups))
+  }
+
+  change({ rules }: Requests['SetPlacement'], done: Done): void {
+    if (rules.length > textLengthMax) {
+      return done(err({ kind: 'LimitExceeded', limit: 'textLengthMax', actual: rules.length, max: textLengthMax }))
+    }
+    const parsed = parsePlacement(rules)
+    const mistake = parsed.ok ? this.#missing(parsed.value) : parsed.error
+    if (mistake !== undefined || !parsed.ok) return done(err(invalid(mistake ?? '')))
+    this.#propose({ kind: 'changePlacement', changes: parsed.value }, done)
+  }
+
+  /** Whoever takes away what is not there has misspelt it. */
+  #missing(changes: readonly PlacementChange[]): string | undefined {
+    const all = this.#state.effective(this.config)
+    for (const change of changes) {
+      if (change.kind !== 'removeRule' || all.some(rule => ruleName(rule) === ruleName(change))) continue
+      return `there is no rule ${ruleName(change)}; there are ${listText(all.map(ruleName))}`
+    }
+    return undefined
+  }
+
+  labelStore({ storeId, labels }: Requests['SetStoreLabels'], done: Done): void {
+    const store = this.#ports.state().stores.get(storeId)
+    const mistake = store === undefined ? noStoreText(storeId, this.#ports.state().stores.values())
+      : labelsMistake(labels, store.labels) ?? this.strictMistake(changedLabels(store.labels, labels))
+    if (mistake !== undefined) return done(err(invalid(mistake)))
+    this.#propose({ kind: 'labelStore', storeId, labels }, done)
+  }
+
+  /** Why a store with these labels is not taken. */
+  strictMistake(labels: Readonly<Record<string, string>>): string | undefined {
+    const { strictlyMatchLabel, locationLabels } = this.config
+    return strictlyMatchLabel ? strictMistake(labels, locationLabels) : undefined
+  }
+
+  #propose(command: PdCommand, done: Done): void {
+    if (!hasFeature(this.#ports.state().features, 'placement')) return done(err(off))
+    this.#ports.propose(command, result => {
+      if (result === undefined) done(err(this.#ports.notLeader()))
+      else done(result.ok ? ok({}) : result)
+    })
+  }
+}

@@ -1,0 +1,187 @@
+import type { Env } from '../../common/env.js'
+import { listText } from '../../common/error-text.js'
+import type { ServerError } from '../../common/errors.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { isSmall, mergeMistake, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
+import type { MergeBounds, MergeConfig, MergeWish } from '../core/merge-checker.js'
+import { isBegun } from '../core/operator-steps.js'
+import type { OperatorPlan } from '../core/operator-steps.js'
+import type { Operators } from '../core/operators.js'
+import type { RegionRecord } from '../core/region-record.js'
+import type { RegionTree } from '../core/region-tree.js'
+
+export interface MergerPort {
+  readonly env: Env
+  readonly config: MergeConfig
+  readonly tree: RegionTree
+  readonly operators: Operators
+  /** undefined: none at hand, soon there will be. */
+  readonly takeId: () => number | undefined
+  readonly bounds: () => MergeBounds
+  /** Per second; 0 unless it is among the busiest of its store. */
+  readonly requestsOf: (region: RegionRecord) => number
+  /** It has missed a heartbeat. */
+  readonly isOverdue: (store: StoreId) => boolean
+  /** Every node of the cluster knows what a merge is, and several changes of members in one. */
+  readonly isPossible: () => boolean
+}
+
+/** A merge that came to nothing is not tried again before; each holds up writes for a moment. */
+const tryAgainMs = 10_000
+/** Regions looked at in one patrol. */
+const regionsPerPatrol = 4_096
+/** Per second. A region that serves more stays as it is: load may have cut it, and would again. */
+const requestsMax = 500
+
+const offText = 'regions are not merged in this cluster (schedule.enable-region-merge)'
+
+const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+
+/**
+ * Small regions become part of their neighbours. PD goes round all of them, a piece at a time. A merge holds nothing up: as soon as one of
+ * the two regions needs something else, or is not as it was, it is given up.
+ */
+export class RegionMerger {
+  readonly #port: MergerPort
+  readonly #splitAtMs = new Map<RegionId, number>()
+  readonly #triedAtMs = new Map<RegionId, number>()
+  readonly #begunAtMs: number
+  #after: string | undefined
+
+  constructor(port: MergerPort) {
+    this.#port = port
+    this.#begunAtMs = port.env.clock.monotonicMs()
+  }
+
+  onSplit(regions: readonly Region[]): void {
+    const nowMs = this.#port.env.clock.monotonicMs()
+    for (const { regionId } of regions) this.#splitAtMs.set(regionId, nowMs)
+  }
+
+  /** Why people's wish is not carried out. */
+  refusal(source: RegionRecord, { target }: MergeWish): ServerError | undefined {
+    if (!this.#port.config.enableRegionMerge) return invalid(offText)
+    if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, while a node of the cluster is too old for it' }
+    const mistake = this.#mistake(source, this.#port.tree.byId(target))
+    const neighbours = this.#port.tree.neighboursOf(source).map(region => region.regionId)
+    const hint = neighbours.includes(target) ? '' : `; its neighbours are ${listText(neighbours)}`
+    return mistake === undefined ? undefined : invalid(mistake + hint)
+  }
+
+  #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {
+    return mergeMistake(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
+  }
+
+  /** A merge needs every replica, and PD misses a store sooner than leaders tell of their followers. */
+  #silence(region: RegionRecord): string | undefined {
+    const silent = region.peers().find(peer => this.#port.isOverdue(peer.storeId))
+    return silent && `store ${silent.storeId} has missed a heartbeat`
+  }
+
+  /** How many ids its new replicas need; the wish was not refused. */
+  newPeersOf(source: RegionRecord, { target }: MergeWish): number { return missingStores(source, this.#port.tree.byId(target)!).length }
+
+  /** @returns undefined: the target has changed since */
+  planFor({ regionId, target: id }: MergeWish, ids: readonly number[]): OperatorPlan | undefined {
+    const [source, target] = [this.#port.tree.byId(regionId), this.#port.tree.byId(id)]
+    if (source === undefined || target === undefined || this.#mistake(source, target) !== undefined) return undefined
+    return missingStores(source, target).length === ids.length ? mergePlan(source, target, ids) : undefined
+  }
+
+  /** Why a region does not become part of its neighbour, in words. */
+  explain(source: RegionRecord): string {
+    const { config, operators } = this.#port
+    const nowMs = this.#port.env.clock.monotonicMs()
+    if (!config.enableRegionMerge) return offText
+    if (config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0) return 'regions are merged by hand only'
+    if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
+    if (!isSmall(source, config, this.#port.bounds())) return 'it is large enough, or has not reported yet'
+    if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'PD has led for less than split-merge-interval'
+    if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
+    if (this.#port.requestsOf(source) > requestsMax) return `it serves more than ${requestsMax} requests a second`
+    if (operators.of(source.regionId) !== undefined) return 'something else is under way'
+    const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
+    return this.#silence(source) ?? (typeof target === 'string' ? target : `region ${target.regionId} will take it`)
+  }
+
+  /** @param isPaused  no merge is begun */
+  patrol(nowMs: number, isPaused = false): void {
+    const { operators, tree, config } = this.#port
+    operators.settleMerges(id => tree.byId(id) !== undefined)
+    const merging = this.#reconsider()
+    for (const [id, atMs] of this.#splitAtMs) if (nowMs - atMs >= config.splitMergeIntervalMs) this.#splitAtMs.delete(id)
+    for (const [id, atMs] of this.#triedAtMs) if (nowMs - atMs >= tryAgainMs) this.#triedAtMs.delete(id)
+    const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
+    const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()
+    if (isOff || isPaused || nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return
+    this.#look(config.mergeScheduleLimit - merging.size / 2, merging, nowMs)
+  }
+
+  /** What was possible when it was wished may not be any more. @returns regions that are being merged, and those that take them */
+  #reconsider(): Set<RegionId> {
+    const { operators, tree, env } = this.#port
+    const merging = new Set<RegionId>()
+    for (const { steps, operator } of operators.all()) {
+      const wish = steps.at(-1)!
+      const source = wish.kind === 'mergeRegion' ? tree.byId(wish.regionId) : undefined
+      if (wish.kind !== 'mergeRegion' || source === undefined) continue
+      const reason = isBegun(operator, source) && operator.kind === 'mergeRegion' ? undefined
+        : operators.of(wish.target) !== undefined ? `region ${wish.target} needs something else`
+          : this.#mistake(source, tree.byId(wish.target), operator.kind !== 'mergeRegion')
+      if (reason === undefined) merging.add(wish.regionId).add(wish.target)
+      else {
+        operators.cancel(wish.regionId, reason)
+        env.log('info', 'pd.merge-given-up', { region: wish.regionId, target: wish.target, reason })
+      }
+    }
+    return merging
+  }
+
+  #look(room: number, merging: Set<RegionId>, nowMs: number): void {
+    let left = regionsPerPatrol
+    const from = this.#after
+    this.#after = undefined
+    const small: RegionRecord[] = []
+    const bounds = this.#port.bounds()
+    this.#port.tree.walkAfter(from, region => {
+      if (isSmall(region, this.#port.config, bounds)) small.push(region)
+      if (--left > 0 && small.length < regionsPerPatrol / 8) return true
+      this.#after = region.start
+      return false
+    })
+    for (const source of small) {
+      if (room <= 0) return
+      if (!this.#isFree(source, merging) || this.#triedAtMs.has(source.regionId)) continue
+      const target = targetFor(source, this.#neighbours(source, merging), this.#port.config, bounds)
+      if (typeof target === 'string' || !this.#merge(source, target, nowMs)) continue
+      merging.add(source.regionId).add(target.regionId)
+      this.#triedAtMs.set(source.regionId, nowMs)
+      room--
+    }
+  }
+
+  #isFree(region: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
+    const { regionId } = region
+    if (this.#port.requestsOf(region) > requestsMax || this.#silence(region) !== undefined) return false
+    return !merging.has(regionId) && !this.#splitAtMs.has(regionId) && this.#port.operators.of(regionId) === undefined
+  }
+
+  #neighbours(region: RegionRecord, merging: ReadonlySet<RegionId>): readonly RegionRecord[] {
+    return this.#port.tree.neighboursOf(region).filter(one => this.#isFree(one, merging))
+  }
+
+  #merge(source: RegionRecord, target: RegionRecord, nowMs: number): boolean {
+    const { operators, takeId, env } = this.#port
+    const ids: number[] = []
+    for (const _peer of missingStores(source, target)) {
+      const id = takeId()
+      if (id === undefined) return false
+      ids.push(id)
+    }
+    const reason = `it holds ${Math.round(source.approximateBytes / 1024)} KiB`
+    if (!operators.add(mergePlan(source, target, ids), 'checker', nowMs, reason)) return false
+    env.log('info', 'pd.operator', { region: source.regionId, kind: 'mergeRegion', target: target.regionId, source: 'checker', reason })
+    return true
+  }
+}

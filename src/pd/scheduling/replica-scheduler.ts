@@ -1,0 +1,361 @@
+import type { Env } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import { peerId } from '../../common/ids.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import type { Operator, RegionBeat, StoreMeta } from '../../wire/messages.js'
+import type { PdConfig } from '../config.js'
+import { Backoffs } from '../../common/backoffs.js'
+import { Learners } from '../core/learners.js'
+import { burialCost, burialText, operatorRefusal } from '../core/operator-safety.js'
+import { isBegun, planOf, replacePlan, votersOf } from '../core/operator-steps.js'
+import type { OperatorPlan } from '../core/operator-steps.js'
+import { Operators } from '../core/operators.js'
+import { rulesOf } from '../core/placement.js'
+import type { RegionRecord } from '../core/region-record.js'
+import type { RegionTree } from '../core/region-tree.js'
+import { missingVoters, RepairPriority } from '../core/repair-priority.js'
+import { checkReplicas } from '../core/replica-checker.js'
+import type { Circumstances, ReplicaStep } from '../core/replica-checker.js'
+import type { SchedulingState } from '../core/schedule/scheduling-state.js'
+import { StoreLimits } from '../core/schedule/store-limits.js'
+import type { StoreView } from '../core/store-view.js'
+import type { StoreLiveness } from '../core/store-liveness.js'
+import { isLowSpace, noSpaceKnown } from '../core/store-space.js'
+
+export interface SchedulerPort {
+  readonly env: Env
+  readonly config: PdConfig
+  readonly tree: RegionTree
+  readonly liveness: StoreLiveness
+  readonly stores: () => ReadonlyMap<StoreId, StoreMeta>
+  /** All ids up to here are given away. */
+  readonly idBound: () => number
+  /** undefined: none at hand, soon there will be. */
+  readonly takeId: () => number | undefined
+  /** Several members may change in one. */
+  readonly hasJointMembers: () => boolean
+  readonly settings: () => SchedulingState
+  /** Why no leader should go to a store now. */
+  readonly leadsNot: (store: StoreId) => string | undefined
+  /** A heartbeat was taken; the region's operator has not seen it yet. */
+  readonly onBeat: (before: RegionRecord | undefined, after: RegionRecord) => void
+}
+
+/** Operators for other regions of the same store that one answer carries, and how many are looked at for them. */
+const extraOperatorsMax = 128
+const waitingLookedAtMax = 512
+
+/**
+ * What becomes of heartbeats: one operator a region, and not more replicas made at a time than there are places. Regions that
+ * found no place are remembered by their leader's store: whatever it sends next, the answer brings what is possible by then.
+ */
+export class ReplicaScheduler {
+  readonly operators: Operators
+  readonly learners = new Learners()
+  readonly priority = new RepairPriority()
+  readonly limits: StoreLimits
+  /** How often a region was found in need of something that can be done, now or later. */
+  #needsSeen = 0
+  readonly #port: SchedulerPort
+  readonly #lateRegions: Backoffs<RegionId>
+  readonly #badStores: Backoffs<StoreId>
+  readonly #waiting = new Map<StoreId, Set<RegionId>>()
+
+  constructor(port: SchedulerPort) {
+    this.#port = port
+    const { operatorBackoffMsMin, operatorBackoffMsMax } = port.config
+    this.operators = new Operators(port.config)
+    this.operators.onEnd(({ operator }, outcome) => { if (outcome !== 'done') this.learners.givenUp(operator.regionId) })
+    this.limits = new StoreLimits(store => port.settings().limitOf(store) ?? port.config.storeLimit)
+    this.#lateRegions = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
+    this.#badStores = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
+  }
+
+  get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
+
+  storeViews(): ReadonlyMap<StoreId, StoreView> {
+    const { liveness, tree } = this.#port
+    const nowMs = this.#nowMs
+    const views = new Map<StoreId, StoreView>()
+    for (const meta of this.#port.stores().values()) {
+      const { storeId } = meta
+      const stats = liveness.statsOf(storeId)
+      views.set(storeId, {
+        meta, liveness: liveness.of(storeId, nowMs), isBusy: stats?.isBusy ?? false, regions: tree.countsOf(storeId).regions,
+        space: stats ?? noSpaceKnown,
+      })
+    }
+    return views
+  }
+
+  /** Changes with whatever the checker knows beside the regions and the replicated state. */
+  circumstances(): string {
+    const { config, leadsNot, settings } = this.#port
+    const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) =>
+      [liveness, isBusy, isLowSpace(space, regions, config), leadsNot(id) === undefined, this.#badStores.isPaused(id, this.#nowMs)])
+    return [this.#needsSeen, this.operators.size, settings().isPaused, ...stores].join()
+  }
+
+  #around(region: RegionRecord, nowMs: number): Circumstances {
+    return {
+      stuckMs: this.learners.stuckMs(region.regionId, nowMs),
+      joiningOn: store => this.learners.on(store),
+      avoided: store => this.#badStores.reason(store, nowMs),
+      mayReplace: this.#port.hasJointMembers(),
+      leadsNot: this.#port.leadsNot,
+    }
+  }
+
+  onBeats(beats: readonly RegionBeat[]): readonly Operator[] {
+    const { tree } = this.#port
+    const operators: Operator[] = []
+    const views = new Lazy(() => this.storeViews())
+    const nowMs = this.#nowMs
+    let from: StoreId | undefined
+    for (const beat of beats) {
+      const before = tree.byId(beat.region.regionId)
+      if (tree.putBeat(beat, nowMs) === 'stale') continue
+      from ??= beat.leader.storeId
+      const record = tree.byId(beat.region.regionId)
+      if (record === undefined) continue
+      this.#port.onBeat(before, record)
+      this.#observe(record, nowMs)
+      if (beat.unknownOperator) this.#isUnknown(record.regionId)
+      this.#reconsider(record, views)
+      const operator = this.operators.of(record.regionId) ?? this.#schedule(record, views, nowMs)
+      if (operator !== undefined) operators.push(operator)
+    }
+    if (from !== undefined) this.#scheduleWaiting(from, views, nowMs, operators)
+    return operators
+  }
+
+  /** A region that says nothing, since nothing has changed in it: around it something may have. */
+  consider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
+    if (this.operators.of(record.regionId) === undefined) this.#schedule(record, views, this.#nowMs)
+  }
+
+  /** Its store asks on behalf of all that it leads. @returns the wish that still stands */
+  wishFor(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): Operator | undefined {
+    this.#reconsider(record, views)
+    return this.operators.of(record.regionId)
+  }
+
+  /** What the report says of the operator and the learner of its region. */
+  #observe(record: RegionRecord, nowMs: number): void {
+    const { regionId } = record
+    const pending = this.operators.pendingOf(regionId)
+    const end = this.operators.observe(record, nowMs)
+    if (end === 'late') this.#isLate(regionId)
+    else if (end === 'done') this.#lateRegions.succeeded(regionId)
+    if (end === 'done') for (const { storeId } of pending?.steps.flatMap(votersOf) ?? []) this.#badStores.succeeded(storeId)
+    const staying = record.hasLearner ? rulesOf(this.#port.config, record.peerCount).at(record.start).learners : 0
+    // Whole learners may be kept for a silent voter for long, and must not hold places meanwhile.
+    const areKept = record.down.some(down => 1_000 * down.downSeconds < this.#port.config.maxStoreDownMs)
+    this.learners.observe(record, nowMs, areKept ? Infinity : staying)
+  }
+
+  /** What was harmless when people or a scheduler asked for it may cost the quorum by now. */
+  #reconsider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
+    const pending = this.operators.pendingOf(record.regionId)
+    if (pending === undefined || pending.source === 'checker') return
+    const { operator } = pending
+    const isForced = 'isForced' in operator && operator.isForced === true
+    // A learner that had caught up may lag for a moment, and nobody would repeat a wish of people. The region's leader waits for it, too.
+    const isLagging = pending.source === 'manual' && pending.at > 0 && record.down.length === 0
+      && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
+    const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)
+      : operatorRefusal(operator, record, views.value, this.#port.config, this.#port.idBound(), isForced)
+    if (refusal === undefined) return
+    const reason = 'reason' in refusal ? refusal.reason : refusal.kind
+    this.operators.cancel(record.regionId, reason)
+    const level = pending.source === 'manual' ? 'warn' : 'info'
+    this.#port.env.log(level, 'pd.operator-withdrawn', { region: record.regionId, kind: operator.kind, reason })
+  }
+
+  /** A learner that others wait for. The checker sees to what is left of it. */
+  #stuckText({ regionId }: RegionRecord): ServerError | undefined {
+    const isStuck = this.learners.stuckMs(regionId, this.#nowMs) >= this.#port.config.learnerTimeoutMs
+    return isStuck ? { kind: 'InvalidArgument', reason: 'the new replica gets no further' } : undefined
+  }
+
+  /** The leader's store is older than the wish. Another may lead the next time it is tried. */
+  #isUnknown(regionId: RegionId): void {
+    const pending = this.operators.pendingOf(regionId)
+    if (pending === undefined) return
+    this.operators.cancel(regionId)
+    this.#lateRegions.failed(regionId, 'the store that leads it does not know such an operator', this.#nowMs)
+    this.#port.env.log('warn', 'pd.operator-unknown', { region: regionId, kind: pending.operator.kind })
+  }
+
+  #isLate(regionId: RegionId): void {
+    this.#lateRegions.failed(regionId, 'an operator was not carried out in time', this.#nowMs)
+    this.#port.env.log('warn', 'pd.operator-late', { region: regionId })
+  }
+
+  #schedule(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number): Operator | undefined {
+    const { regionId } = record
+    const isLate = this.#lateRegions.isPaused(regionId, nowMs)
+    if (isLate) this.#needsSeen++
+    if (this.#port.settings().isPaused || isLate) return undefined
+    const step = checkReplicas(record, views.value, this.#port.config, this.#around(record, nowMs))
+    const isCrowded = step.kind === 'none' ? step.isCrowded === true : step.kind === 'addLearner' && !this.#mayAdd
+    if (isCrowded) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
+    if (isCrowded || step.kind !== 'none') this.#needsSeen++
+    if (step.kind === 'none') return undefined
+    if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
+    // What ends a learner's time needs no place: it gives one back.
+    const hasRoom = step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasRoom || this.learners.has(regionId)
+    if (!hasRoom) {
+      this.#remember(record)
+      return undefined
+    }
+    const plan = this.#planFor(record, step)
+    if (plan === undefined) return undefined
+    const [operator] = plan.steps
+    if (step.kind === 'addLearner') {
+      this.learners.wished(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
+      this.limits.take(step.storeId, 'add', record.approximateBytes, nowMs)
+      const from = leavingStoreOf(record, views.value)
+      if (from !== undefined) this.limits.take(from.storeId, 'remove', record.approximateBytes, nowMs)
+    } else if ('isFailure' in step) this.#badStores.failed(step.peer.storeId, step.reason, nowMs)
+    this.operators.add(plan, 'checker', nowMs, step.reason)
+    this.#log(plan, 'checker', step.reason)
+    return operator
+  }
+
+  /** Why a new replica waits although there is a place for it. A region that lacks a copy does not wait for the store's limit. */
+  #delay(record: RegionRecord, store: StoreId, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+    const missing = missingVoters(record, views, this.#port.config)
+    const refusal = this.priority.refusal(missing, this.#nowMs)
+    if (refusal !== undefined || missing > 0) return refusal
+    const from = leavingStoreOf(record, views)
+    return this.limits.refusal(store, 'add', this.#nowMs) ?? (from && this.limits.refusal(from.storeId, 'remove', this.#nowMs))
+  }
+
+  /** The learners of schedulers have a limit of their own. */
+  get #mayAdd(): boolean {
+    return Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
+  }
+
+  #remember(record: RegionRecord): void {
+    const store = record.leader?.storeId
+    if (store === undefined) return
+    const waiting = this.#waiting.get(store)
+    if (waiting === undefined) this.#waiting.set(store, new Set([record.regionId]))
+    else waiting.add(record.regionId)
+  }
+
+  #scheduleWaiting(store: StoreId, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number, operators: Operator[]): void {
+    const waiting = this.#waiting.get(store)
+    if (waiting === undefined || !this.#mayAdd) return
+    let looked = 0
+    let added = 0
+    for (const regionId of [...waiting]) {
+      if (!this.#mayAdd || added >= extraOperatorsMax || ++looked > waitingLookedAtMax) break
+      waiting.delete(regionId)
+      const record = this.#port.tree.byId(regionId)
+      if (record?.leader?.storeId !== store || this.operators.of(regionId) !== undefined) continue
+      const operator = this.#schedule(record, views, nowMs)
+      if (operator === undefined) continue
+      operators.push(operator)
+      added++
+    }
+    if (waiting.size === 0) this.#waiting.delete(store)
+  }
+
+  #planFor(record: RegionRecord, step: Exclude<ReplicaStep, { kind: 'none' }>): OperatorPlan | undefined {
+    const place = { regionId: record.regionId, epoch: { confVer: record.confVer, version: record.version } }
+    if (step.kind === 'replacePeer') {
+      const change = { kind: 'changePeers', ...place, peers: [{ ...step.by, role: 'voter' }, { ...step.peer, role: 'learner' }] } as const
+      return step.stays === true ? planOf(change) : replacePlan(change)
+    }
+    if (step.kind === 'splitRegion') return planOf({ kind: step.kind, ...place, keys: step.keys })
+    if (step.kind === 'demoteVoter') return planOf({ kind: 'changePeers', ...place, peers: [{ ...step.peer, role: 'learner' }] })
+    if (step.kind !== 'addLearner') return planOf({ kind: step.kind, ...place, peer: step.peer })
+    const id = this.#port.takeId()
+    if (id === undefined) return undefined
+    return planOf({ kind: 'addLearner', ...place, peer: { peerId: peerId(id), storeId: step.storeId, role: 'learner' } })
+  }
+
+  #log({ name, steps: [first] }: OperatorPlan, source: string, reason: string): void {
+    const stores = 'peers' in first ? first.peers.map(peer => peer.storeId).join(' ') : undefined
+    const store = 'peer' in first ? first.peer.storeId : stores
+    this.#port.env.log('info', 'pd.operator', { region: first.regionId, kind: name, store, source, reason })
+  }
+
+  /** What is in the way of a region, or done for it, in words. */
+  explain(record: RegionRecord): string {
+    const nowMs = this.#nowMs
+    const pending = this.operators.pendingOf(record.regionId)
+    if (pending !== undefined && pending.reason !== '') return pending.reason
+    const step = checkReplicas(record, this.storeViews(), this.#port.config, this.#around(record, nowMs))
+    if (step.kind === 'none') return step.reason
+    const late = this.#lateRegions.reason(record.regionId, nowMs)
+    if (late !== undefined) return `${step.reason}; ${late}`
+    if (step.kind === 'addLearner' && !this.#mayAdd) return `${step.reason}; it waits: ${this.learners.size} replicas are being made`
+    const delay = this.#port.settings().isPaused ? 'all scheduling is paused'
+      : step.kind === 'addLearner' ? this.#delay(record, step.storeId, this.storeViews()) : undefined
+    return delay === undefined ? step.reason : `${step.reason}; it waits: ${delay}`
+  }
+
+  /** Why a wish of people is not passed on; the region was found and its epoch is right. */
+  refusal(asked: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
+    const refusal = asked.kind === 'changePeers' && !this.#port.hasJointMembers()
+      ? { kind: 'Unimplemented', what: 'several changes of members in one, while a node of the cluster is too old for it' } as const
+      : operatorRefusal(asked, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced)
+    if (refusal !== undefined) this.operators.count(asked.kind, 'refused')
+    return refusal
+  }
+
+  addManual(plan: OperatorPlan): ServerError | undefined {
+    const nowMs = this.#nowMs
+    const [first] = plan.steps
+    if (!this.operators.add(plan, 'manual', nowMs, 'by hand')) {
+      this.operators.count(plan.name, 'refused')
+      return { kind: 'InvalidArgument', reason: `region ${first.regionId} has another operator under way` }
+    }
+    this.#lateRegions.succeeded(first.regionId)
+    if (first.kind === 'addLearner') this.learners.wished(first.regionId, first.peer, nowMs)
+    this.#log(plan, 'manual', 'by hand')
+    return undefined
+  }
+
+  /** The region has no operator, or one of a scheduler, which gives way. */
+  addScheduled(plan: OperatorPlan, reason: string): void {
+    this.operators.add(plan, 'scheduler', this.#nowMs, reason)
+    this.#log(plan, plan.by ?? 'scheduler', reason)
+  }
+
+  /** Why a store is not buried without force. */
+  burialRefusal(storeId: StoreId): string | undefined {
+    const { tree, config } = this.#port
+    const there: RegionRecord[] = []
+    if (tree.countsOf(storeId).regions > 0) {
+      tree.walk(record => {
+        for (let at = 0; at < record.peerCount; at++) if (record.storeAt(at) === storeId) there.push(record)
+        return true
+      })
+    }
+    const text = burialText(storeId, burialCost(storeId, there, this.storeViews(), config))
+    if (text !== undefined || tree.coversAllKeys()) return text
+    return `PD has not heard of all regions yet and cannot say what store ${storeId} holds; say --force if that is known`
+  }
+
+  patrol(nowMs: number): void {
+    for (const regionId of this.operators.expire(nowMs)) this.#isLate(regionId)
+    this.learners.expire(nowMs, this.#port.config.learnerTimeoutMs)
+    this.#lateRegions.expire(nowMs)
+    this.#badStores.expire(nowMs)
+  }
+}
+
+/** A store that is being emptied keeps its own limit: by those of the receivers alone, all of them would be busy with it at once. */
+const leavingStoreOf = (record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): StoreMeta | undefined =>
+  record.peers().map(({ storeId }) => views.get(storeId)?.meta).find(meta => meta?.state === 'offline')
+
+/** Computed once, when somebody asks. */
+export class Lazy<T> {
+  #value: T | undefined
+  constructor(readonly make: () => T) {}
+  get value(): T { return this.#value ??= this.make() }
+}

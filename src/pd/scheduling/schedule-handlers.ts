@@ -1,0 +1,47 @@
+import type { ServerError } from '../../common/errors.js'
+import { storeId } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import type { Rejection } from '../../wire/schedule-messages.js'
+import { schedulingOff } from './coordinator.js'
+import { scatterQueueMax } from '../core/schedule/scatterer.js'
+import { changeOf } from '../core/schedule/scheduler-requests.js'
+import type { Leadership } from '../leadership.js'
+import { explain, hotRegions, operatorRecords, schedulingStatus } from './schedule-views.js'
+
+type AsLeader = <N extends RpcName>(handle: (leadership: Leadership, ...asked: Parameters<RpcHandler<N>>) => void) => RpcHandler<N>
+
+const groupLengthMax = 256
+
+const beyond = (limit: string, actual: number, max: number): ServerError | undefined =>
+  actual > max ? { kind: 'LimitExceeded', limit, actual, max } : undefined
+
+/** PD's side of the RPCs about scheduling. */
+export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
+  PollOperators: asLeader<'PollOperators'>(({ dispatch }, _asked, respond, { nodeId }) => { respond(ok(dispatch.poll(storeId(nodeId)))) }),
+  GetScheduling: asLeader<'GetScheduling'>((leadership, _asked, respond) => { respond(ok(schedulingStatus(leadership))) }),
+  GetHotRegions: asLeader<'GetHotRegions'>((leadership, _asked, respond) => { respond(ok({ regions: hotRegions(leadership) })) }),
+  Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => { respond(explain(leadership, subject, name)) }),
+  ScatterRegions: asLeader<'ScatterRegions'>((leadership, asked, respond) => { respond(scatter(leadership, asked)) }),
+  GetOperators: asLeader<'GetOperators'>((leadership, { regionIds }, respond) => {
+    const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
+    respond(refusal === undefined ? ok({ operators: operatorRecords(leadership, regionIds) }) : err(refusal))
+  }),
+  ChangeScheduling: asLeader<'ChangeScheduling'>(({ coordinator }, wish, respond) => {
+    const change = changeOf(wish, coordinator.cluster.settings())
+    if (change.ok) coordinator.change(change.value, error => { respond(error === undefined ? ok({}) : err(error)) })
+    else respond(err({ kind: 'InvalidArgument', reason: change.error }))
+  }),
+})
+
+function scatter({ coordinator, tree }: Leadership, { regionIds, group }: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
+  const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
+  if (refusal !== undefined || !coordinator.isPossible) return err(refusal ?? schedulingOff)
+  const refused = regionIds.flatMap((regionId): Rejection[] => {
+    const reason = tree.byId(regionId) === undefined ? 'PD knows no such region'
+      : coordinator.scatterer.add(regionId, group, coordinator.nowMs)
+    return reason === undefined ? [] : [{ regionId, storeId: 0, reason }]
+  })
+  return ok({ refused })
+}

@@ -1,0 +1,162 @@
+/** What PD's leader tells people of scheduling. */
+import type { ServerError } from '../../common/errors.js'
+import { regionId, storeId } from '../../common/ids.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { DecisionRecord, Explanation, HotRegion, OperatorRecord, SchedulingStatus, StoreStatus } from '../../wire/schedule-messages.js'
+import type { Coordinator } from './coordinator.js'
+import { historyMax, noteOf, recordOf } from '../core/operator-history.js'
+import type { Decision } from '../core/schedule/decisions.js'
+import { leaderTargetRefusal, moveDelay, replicaTargetRefusal } from '../core/schedule/filters.js'
+import { requestsOf } from '../core/schedule/hot-regions.js'
+import { removalObstacles } from '../core/schedule/removal.js'
+import type { Round } from '../core/schedule/round.js'
+import { storeMistake } from '../core/schedule/scheduling-state.js'
+import type { StoreSums } from '../core/schedule/store-sums.js'
+import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
+import type { Leadership } from '../leadership.js'
+
+/** Of one answer. */
+const decisionsMax = 20
+const hotRegionsMax = 1_000
+const leavingRegionsMax = 10
+
+type Explained = Result<Explanation, ServerError>
+
+const invalid = (reason: string): Explained => err({ kind: 'InvalidArgument', reason })
+
+function storeStatus({ progress }: Coordinator, round: Round, store: StoreSums): StoreStatus {
+  const { tree, conditions, limits } = round.cluster
+  const { storeId: id, view: { meta, liveness, regions }, requests } = store
+  const state = progress.stateOf(meta)
+  return {
+    storeId: id, state, liveness, leaders: tree.countsOf(id).leaders, regions, regionBytes: tree.byStore.bytesOn(id), requests,
+    slowScore: conditions.slow.scoreOf(id), limit: limits.limitOf(id), leaderBar: leaderTargetRefusal(round, store) ?? '',
+    progress: progress.progressOf(id, state, round.nowMs),
+  }
+}
+
+export function schedulingStatus({ coordinator, operators }: Leadership): SchedulingStatus {
+  const round = coordinator.round()
+  const counts = new Map<string | undefined, number>()
+  for (const { by } of operators.all()) counts.set(by, (counts.get(by) ?? 0) + 1)
+  return {
+    isPaused: coordinator.cluster.settings().isPaused, unknown: coordinator.unknown() ?? '',
+    schedulers: coordinator.running().map(({ entry, entry: { name, isPaused }, decisions }) =>
+      ({ name, isPaused, operators: counts.get(name) ?? 0, verdict: coordinator.hindrance(entry) ?? decisions.verdict })),
+    stores: [...round.stores.values()].map(store => storeStatus(coordinator, round, store)),
+  }
+}
+
+/** @param regionIds  none: of all */
+export function operatorRecords({ coordinator, operators }: Leadership, regionIds: readonly RegionId[]): readonly OperatorRecord[] {
+  const { nowMs, scatterer, history } = coordinator
+  const ids = new Set(regionIds)
+  const isWanted = (one: { readonly regionId: RegionId }): boolean => ids.size === 0 || ids.has(one.regionId)
+  const running = operators.all().filter(({ operator }) => isWanted(operator)).slice(0, historyMax).map(one => noteOf(one, 'running'))
+  return [...[...running, ...scatterer.waiting.filter(isWanted)].map(note => recordOf(note, nowMs)), ...history.list(isWanted, nowMs)]
+}
+
+/** The busiest regions first. Reads include those that followers served, which the schedulers ignore: a leader transfer moves none. */
+export function hotRegions({ coordinator, flows, routes }: Leadership): readonly HotRegion[] {
+  const hot = new Map<RegionId, HotRegion>()
+  coordinator.cluster.heat.each(coordinator.nowMs, (_region, flow, leader) => { hot.set(flow.regionId, { ...flow, storeId: leader }) })
+  for (const id of flows.busyRegions()) {
+    const region = routes.tree.byId(id)
+    const reads = region === undefined ? 0 : flows.followerReadsOf(region)
+    if (reads === 0 || region?.leaderStore === undefined) continue
+    const atLeader = hot.get(id) ?? { regionId: id, storeId: region.leaderStore, reads: 0, writes: 0, writtenBytes: 0 }
+    hot.set(id, { ...atLeader, reads: atLeader.reads + reads })
+  }
+  return [...hot.values()].sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
+}
+
+export function explain(leadership: Leadership, subject: string, name: string): Explained {
+  if (subject === 'scheduler') return explainScheduler(leadership, name)
+  if (subject !== 'region' && subject !== 'store') return invalid(`${quoted(subject)} cannot be explained; region, store and scheduler can`)
+  if (!/^[1-9]\d{0,14}$/.test(name)) return invalid(`the id of a ${subject} is a whole number from 1 on, not ${quoted(name)}`)
+  return subject === 'region' ? explainRegion(leadership, regionId(Number(name))) : explainStore(leadership, storeId(Number(name)))
+}
+
+function decisionsOf(coordinator: Coordinator, isWanted: (decision: Decision) => boolean): readonly DecisionRecord[] {
+  return [...coordinator.running(), coordinator.scatterer].flatMap(({ decisions }) => decisions.all.filter(isWanted))
+    .reverse().sort((left, right) => right.atMs - left.atMs).slice(0, decisionsMax)
+    .map(({ scheduler, atMs, text, rejected }) => ({ scheduler, msAgo: Math.round(coordinator.nowMs - atMs), text, rejected }))
+}
+
+function explainScheduler(leadership: Leadership, name: string): Explained {
+  const { coordinator } = leadership
+  const status = schedulingStatus(leadership).schedulers.find(one => one.name === name)
+  if (status === undefined) return invalid(absentText(name, coordinator.cluster.settings()))
+  const facts = [status.verdict, `${status.operators} of its operators are under way`]
+  return ok({ facts, obstacles: [], decisions: decisionsOf(coordinator, one => one.scheduler === name) })
+}
+
+function explainRegion(leadership: Leadership, id: RegionId): Explained {
+  const { coordinator, tree, scheduler: checker, merger } = leadership
+  const region = tree.byId(id)
+  if (region === undefined) return err({ kind: 'RegionNotFound', regionId: id })
+  const round = coordinator.round()
+  const peers = region.peers().map(peer => `${peer.peerId === region.leaderId ? 'leader' : peer.role} on store ${peer.storeId}`)
+  const ofSchedulers = coordinator.running().flatMap(({ entry, scheduler }) => {
+    const hindrance = coordinator.hindrance(entry)
+    const texts = scheduler.explain === undefined ? [] : hindrance === undefined ? scheduler.explain(round, region) : [hindrance]
+    return texts.map(text => `${entry.name}: ${text}`)
+  })
+  const operators = operatorRecords(leadership, [id]).slice(0, decisionsMax).map(({ name, by, status, detail, reason, startedMsAgo }) =>
+    `operator ${name} by ${by}, ${Math.round(startedMsAgo / 1_000)} s ago (${reason}): ${status}${detail === '' ? '' : `, ${detail}`}`)
+  const ofCheckers = [`replicas: ${checker.explain(region)}`, `merge: ${merger.explain(region)}`]
+  const facts = [peers.join(', '), ...ofCheckers, ...ofSchedulers, ...operators]
+  const decisions = decisionsOf(coordinator, one => [one, ...one.rejected].some(named => named.regionId === id))
+  return ok({ facts, obstacles: [], decisions })
+}
+
+function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id: StoreId): Explained {
+  const round = coordinator.round()
+  const store = round.stores.get(id)
+  if (store === undefined) return invalid(storeMistake(id, new Map([...round.views].map(([one, { meta }]) => [one, meta]))) ?? '')
+  const { state, liveness, leaders, regions, regionBytes, requests, slowScore, leaderBar } = storeStatus(coordinator, round, store)
+  if (state === 'removed') return ok({ facts: ['it is removed, and safe to stop'], obstacles: [], decisions: [] })
+  const unknown = coordinator.unknown()
+  const facts = [
+    `it is ${state} and ${liveness}`,
+    unknown === undefined ? `it leads ${leaders} of its ${regions} regions, which hold ${Math.round(regionBytes / 2 ** 20)} MiB`
+      : `what it holds is not known: ${unknown}`,
+    `it serves ${requests} requests/s; its slow score is ${slowScore === 0 ? 'not known' : `${slowScore} of 100`}`,
+    `leaders: ${leaderBar || 'it may get more'}`,
+    `replicas: ${replicaTargetRefusal(round, store) ?? moveDelay(round, store, 'add') ?? 'it may get more'}`,
+  ]
+  const leaving: string[] = []
+  for (const one of state === 'removing' ? tree.byStore.on(id) : []) {
+    if (leaving.push(`region ${one} is still here: ${checker.explain(tree.byId(one)!)}`) === leavingRegionsMax) break
+  }
+  const paused = coordinator.cluster.settings().isPaused && regions > 0 ? ['all scheduling is paused: resume it'] : []
+  const decisions = decisionsOf(coordinator, one => one.storeIds.includes(id) || one.rejected.some(named => named.storeId === id))
+  return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, store)], decisions })
+}
+
+/** For /metrics. What is not known has no series, and neither has a store that is removed. */
+export function scheduleFigures(leadership: Leadership): Record<string, number> {
+  const { isPaused, unknown, schedulers, stores } = schedulingStatus(leadership)
+  const figures: Record<string, number> = {
+    pd_scheduling_paused: Number(isPaused), pd_scheduling_knows_regions: Number(unknown === ''),
+    pd_regions_to_scatter: leadership.coordinator.scatterer.size,
+  }
+  for (const one of schedulers) {
+    figures[`pd_scheduler_paused{name="${one.name}"}`] = Number(one.isPaused)
+    figures[`pd_scheduler_operators{name="${one.name}"}`] = one.operators
+  }
+  for (const { storeId: id, state, leaders, regions, regionBytes, requests, slowScore, leaderBar, progress } of stores) {
+    if (state === 'removed') continue
+    const ofStore = {
+      pd_store_requests_per_second: requests, pd_store_leaders_barred: Number(leaderBar !== ''),
+      ...(unknown === '' && { pd_store_leaders: leaders, pd_store_regions: regions, pd_store_region_bytes: regionBytes }),
+      ...(slowScore > 0 && { pd_store_slow_score: slowScore }),
+      ...(progress && { pd_store_progress_ratio: progress.percent / 100 }),
+      ...(progress && progress.secondsLeft >= 0 && { pd_store_progress_seconds_left: progress.secondsLeft }),
+    }
+    for (const [name, value] of Object.entries(ofStore)) figures[`${name}{store="${id}"}`] = value
+  }
+  return figures
+}

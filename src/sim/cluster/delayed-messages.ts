@@ -1,0 +1,75 @@
+import type { StoreId } from '../../common/ids.js'
+import type { RaftLinks } from '../../transport/api.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import type { SimNode } from '../sim-env.js'
+import type { Scene } from './scene.js'
+
+const keptPerKind = 12
+const ageMsMin = 400
+
+interface Letter {
+  readonly to: StoreId
+  readonly envelope: RaftEnvelope
+  readonly atMs: number
+}
+
+/** Who can post a letter: the machine that wrote it, in whatever life it is now. */
+export interface Sender {
+  readonly node: SimNode
+  readonly links: RaftLinks | undefined
+}
+
+/**
+ * Raft messages that a wire held back for seconds: copies of some of each kind, so that the rare ones are there, too. They
+ * arrive when terms, leaders, members and lives have moved on. Letters of stores, or of the members of PD.
+ */
+export class DelayedMessages {
+  readonly #kept = new Map<number, Letter[]>()
+  #isStopped = true
+
+  constructor(readonly world: Scene, readonly meanMs: number, readonly senderOf: (id: StoreId) => Sender | undefined) {}
+
+  start(): void {
+    this.#isStopped = this.meanMs === 0
+    this.#deliverLater()
+  }
+  stop(): void { this.#isStopped = true }
+
+  keep(to: StoreId, envelope: RaftEnvelope): void {
+    if (this.#isStopped) return
+    const { random, scheduler } = this.world
+    const kind = envelope.isTombstone ? -1 : envelope.message.type
+    const kept = this.#kept.get(kind)
+    const letter = { to, envelope, atMs: scheduler.now }
+    if (kept === undefined) this.#kept.set(kind, [letter])
+    else if (kept.length < keptPerKind) kept.push(letter)
+    else if (random.chance(0.05)) kept[random.below(keptPerKind)] = letter
+  }
+
+  #deliverLater(): void {
+    const { random, scheduler } = this.world
+    if (this.#isStopped) return
+    scheduler.after(random.exponential(this.meanMs), () => {
+      this.#deliver()
+      this.#deliverLater()
+    })
+  }
+
+  #deliver(): void {
+    const { random, scheduler } = this.world
+    const letter = random.pick(random.pick([...this.#kept.values()]) ?? [])
+    if (this.#isStopped || letter === undefined || scheduler.now - letter.atMs < ageMsMin) return
+    const { to, envelope, atMs } = letter
+    const sender = this.senderOf(envelope.from.storeId)
+    const env = sender?.node.env
+    if (sender?.links === undefined || env === undefined) return
+    this.world.trace.event({
+      time: scheduler.now, node: sender.node.name, region: envelope.regionId, kind: 'old-letter',
+      detail: () => `type ${envelope.message.type} term ${envelope.message.term}, ${(scheduler.now - atMs).toFixed(0)} ms old`,
+    })
+    sender.node.enter(env, () => {
+      sender.links?.send(to, envelope)
+      sender.links?.flush()
+    })
+  }
+}

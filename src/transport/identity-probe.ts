@@ -1,0 +1,20 @@
+import type { Hello } from '../wire/messages.js'
+import { LinkLog } from './link-log.js'
+import { Link } from './link.js'
+import type { LinkParts } from './link.js'
+
+/** Who lives at an address, as far as it proves that; undefined: nobody of ours, or nobody in time. */
+export function probeIdentity(parts: Omit<LinkParts, 'log'>): Promise<Hello | undefined> {
+  return new Promise(resolve => {
+    const link = new Link({ ...parts, log: new LinkLog(parts.env, parts.address) }, {
+      refuses: () => undefined,
+      onReady: theirs => {
+        link.close('it was only asked who is there')
+        resolve(theirs)
+      },
+      onFrame: () => undefined,
+      onDown: () => { resolve(undefined) },
+      expectsAnswers: () => false,
+    })
+  })
+}

@@ -1,0 +1,118 @@
+import { equalBytes, textKey } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
+import type { KeyError, WaitForEntry } from '../../common/key-error.js'
+import { Stage } from '../../common/request-trace.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { Requests } from '../../wire/messages.js'
+import type { LockedKey } from '../actions/acquire-pessimistic-lock.js'
+import type { Outcome } from '../actions/decide.js'
+import type { LockWaits, Waiter } from './lock-waits.js'
+import type { Report, WaitReports } from './wait-reports.js'
+
+type Request = Requests['KvPessimisticLock']
+type Done = (result: Result<Outcome<readonly LockedKey[]>, ServerError>) => void
+type Locked = KeyError & { readonly kind: 'Locked' }
+
+/** A request that is not answered yet: it waits for a lock, or is with the scheduler. */
+interface Open {
+  readonly request: Request
+  /** Monotonic. */
+  untilMs: number
+  waiter: Waiter | undefined
+}
+
+const waitersMax = 65_536
+/** Whoever wants to wait for longer asks again: a place among the waiters is nobody's for ever, and its client may be gone. */
+const waitMsMax = 20_000
+const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions wait for locks', backoffMs: 100 })
+
+const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
+
+/** Locks for statements: who meets a lock waits for it, as long as the client does, unless that would be for ever. */
+export class LockRequests {
+  readonly #env: Env
+  readonly #waits: LockWaits
+  readonly #reports: WaitReports
+  /** By start timestamp and key. */
+  readonly #open = new Map<string, Set<Open>>()
+
+  constructor(env: Env, waits: LockWaits, reports: WaitReports) {
+    this.#env = env
+    this.#waits = waits
+    this.#reports = reports
+  }
+
+  /** @param acquire  tries once */
+  run(request: Request, acquire: (done: Done, isWoken: boolean) => void, done: Done): void {
+    const open: Open = { request, untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax), waiter: undefined }
+    const names = request.keys.map(({ key }) => nameOf(request.startTs, key))
+    for (const name of names) this.#open.set(name, (this.#open.get(name) ?? new Set<Open>()).add(open))
+    const answer: Done = result => {
+      for (const name of names) {
+        const others = this.#open.get(name)
+        if (others?.delete(open) === true && others.size === 0) this.#open.delete(name)
+      }
+      done(result)
+    }
+    const attempt = (wokenFor: Uint8Array | undefined): void => {
+      acquire(result => {
+        const [error] = result.ok && !result.value.ok ? result.value.error : []
+        const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, answer)
+        // Others wait for the same key, and it was not taken.
+        const isTaken = result.ok && result.value.ok
+        const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
+        if (wokenFor !== undefined && !isTaken && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
+        if (!isWaiting) answer(result)
+      }, wokenFor !== undefined)
+    }
+    attempt(undefined)
+  }
+
+  /**
+   * A rollback of these keys has come. Requests for them wait no more, so that none has its turn behind the rollback and takes a lock
+   * for nobody; those with the scheduler are in front of it. Who wants a lock after all asks again.
+   */
+  giveUp(startTs: Ts, keys: readonly Uint8Array[]): void {
+    if (this.#open.size === 0) return
+    for (const name of keys.map(key => nameOf(startTs, key))) {
+      const given = this.#open.get(name) ?? []
+      this.#open.delete(name)
+      for (const open of given) {
+        open.untilMs = 0
+        if (open.waiter !== undefined && this.#waits.cancel(open.waiter)) open.waiter.resume('late')
+      }
+    }
+  }
+
+  /** @returns true: the answer comes later, or was given */
+  #wait(open: Open, error: Locked, attempt: (wokenFor: Uint8Array) => void, answer: Done): boolean {
+    const { request: { startTs, context }, untilMs } = open
+    const { lock } = error
+    if (this.#env.clock.monotonicMs() >= untilMs) return false
+    if (this.#waits.count >= waitersMax) {
+      answer(crowded)
+      return true
+    }
+    const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key }
+    const report: Report = {
+      wait, onDeadlock: waitChain => {
+        if (this.#waits.cancel(waiter)) answer(ok(err([{ kind: 'Deadlock', startTs, lock, waitChain }])))
+      },
+    }
+    const waiter: Waiter = {
+      regionId: context.regionId, startTs, lock, untilMs, resume: why => {
+        this.#reports.end(report)
+        if (why === 'late') answer(ok(err([error])))
+        else attempt(lock.key)
+      },
+    }
+    context.trace?.enter(Stage.lock)
+    open.waiter = waiter
+    this.#waits.add(waiter)
+    this.#reports.begin(report)
+    return true
+  }
+}

@@ -1,0 +1,136 @@
+import { textKey } from '../../common/bytes.js'
+import type { Env, Timer } from '../../common/env.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import type { LockInfo } from '../../common/key-error.js'
+import type { LockQueue } from '../../wire/messages.js'
+
+/** Somebody who wants a lock that another transaction has. */
+export interface Waiter {
+  readonly regionId: RegionId
+  readonly startTs: Ts
+  readonly lock: LockInfo
+  readonly untilMs: number
+  /** Its turn: it tries again. `late`: its time is over. */
+  readonly resume: (why: 'released' | 'late') => void
+}
+
+interface Place {
+  readonly timer: Timer
+  /** Monotonic. */
+  readonly sinceMs: number
+}
+
+/** Whoever waits looks again after so long, in case that a lock went without our hearing of it. */
+const lookAgainMs = 1_000
+/** Who asks for the same lock again within this time has waited all the while: clients wait a second or so in one request. */
+const sameWaitMs = 2_000
+const endedMax = 65_536
+
+/**
+ * Those who wait for locks, by key; the oldest transaction comes first (TiKV's lock wait queues). One at a time is woken:
+ * whoever then does not take the lock calls `next`.
+ */
+export class LockWaits {
+  readonly #env: Env
+  readonly #queues = new Map<string, Waiter[]>()
+  /** Everybody. */
+  readonly #inRegions = new Map<RegionId, Map<Waiter, Place>>()
+  /** Waits that are over, the latest last. */
+  readonly #ended = new Map<string, { readonly sinceMs: number; readonly atMs: number }>()
+  #count = 0
+
+  constructor(env: Env) { this.#env = env }
+
+  get count(): number { return this.#count }
+
+  /** The start of the oldest transaction for whose lock somebody waits. */
+  get oldestHolder(): Ts | undefined {
+    let oldest: Ts | undefined
+    for (const [first] of this.#queues.values()) {
+      const { lockVersion } = first!.lock
+      if (oldest === undefined || lockVersion < oldest) oldest = lockVersion
+    }
+    return oldest
+  }
+
+  add(waiter: Waiter): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    const leftMs = waiter.untilMs - nowMs
+    const timer = this.#env.setTimer(Math.min(leftMs, lookAgainMs), () => {
+      this.#resume(waiter, leftMs <= lookAgainMs ? 'late' : 'released')
+    })
+    this.#count++
+    const place: Place = { timer, sinceMs: this.#takeEnded(waiter, nowMs) ?? nowMs }
+    const inRegion = this.#inRegions.get(waiter.regionId)
+    if (inRegion === undefined) this.#inRegions.set(waiter.regionId, new Map([[waiter, place]]))
+    else inRegion.set(waiter, place)
+    const key = textKey(waiter.lock.key)
+    const queue = this.#queues.get(key)
+    if (queue === undefined) {
+      this.#queues.set(key, [waiter])
+      return
+    }
+    let at = queue.length
+    while (at > 0 && queue[at - 1]!.startTs > waiter.startTs) at--
+    queue.splice(at, 0, waiter)
+  }
+
+  /** The lock on this key is gone, or whoever was woken for it has not taken it. */
+  next(key: Uint8Array): void {
+    if (this.#count === 0) return
+    const first = this.#queues.get(textKey(key))?.[0]
+    if (first !== undefined) this.#resume(first, 'released')
+  }
+
+  /** This region is not led here any more, or was cut: all who wait in it look again, and hear where to go. */
+  wakeAll(regionId: RegionId): void {
+    for (const waiter of [...this.#inRegions.get(regionId)?.keys() ?? []]) this.#resume(waiter, 'released')
+  }
+
+  /** It waits no longer, and is not resumed. @returns false: it did not wait */
+  cancel(waiter: Waiter): boolean {
+    const inRegion = this.#inRegions.get(waiter.regionId)
+    const place = inRegion?.get(waiter)
+    if (inRegion === undefined || place === undefined) return false
+    place.timer.cancel()
+    this.#keepEnded(waiter, place)
+    inRegion.delete(waiter)
+    if (inRegion.size === 0) this.#inRegions.delete(waiter.regionId)
+    const key = textKey(waiter.lock.key)
+    const queue = this.#queues.get(key)!
+    queue.splice(queue.indexOf(waiter), 1)
+    if (queue.length === 0) this.#queues.delete(key)
+    this.#count--
+    return true
+  }
+
+  /** The longest queues. */
+  queues(queuesMax: number, waitersMax: number): LockQueue[] {
+    const nowMs = this.#env.clock.monotonicMs()
+    const waitedMs = (waiter: Waiter): number => nowMs - this.#inRegions.get(waiter.regionId)!.get(waiter)!.sinceMs
+    return [...this.#queues.values()].sort((left, right) => right.length - left.length).slice(0, queuesMax).map(queue => ({
+      key: queue[0]!.lock.key, waiting: queue.length,
+      waiters: queue.slice(0, waitersMax).map(waiter => ({ txn: waiter.startTs, waitedMs: waitedMs(waiter) })),
+    }))
+  }
+
+  #keepEnded(waiter: Waiter, { sinceMs }: Place): void {
+    const atMs = this.#env.clock.monotonicMs()
+    for (const [name, ended] of this.#ended) {
+      if (ended.atMs + sameWaitMs >= atMs && this.#ended.size < endedMax) break
+      this.#ended.delete(name)
+    }
+    this.#ended.set(nameOf(waiter), { sinceMs, atMs })
+  }
+
+  #takeEnded(waiter: Waiter, nowMs: number): number | undefined {
+    const name = nameOf(waiter)
+    const ended = this.#ended.get(name)
+    this.#ended.delete(name)
+    return ended && ended.atMs + sameWaitMs >= nowMs ? ended.sinceMs : undefined
+  }
+
+  #resume(waiter: Waiter, why: 'released' | 'late'): void { if (this.cancel(waiter)) waiter.resume(why) }
+}
+
+const nameOf = ({ startTs, lock }: Waiter): string => `${startTs} ${textKey(lock.key)}`

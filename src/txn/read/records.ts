@@ -1,0 +1,175 @@
+import { toHex } from '../../common/bytes.js'
+import { StorageError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
+import { limits } from '../../common/limits.js'
+import { PackedKeys } from '../../common/packed-keys.js'
+import type { RequestTrace } from '../../common/request-trace.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { PackedRows } from '../../common/rows.js'
+import { wholeValue } from '../../engine/api.js'
+import type { Cf, EngineReader, Hot, PendingRead, ScanOptions, ScanPage, ValuesPage } from '../../engine/api.js'
+import type { PackedRead } from '../../mvcc/packed-read.js'
+import type { RecordSource } from '../../mvcc/source.js'
+import { readFailure } from '../../store/api.js'
+import type { RegionView } from '../../store/api.js'
+
+const { frameBytesMax } = limits
+/** What keys hold, or locks on them: whoever asks for fewer keys is answered. */
+const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytesMax + 1, max: frameBytesMax }
+
+type Answer = Uint8Array | undefined | ScanPage
+const crowded = { kind: 'ServerIsBusy', reason: 'too many reads wait for the disk', backoffMs: 20 } as const satisfies ServerError
+
+/** Like ReadDone. `crowded`: the read pool was full when the read had to continue. */
+type Fetched<T> = (result: Result<T, StorageError> | typeof crowded, blocksRead?: number) => void
+
+/** The data is in no cache. */
+class Cold extends Error {
+  constructor(readonly question: string, readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined) { super('cold') }
+}
+
+/**
+ * Answers from caches, or with what was fetched for the same question of an earlier run. The questions of two runs may differ: a state
+ * that is held loses old versions all the same (mvcc/gc.ts), those that nobody needs who reads it.
+ */
+class HotRecords implements RecordSource {
+  constructor(readonly reader: EngineReader, readonly fetched: ReadonlyMap<string, Answer>) {}
+
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    const question = (): string => `${cf} ${toHex(key)}`
+    if (this.fetched.size > 0 && this.fetched.has(question())) return this.fetched.get(question()) as Uint8Array | undefined
+    const found = this.reader.tryGet(cf, key, wholeValue)
+    if (found === 'cold') throw new Cold(question(), done => this.reader.getLater(cf, key, wholeValue, done))
+    return found
+  }
+
+  scan(options: ScanOptions): ScanPage {
+    const { cf, start, end, rowsMax, bytesMax, reverse, valueTailBytes } = options
+    const question = (): string => [cf, toHex(start), toHex(end), rowsMax, bytesMax, reverse, valueTailBytes].join(' ')
+    const known = this.fetched.size === 0 ? undefined : this.fetched.get(question())
+    if (known !== undefined) return known as ScanPage
+    const page = this.reader.tryScan(options)
+    if (page === 'cold') throw new Cold(question(), done => scanOn(this.reader, options, done))
+    return page
+  }
+}
+
+/** A page may end among deleted rows without having found any. Callers take an empty page for the end, so this one continues. */
+function scanOn(reader: EngineReader, options: ScanOptions, done: Fetched<ScanPage>, blocksBefore = 0): PendingRead | undefined {
+  return reader.scanLater(options, (result, blocksRead = 0) => {
+    const blocks = blocksBefore + blocksRead
+    const resume = result.ok && result.value.rows.length === 0 ? result.value.resume : undefined
+    if (resume === undefined) return done(result, blocks)
+    const rest = scanOn(reader, options.reverse === true ? { ...options, end: resume } : { ...options, start: resume }, done, blocks)
+    if (rest === undefined) done(crowded, blocks)
+  })
+}
+
+type Read<T> = (source: RecordSource) => T
+const nothingFetched: ReadonlyMap<string, Answer> = new Map()
+
+/**
+ * Runs a pure read of MVCC records on what the region has now, without holding up the event loop: what is in no cache is
+ * fetched on another thread, and `read` runs again on the same state.
+ *
+ * @param isOneState  all that it asks must be of one moment, also while other threads write
+ * @param done  now or in a later turn; the answer is that of now
+ */
+export function readRecords<T>(
+  view: RegionView, isOneState: boolean, read: Read<T>, done: (result: Result<T, ServerError>) => void, readTs?: Ts,
+): void {
+  if (!isOneState) {
+    const found = attempt(view.reader, nothingFetched, read)
+    if (!(found instanceof Cold)) return done(settle(view, found))
+  }
+  const pinned = view.pin(readTs === undefined ? {} : { readTs })
+  if (!pinned.ok) return done(pinned)
+  const pin = pinned.value
+  readOn(pin, view.trace, new Map(), read, found => {
+    pin.release()
+    done('reason' in found ? err(found) : settle(view, found))
+  })
+}
+
+/** Many keys, or a page of rows: in one call where the engine knows records. Of one state. */
+// hot path: bench txn
+export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void): void {
+  const { records } = view.reader
+  // An engine without it is in memory, where nobody writes while we read.
+  if (records === undefined) return readRecords(view, false, read.reference, done, read.readTs)
+  const request = read.request()
+  const found = decoded(() => records.tryRead(request), read)
+  if (found !== 'cold') return done(settle(view, found))
+  const pending = records.readLater(request, (answer, blocks) => {
+    view.trace?.addBlocks(blocks)
+    const ended = view.ended(read.readTs)
+    if (ended !== undefined) return done(err(ended))
+    done(settle(view, answer.ok ? decoded(() => answer.value, read) as Found<T> : { thrown: answer.error }))
+  })
+  if (pending === undefined) done(err(crowded))
+}
+
+/** The values of a prefix of the keys, as many as fit into `bytesMax` and at least one, in one read of the engine. */
+export function readValues(
+  view: RegionView, cf: Cf, keys: readonly Uint8Array[], bytesMax: number, done: (result: Result<ValuesPage, ServerError>) => void,
+): void {
+  const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (answer, blocks) => {
+    view.trace?.addBlocks(blocks)
+    const ended = view.ended()
+    done(ended !== undefined ? err(ended) : settle(view, answer.ok ? answer : { thrown: answer.error }))
+  })
+  if (pending === undefined) done(err(crowded))
+}
+
+/** readPacked for rows that a client gets. */
+export function serveRows<T extends { readonly rows: PackedRows }>(
+  view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void,
+): void {
+  readPacked(view, read, result => {
+    if (result.ok) view.countRead(result.value.rows.bytes.length)
+    done(result)
+  })
+}
+
+function decoded<T>(answer: () => Hot<Uint8Array>, read: PackedRead<T>): Found<T> | 'cold' {
+  try {
+    const bytes = answer()
+    return bytes === 'cold' ? bytes : { value: read.decode(bytes) }
+  } catch (thrown) {
+    return { thrown }
+  }
+}
+
+type Found<T> = { readonly value: T } | { readonly thrown: unknown }
+
+function attempt<T>(reader: EngineReader, fetched: ReadonlyMap<string, Answer>, read: Read<T>): Found<T> | Cold {
+  try {
+    return { value: read(new HotRecords(reader, fetched)) }
+  } catch (thrown) {
+    return thrown instanceof Cold ? thrown : { thrown }
+  }
+}
+
+function settle<T>(view: RegionView, found: Found<T>): Result<T, ServerError> {
+  if ('value' in found) return ok(found.value)
+  const { thrown } = found
+  return err(thrown instanceof StorageError && thrown.code === 'tooLarge' ? tooLarge : readFailure(view, thrown))
+}
+
+function readOn<T>(
+  pin: EngineReader, trace: RequestTrace | undefined, fetched: Map<string, Answer>, read: Read<T>,
+  done: (found: Found<T> | typeof crowded) => void,
+): void {
+  const found = attempt(pin, fetched, read)
+  if (!(found instanceof Cold)) return done(found)
+  const pending = found.fetch((answer, blocks) => {
+    trace?.addBlocks(blocks)
+    if ('reason' in answer) return done(answer)
+    if (!answer.ok) return done({ thrown: answer.error })
+    fetched.set(found.question, answer.value)
+    readOn(pin, trace, fetched, read, done)
+  })
+  if (pending === undefined) done(crowded)
+}

@@ -1,0 +1,107 @@
+import { equalBytes } from '../../common/bytes.js'
+import { rangeOfKeys, singleKey } from '../../common/key-range.js'
+import { limits } from '../../common/limits.js'
+import { encodeBytes } from '../../common/memcomparable.js'
+import { endWithin } from '../../common/region.js'
+import { Stage } from '../../common/request-trace.js'
+import { err, ok } from '../../common/result.js'
+import { packedRows } from '../../mvcc/packed-read.js'
+import { getRead } from '../../mvcc/read.js'
+import type { ReadAt } from '../../mvcc/read.js'
+import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
+import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import type { LeaderQueries, ReadEnds, ReplicaRead } from './leader-queries.js'
+import { checkBounds, checkKeys, checkRows } from '../limits.js'
+import { serveRows } from './records.js'
+import type { SafeTs } from '../resolved-ts/safe-ts.js'
+import { nothingRead, scanRead } from './txn-reads.js'
+import type { TxnReads } from './txn-reads.js'
+
+type Respond<N extends RpcName> = (result: RpcResult<N>) => void
+
+/** A lock may be here that the leader has no more: "the latest" must not pass it. */
+const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true })
+/** Whoever has a lock here commits above what is safe. */
+const ofSafe = (at: ReadAt): ReadAt => at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at
+
+interface Asked {
+  readonly range: KeyRange
+  readonly read: ReplicaRead
+  readonly refused: ReadEnds['refused']
+  readonly blocked: ReadEnds['blocked']
+  readonly answer: (view: RegionView, at: ReadAt) => void
+}
+
+/**
+ * Reads that any replica may answer: by itself where it knows that nothing is missing (safe-ts.ts), else with a question to the leader,
+ * unless that is not wished. Where we lead they are reads like others.
+ */
+export class ReplicaReads {
+  readonly #store: RegionStore
+  readonly #reads: TxnReads
+  readonly #safe: SafeTs
+  readonly #leader: LeaderQueries
+
+  constructor(store: RegionStore, reads: TxnReads, safe: SafeTs, leader: LeaderQueries) {
+    this.#store = store
+    this.#reads = reads
+    this.#safe = safe
+    this.#leader = leader
+  }
+
+  /** @returns false: it is a read for the leader that we are */
+  #serve(context: RequestContext, { range, read, refused, blocked, answer }: Asked): boolean {
+    const { regionId, peerId, extras } = context
+    const seen = (view: RegionView, at: ReadAt): void => {
+      const tooOld = this.#reads.tooOld(read.at)
+      if (tooOld === undefined) answer(view, at)
+      else refused(tooOld)
+    }
+    const index = this.#safe.indexFor(context, read.at.ts)
+    if (index !== undefined) {
+      this.#store.readReplica(context, range, index, viewed => {
+        if (viewed.ok) seen(viewed.value, ofSafe(read.at))
+        else refused(viewed)
+      })
+      return true
+    }
+    if (extras?.readMode === 'stale') {
+      refused(err({ kind: 'DataIsNotReady', regionId, peerId, safeTs: this.#safe.of(context).ts }))
+      return true
+    }
+    context.trace?.enter(Stage.confirm)
+    return this.#leader.ask(context, range, read, { refused, blocked, seen: view => { seen(view, read.at) } })
+  }
+
+  get(request: Requests['KvGet'], respond: Respond<'KvGet'>): void {
+    const { context, keys } = request
+    const refusal = checkKeys(keys)
+    if (refusal !== undefined) return respond(err(refusal))
+    const engineKeys = keys.map(encodeBytes)
+    const at = ofReplica(request.at)
+    const isServed = this.#serve(context, {
+      range: rangeOfKeys(engineKeys), read: { at, keys: engineKeys, isRange: false }, refused: respond,
+      blocked: errors => {
+        // Those before the first that is locked can be told; what is neither told nor an error counts as absent.
+        const [error] = errors
+        const free = error?.kind === 'Locked' ? keys.findIndex(key => equalBytes(key, error.lock.key)) : 0
+        if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, respond)
+        else respond(ok({ ...nothingRead, errors, keysRead: 1 }))
+      },
+      answer: (view, seenAt) => { serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond) },
+    })
+    if (!isServed) this.#reads.get(request, respond)
+  }
+
+  scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
+    const { context, start, end, isReverse, rowsMax } = request
+    const refusal = checkBounds(start, end) ?? checkRows(rowsMax)
+    if (refusal !== undefined) return respond(err(refusal))
+    const isServed = this.#serve(context, {
+      range: singleKey(start), read: { at: ofReplica(request.at), keys: [start, end], isRange: true }, refused: respond,
+      blocked: errors => { respond(ok({ ...nothingRead, errors, resume: isReverse ? end : start })) },
+      answer: (view, seenAt) => { serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
+    })
+    if (!isServed) this.#reads.scan(request, respond)
+  }
+}

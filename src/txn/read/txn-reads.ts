@@ -1,0 +1,201 @@
+import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { KeyError } from '../../common/key-error.js'
+import { rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
+import { limits } from '../../common/limits.js'
+import { encodeBytes } from '../../common/memcomparable.js'
+import { endWithin } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { PackedRows } from '../../common/rows.js'
+import { tsMax } from '../../common/ts-codec.js'
+import { Cf } from '../../engine/api.js'
+import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
+import { readFlushed } from '../../mvcc/flushed.js'
+import { afterVersions, versionKey } from '../../mvcc/keys.js'
+import { scanLocks, withUnwritten } from '../../mvcc/lock-scan.js'
+import type { FoundLock, LockPage, LockScan } from '../../mvcc/lock-scan.js'
+import { encodeLock, lockInfo } from '../../mvcc/lock.js'
+import { packedRows } from '../../mvcc/packed-read.js'
+import { getRead } from '../../mvcc/read.js'
+import type { ReadAt, ScanRead } from '../../mvcc/read.js'
+import { Reader } from '../../mvcc/visibility.js'
+import type { RegionStore, RegionView } from '../../store/api.js'
+import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import { isAhead } from '../actions/key-errors.js'
+import type { ReplicaRead } from './leader-queries.js'
+import { checkBounds, checkKeys, checkRows, locksPageMax, scanBytesMax, scanKeysMax, versionsMax } from '../limits.js'
+import { readRecords, serveRows } from './records.js'
+
+type Respond<N extends RpcName> = (result: RpcResult<N>) => void
+
+const noRows = PackedRows.of([])
+export const nothingRead = { rows: noRows, commitTs: [], statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } }
+
+export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & { readonly start: Uint8Array | undefined; readonly end?: Uint8Array }
+
+/**
+ * Reads of transactions, at a timestamp. In this order: raise max_ts, look for locks in memory, read the engine
+ * (ConcurrencyManager says why).
+ */
+export class TxnReads {
+  readonly #store: RegionStore
+  readonly #concurrency: ConcurrencyManager
+
+  /** Locks that the engine does not have, of a scan's range. */
+  unwritten: (view: RegionView, scan: LockScan) => readonly FoundLock[] = () => []
+
+  constructor(store: RegionStore, concurrency: ConcurrencyManager) {
+    this.#store = store
+    this.#concurrency = concurrency
+  }
+
+  // hot path: bench txn
+  get({ context, at, keys: asked }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
+    const refusal = checkKeys(asked)
+    if (refusal !== undefined) return respond(err(refusal))
+    const engineKeys = asked.map(encodeBytes)
+    this.#store.read(context, rangeOfKeys(engineKeys), viewed => {
+      if (!viewed.ok) return respond(viewed)
+      const tooOld = this.tooOld(at)
+      if (tooOld !== undefined) return respond(tooOld)
+      let keys = asked
+      const blocked = this.#arrive(at, reader => {
+        // Those before the first that is locked in memory can be told; what is neither told nor an error counts as absent.
+        const free = engineKeys.findIndex(key => this.#concurrency.blocking(reader, key) !== undefined)
+        if (free > 0) keys = asked.slice(0, free)
+        return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
+      })
+      if (blocked.length > 0) {
+        return respond(ok({ ...nothingRead, errors: blocked, keysRead: 1 }))
+      }
+      serveRows(viewed.value, packedRows(getRead(at, keys, limits.responseBytesMax)), respond)
+    })
+  }
+
+  scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
+    const { context, at, start, isReverse } = request
+    const refusal = checkBounds(start, request.end) ?? checkRows(request.rowsMax)
+    if (refusal !== undefined) return respond(err(refusal))
+    this.#store.read(context, singleKey(start), viewed => {
+      if (!viewed.ok) return respond(viewed)
+      const tooOld = this.tooOld(at)
+      if (tooOld !== undefined) return respond(tooOld)
+      const end = endWithin(request.end, viewed.value.region)
+      const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
+      if (blocked.length > 0) return respond(ok({ ...nothingRead, errors: blocked, resume: isReverse ? end : start }))
+      serveRows(viewed.value, packedRows(scanRead(request, at, end)), respond)
+    })
+  }
+
+  /** Of a read that another replica serves. @returns what it hears instead of rows */
+  #blockedFor({ at, keys, isRange }: ReplicaRead, region: Region): readonly KeyError[] {
+    return this.#arrive(at, reader => {
+      const [start = emptyBytes, end = emptyBytes] = keys
+      if (isRange) return this.#concurrency.blockingIn(reader, start, endWithin(end, region)) ?? []
+      for (const key of keys) {
+        const error = this.#concurrency.blocking(reader, key)
+        if (error !== undefined) return error
+      }
+      return []
+    })
+  }
+
+  /** What another replica has to show to reads that it serves. */
+  readIndex({ context, reads }: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
+    this.#store.read(context, wholeRegion, viewed => {
+      if (!viewed.ok) return respond(viewed)
+      const blocked = reads.map((read, at) => ({ at, errors: this.#blockedFor(read, viewed.value.region) }))
+        .filter(({ errors }) => errors.length > 0)
+      respond(ok({ index: viewed.value.indexForReplica(), blocked }))
+    })
+  }
+
+  /**
+   * Asked when the region is open to the read, and not before: what goes goes in a later turn, and who reads on another thread then is told
+   * by his view (RegionView.ended).
+   */
+  tooOld({ ts, isolation }: ReadAt): Result<never, ServerError> | undefined {
+    const { safePoint } = this.#store
+    return isolation !== 'RC' && ts < safePoint ? err({ kind: 'BelowSafePoint', safeTs: safePoint }) : undefined
+  }
+
+  /** @returns errors that end the read before it looks at the engine */
+  #arrive(at: ReadAt, blocking: (reader: Reader) => KeyError | readonly KeyError[]): readonly KeyError[] {
+    if (at.isolation === 'RC') return []
+    if (!this.#concurrency.raiseMaxTs(at.ts)) return [isAhead(at.ts, emptyBytes)]
+    const blocked = blocking(new Reader(at))
+    return 'kind' in blocked ? [blocked] : blocked
+  }
+
+  scanLock({ context, start, end, maxTs, locksMax }: Requests['KvScanLock'], respond: Respond<'KvScanLock'>): void {
+    const refusal = checkBounds(start, end) ?? checkRows(locksMax)
+    if (refusal !== undefined) return respond(err(refusal))
+    // Async commits that start from now on commit above maxTs. One that is in flight is reported as an error.
+    const at: ReadAt = { ts: maxTs, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: true, needCommitTs: false }
+    const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
+    const [error] = blocked
+    if (error !== undefined && error.kind !== 'Locked') return respond(ok({ errors: blocked, locks: [], resume: undefined }))
+    const scan = { start, end, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax }
+    this.locks(context, scan, found => {
+      if (!found.ok) return respond(found)
+      const locks = found.value.locks.map(({ key, lock }) => lockInfo(key, lock))
+      // The page comes with the error: an empty one would look like the end of the region.
+      const { resume } = found.value
+      const isInPage = error !== undefined && (resume === undefined || compareBytes(encodeBytes(error.lock.key), resume) < 0)
+      respond(ok({ errors: isInPage ? blocked : [], locks, resume }))
+    })
+  }
+
+  /** One page of a region's locks. @param scan  without `start`: from its beginning */
+  locks(context: RequestContext, scan: RegionLockScan, done: (page: Result<LockPage, ServerError>) => void): void {
+    const { start, end = emptyBytes } = scan
+    this.#store.read(context, start === undefined ? wholeRegion : singleKey(start), viewed => {
+      if (!viewed.ok) return done(viewed)
+      const { region } = viewed.value
+      const locksMax = Math.min(scan.locksMax, locksPageMax)
+      const read = { ...scan, start: start ?? region.startKey, end: endWithin(end, region), locksMax }
+      const unwritten = this.unwritten(viewed.value, read)
+      readRecords(viewed.value, true, source => withUnwritten(scanLocks(source, read), unwritten, read.locksMax), done)
+    })
+  }
+
+  bufferGet({ context, keys, startTs }: Requests['KvBufferGet'], respond: Respond<'KvBufferGet'>): void {
+    const refusal = checkKeys(keys)
+    if (refusal !== undefined) return respond(err(refusal))
+    this.#store.read(context, rangeOfKeys(keys.map(encodeBytes)), viewed => {
+      if (!viewed.ok) return respond(viewed)
+      readRecords(viewed.value, false, source => readFlushed(source, keys, startTs), found => {
+        respond(found.ok ? ok({ rows: PackedRows.of(found.value.rows), keysRead: found.value.keysRead }) : found)
+      })
+    })
+  }
+
+  /** Records as they are stored: who asks decodes them. */
+  inspect({ context, key, ...asked }: Requests['KvInspect'], respond: Respond<'KvInspect'>): void {
+    const refusal = checkKeys([key])
+    if (refusal !== undefined) return respond(err(refusal))
+    const engineKey = encodeBytes(key)
+    const rowsMax = Math.max(1, Math.min(asked.versionsMax, versionsMax))
+    const range = { start: versionKey(engineKey, tsMax), end: afterVersions(engineKey), rowsMax, bytesMax: scanBytesMax }
+    this.#store.read(context, singleKey(engineKey), viewed => {
+      if (!viewed.ok) return respond(viewed)
+      const { start, end } = { start: engineKey, end: afterVersions(engineKey) }
+      const anyLock = { start, end, maxTs: tsMax, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
+      const [unwritten] = this.unwritten(viewed.value, anyLock)
+      readRecords(viewed.value, true, source => {
+        const [writes, values] = [source.scan({ cf: Cf.Write, ...range }), source.scan({ cf: Cf.Default, ...range })]
+        const lock = source.get(Cf.Lock, engineKey) ?? (unwritten && encodeLock(unwritten.lock))
+        return { lock, writes: writes.packed, values: values.packed, more: writes.more || values.more }
+      }, respond)
+    })
+  }
+}
+
+/** @param end  inside the region */
+export const scanRead = (
+  { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'], at: ReadAt, end: Uint8Array,
+): ScanRead => ({
+  ...at, kind: 'scan', start, end, isReverse, rowsMax, bytesMax: scanBytesMax, keysMax: scanKeysMax, keysOnly, sampleStep,
+})

@@ -1,0 +1,226 @@
+import type { Env } from '../../common/env.js'
+import { peerId } from '../../common/ids.js'
+import type { LogIndex, RegionId, Term, Ts } from '../../common/ids.js'
+import { afterKey, wholeRegion } from '../../common/key-range.js'
+import { sameEpoch } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import type { Result } from '../../common/result.js'
+import { tsMax, tsPrevious } from '../../common/ts-codec.js'
+import { Cf } from '../../engine/api.js'
+import type { Row } from '../../engine/api.js'
+import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
+import { LockIndex } from '../../mvcc/lock-index.js'
+import type { OpenTxn } from '../../mvcc/lock-index.js'
+import { scanLocks } from '../../mvcc/lock-scan.js'
+import type { RecordSource } from '../../mvcc/source.js'
+import type { RegionObserver, RegionStore } from '../../store/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import { readRecords } from '../read/records.js'
+
+/** What one leadership knows of its region's locks. */
+export interface LedRegion {
+  region: Region
+  readonly term: Term
+  /** The last entry in which a transaction wrote, or by which the region loses keys: that one from its proposal on. */
+  index: LogIndex
+  readonly locks: LockIndex
+  /** An `index` at which it had no lock of any kind: while that stands, nobody has to look. */
+  locklessAt: LogIndex | undefined
+}
+
+/** Regions whose locks are read at a time: a store that takes over from another has thousands to read. */
+const readingMax = 8
+const pageRows = 1_024
+const pageBytes = 1 << 20
+const againMs = 50
+const timeoutMs = 10_000
+
+type RegionAt = Pick<LedRegion, 'region' | 'index'>
+
+interface LockRows {
+  readonly rows: readonly Row[]
+  readonly resume: Uint8Array | undefined
+}
+
+/**
+ * For each region that is led here, up to when everything that is committed is in its log already. That needs the locks of all
+ * transactions that have prewritten there: those that stood when the leadership began are read once, all others come by the log.
+ */
+export class ResolvedTs implements RegionObserver {
+  readonly #env: Env
+  readonly #store: RegionStore
+  readonly #concurrency: ConcurrencyManager
+  readonly #led = new Map<RegionId, LedRegion>()
+  /** In which something has changed since somebody looked, or that are held back: all others go with the time. */
+  readonly moving = new Set<LedRegion>()
+  readonly #unread: LedRegion[] = []
+  #reading = 0
+
+  constructor(env: Env, store: RegionStore, concurrency: ConcurrencyManager) {
+    this.#env = env
+    this.#store = store
+    this.#concurrency = concurrency
+  }
+
+  get(regionId: RegionId): LedRegion | undefined { return this.#led.get(regionId) }
+  get all(): Iterable<LedRegion> { return this.#led.values() }
+  isLed(led: LedRegion): boolean { return this.#led.get(led.region.regionId) === led }
+
+  onLeading(region: Region, term: Term, applied: LogIndex): void {
+    const led: LedRegion = { region, term, index: applied, locks: new LockIndex(), locklessAt: undefined }
+    this.#led.set(region.regionId, led)
+    this.moving.add(led)
+    this.#unread.push(led)
+    this.#env.defer(this.#readNext)
+  }
+
+  onFollowing(regionId: RegionId): void {
+    const led = this.#led.get(regionId)
+    if (led === undefined) return
+    this.#led.delete(regionId)
+    this.moving.delete(led)
+  }
+
+  // hot path: bench put, bench txn
+  onApplied(regionId: RegionId, index: LogIndex, records: Uint8Array): void {
+    const led = this.#led.get(regionId)
+    if (led?.locks.apply(records) !== true) return
+    this.#move(led, index)
+  }
+
+  /** Others may apply it first, and commit in those keys. Whoever relies on what is told from now on has applied it, too, and knows. */
+  onReshaping(regionId: RegionId, index: LogIndex): void {
+    const led = this.#led.get(regionId)
+    if (led !== undefined) this.#move(led, index)
+  }
+
+  #move(led: LedRegion, index: LogIndex): void {
+    if (index > led.index) led.index = index
+    this.moving.add(led)
+  }
+
+  onSplit(regions: readonly Region[], index: LogIndex): void {
+    const region = regions.at(-1)!
+    const led = this.#led.get(region.regionId)
+    if (led === undefined) return
+    led.region = region
+    led.locks.keep(region.startKey, region.endKey)
+    this.#move(led, index)
+  }
+
+  onMembers(region: Region): void {
+    const led = this.#led.get(region.regionId)
+    if (led === undefined) return
+    led.region = region
+    this.moving.add(led)
+  }
+
+  /** Asynchronous commits that are under way have no lock in any log yet. */
+  moveLocked(): void {
+    for (const { engineKey } of this.#concurrency.held) {
+      const led = this.#led.get(this.#store.regionAt(engineKey)?.regionId ?? 0 as RegionId)
+      if (led !== undefined) this.moving.add(led)
+    }
+  }
+
+  /**
+   * @param now  a timestamp of PD at or below which nothing commits any more at a calculated timestamp (`Timestamps.fresh`)
+   * @returns up to where all commits are in the log, at `led.index`; undefined: not known yet
+   */
+  upTo(led: LedRegion, now: Ts): Ts | undefined {
+    const oldest = led.locks.oldest
+    return this.#below(led, oldest !== undefined && oldest.startTs < now ? oldest.startTs : now)
+  }
+
+  /** Like `upTo`, but passes the start of transactions that watchers have pushed. */
+  upToForWatches(led: LedRegion, now: Ts): Ts | undefined {
+    let ts = now
+    for (const { startTs, commitsAbove } of led.locks.open) {
+      if (startTs >= ts) break
+      if (commitsAbove < ts) ts = commitsAbove
+    }
+    return this.#below(led, ts)
+  }
+
+  /** `ts`, or less while an async commit is in flight. */
+  #below({ region: { startKey, endKey }, locks }: LedRegion, ts: Ts): Ts | undefined {
+    if (!locks.isComplete) return undefined
+    const earliest = this.#concurrency.earliestCommitTs(startKey, endKey)
+    return earliest !== undefined && earliest <= ts ? tsPrevious(earliest) : ts
+  }
+
+  // —— locks that stood before
+
+  readonly #readNext = (): void => {
+    while (this.#reading < readingMax) {
+      const led = this.#unread.shift()
+      if (led === undefined) return
+      if (!this.isLed(led)) continue
+      this.#reading++
+      this.#read(led, led.region.startKey)
+    }
+  }
+
+  #read(led: LedRegion, start: Uint8Array): void {
+    if (!this.isLed(led)) return this.#readOther()
+    const { region: { startKey, endKey }, index } = led
+    this.#see(led, source => lockRows(source, start, endKey), found => {
+      if (!found.ok) {
+        this.#env.setTimer(againMs, () => { this.#read(led, start) })
+        return
+      }
+      const { rows, resume } = found.value
+      for (const { key, value } of rows) led.locks.found(key, value)
+      if (resume !== undefined) return this.#env.defer(() => { this.#read(led, resume) })
+      led.locks.complete()
+      if (start === startKey && rows.length === 0) led.locklessAt = index
+      this.#readOther()
+    })
+  }
+
+  #readOther(): void {
+    this.#reading--
+    this.#readNext()
+  }
+
+  /** Reads what the engine has, with all that was applied so far. */
+  #see<T>(led: RegionAt, read: (source: RecordSource) => T, done: (found: Result<T, unknown>) => void): void {
+    const { region: { regionId, epoch }, index } = led
+    const context: RequestContext = { regionId, epoch, peerId: peerId(0), timeoutMs }
+    this.#store.readReplica(context, wholeRegion, index, viewed => {
+      if (viewed.ok) readRecords(viewed.value, true, read, done)
+      else done(viewed)
+    })
+  }
+
+  /** @param done  true: with all that was applied so far, and `index` at least, nobody who began at `maxTs` or before has any lock there */
+  isFree({ region, index }: RegionAt, maxTs: Ts, done: (isFree: boolean) => void): void {
+    const led = this.#led.get(region.regionId)
+    if (led === undefined) return done(false)
+    if (led.locklessAt === led.index && index <= led.index && sameEpoch(led.region.epoch, region.epoch)) return done(true)
+    const scan = { start: region.startKey, end: region.endKey, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
+    this.#see({ region, index: index > led.index ? index : led.index }, source => scanLocks(source, scan), found => {
+      done(found.ok && found.value.locks.length === 0 && found.value.resume === undefined)
+    })
+  }
+
+  /** Finds out which large transactions are over. To be called now and then. */
+  checkLarge(): void {
+    for (const led of this.moving) for (const txn of led.locks.large) this.#look(led, txn, led.region.startKey)
+  }
+
+  #look(led: LedRegion, txn: OpenTxn, start: Uint8Array, more = txn.more): void {
+    const scan = { start, end: led.region.endKey, maxTs: tsMax, startTs: [txn.startTs], forUpdateTsMax: undefined, locksMax: 1 }
+    this.#see(led, source => scanLocks(source, scan), found => {
+      if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
+      if (found.value.resume === undefined) led.locks.isOver(txn)
+      else this.#look(led, txn, found.value.resume, more)
+    })
+  }
+}
+
+/** The next locks of a range, as they are stored. */
+function lockRows(source: RecordSource, start: Uint8Array, end: Uint8Array): LockRows {
+  const page = source.scan({ cf: Cf.Lock, start, end, rowsMax: pageRows, bytesMax: pageBytes })
+  return { rows: page.rows, resume: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
+}

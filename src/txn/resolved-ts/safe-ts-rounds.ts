@@ -1,0 +1,298 @@
+import type { Env } from '../../common/env.js'
+import type { RegionId, StoreId, Ts } from '../../common/ids.js'
+import { haveMajority, peerOnStore } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import { tsZero } from '../../common/ts-codec.js'
+import { sampleOf } from '../../mvcc/lock-index.js'
+import type { RegionObserver } from '../../store/api.js'
+import type { HoldingLock, Requests } from '../../wire/messages.js'
+import type { ChannelTo } from '../read/leader-queries.js'
+import type { LedRegion, ResolvedTs } from './resolved-ts.js'
+import type { SafeTs, SafeTsChange } from './safe-ts.js'
+import type { Timestamps } from '../timestamps.js'
+
+/** What is told of a round is confirmed in the next: so what followers know is less than two of these old. */
+export const advanceMsDefault = 900
+const answerMsMax = 500
+/** Of one message. With more to tell, the timestamp for all waits. */
+const changesMax = 8_192
+
+export interface SafeTsPorts {
+  readonly env: Env
+  readonly storeId: StoreId
+  readonly timestamps: Timestamps
+  readonly resolved: ResolvedTs
+  /** Of this store. */
+  readonly safe: SafeTs
+  readonly channelTo: ChannelTo
+  readonly advanceMs: number
+}
+
+/** A store with replicas of what is led here. */
+interface Stream {
+  sequence: number
+  /** It knows nothing yet, or nobody can tell. */
+  isNew: boolean
+  /** It has answered the last time. */
+  isHeard: boolean
+  readonly changes: Map<RegionId, SafeTsChange>
+}
+
+interface Told {
+  readonly led: LedRegion
+  change: SafeTsChange
+  /** Who is told of it. */
+  peers: readonly PeerRef[]
+  /** Stores that have heard of a newer term, or have no replica. */
+  doubts: Set<StoreId> | undefined
+}
+
+interface Measured {
+  readonly led: LedRegion
+  readonly version: number
+  readonly index: number
+  readonly ts: Ts | undefined
+  /** A transaction is open. It may have begun after `now` was given out, and holds back the next one. */
+  readonly isLocked: boolean
+}
+
+/**
+ * Tells the followers of all regions that are led here up to when their data is whole: one message a store and round, about what has
+ * changed alone. A region in which nothing does costs nothing: the timestamp that comes for all is its own.
+ *
+ *   PD's now ─► what has moved: where is it resolved? ─► a message to each store ─► answers: who has not heard of a newer leader
+ *                                                                                      └─► a majority: true, and told with the next one
+ *
+ * A majority that has followed us *after* the timestamp was given out has elected nobody before: so nobody else has committed below it.
+ */
+export class SafeTsRounds implements RegionObserver {
+  readonly #ports: SafeTsPorts
+  readonly #streams = new Map<StoreId, Stream>()
+  readonly #told = new Map<RegionId, Told>()
+  /** Up to there all open regions are whole. */
+  #closedTs = tsZero
+  /** Stores that did not answer in the last round. */
+  #silent = ''
+  #isBusy = false
+  /** PD's last word, and when it came. */
+  #now = tsZero
+  #nowAtMs = 0
+  /** Of the round under way, which has taken these out of `resolved.moving`. */
+  #measured: readonly Measured[] = []
+
+  constructor(ports: SafeTsPorts) {
+    this.#ports = ports
+    this.#wait()
+  }
+
+  #wait(): void {
+    this.#ports.env.setTimer(this.#ports.advanceMs, () => {
+      this.#wait()
+      if (!this.#isBusy) this.#round()
+    }, true)
+  }
+
+  // —— what is led here
+
+  onLeading(region: Region): void {
+    const led = this.#ports.resolved.get(region.regionId)!
+    const claim = { regionId: region.regionId, term: led.term, version: 0, index: 0, ts: tsZero, isOpen: false }
+    this.#told.set(region.regionId, { led, change: claim, peers: region.peers, doubts: undefined })
+    this.#tell(region.peers, claim)
+  }
+
+  onFollowing(regionId: RegionId): void {
+    const told = this.#told.get(regionId)
+    if (told === undefined) return
+    this.#hold(told)
+    this.#told.delete(regionId)
+  }
+
+  /** Who is new knows nothing of the region. Who has left may keep its replica for long, and hears of no more changes: it stays behind. */
+  onMembers({ regionId, peers }: Region): void {
+    const told = this.#told.get(regionId)
+    if (told === undefined) return
+    this.#tell(told.peers.filter(({ storeId }) => peerOnStore({ peers }, storeId) === undefined), this.#closed(told.change))
+    told.peers = peers
+    this.#tell(peers, told.change)
+  }
+
+  /** As far as it has come, and no further with the timestamp for all. */
+  #closed(change: SafeTsChange): SafeTsChange {
+    return change.isOpen ? { ...change, ts: this.#closedTs, isOpen: false } : change
+  }
+
+  #tell(peers: readonly PeerRef[], change: SafeTsChange): void {
+    for (const { storeId } of peers) {
+      let stream = this.#streams.get(storeId)
+      if (stream === undefined) this.#streams.set(storeId, stream = { sequence: 0, isNew: true, isHeard: true, changes: new Map() })
+      stream.changes.set(change.regionId, change)
+    }
+  }
+
+  /** It stays where it was, whatever comes for all. */
+  #hold(told: Told): void {
+    if (!told.change.isOpen) return
+    told.change = this.#closed(told.change)
+    this.#tell(told.led.region.peers, told.change)
+  }
+
+  // —— rounds
+
+  #round(): void {
+    const { timestamps, resolved } = this.#ports
+    if (this.#told.size === 0 && this.#streams.size === 0) return
+    this.#isBusy = true
+    timestamps.fresh(now => {
+      if (now === undefined) {
+        this.#isBusy = false
+        return
+      }
+      this.#now = now
+      this.#nowAtMs = this.#ports.env.clock.monotonicMs()
+      resolved.moveLocked()
+      resolved.checkLarge()
+      const measured = this.#measured = [...resolved.moving].map((led): Measured => ({
+        led, version: led.region.epoch.version, index: led.index, ts: resolved.upTo(led, now), isLocked: led.locks.oldest !== undefined,
+      }))
+      // Whatever changes from now on is looked at in the next round.
+      resolved.moving.clear()
+      this.#ask(answered => {
+        this.#conclude(now, measured, answered)
+        this.#measured = []
+        this.#isBusy = false
+      })
+    })
+  }
+
+  #ask(done: (answered: ReadonlySet<StoreId>) => void): void {
+    const { storeId: own, channelTo } = this.#ports
+    const answered = new Set<StoreId>([own])
+    const waiting = new Set<StoreId>([own])
+    const end = (storeId: StoreId): void => { if (waiting.delete(storeId) && waiting.size === 0) done(answered) }
+    for (const [storeId, stream] of this.#streams) {
+      const channel = storeId === own ? undefined : channelTo(storeId)
+      if (channel === undefined) {
+        if (storeId !== own) stream.isNew = true
+        continue
+      }
+      // Who has been silent is not waited for.
+      if (stream.isHeard) waiting.add(storeId)
+      stream.isHeard = false
+      channel.send('TellSafeTs', this.#next(storeId, stream), { timeoutMs: answerMsMax }, result => {
+        if (!result.answered || !result.result.ok) stream.isNew = true
+        else {
+          stream.isHeard = true
+          answered.add(storeId)
+          for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
+        }
+        end(storeId)
+      })
+    }
+    end(own)
+  }
+
+  #next(storeId: StoreId, stream: Stream): Requests['TellSafeTs'] {
+    const isAll = stream.isNew
+    if (isAll) {
+      stream.isNew = false
+      stream.changes.clear()
+      for (const { led, change } of this.#told.values()) {
+        if (peerOnStore(led.region, storeId) !== undefined) stream.changes.set(change.regionId, change)
+      }
+    }
+    const changes = stream.changes.size <= changesMax ? [...stream.changes.values()] : [...stream.changes.values()].slice(0, changesMax)
+    for (const { regionId } of changes) {
+      stream.changes.delete(regionId)
+      this.#told.get(regionId)?.doubts?.delete(storeId)
+    }
+    return { sequence: ++stream.sequence, isAll, closedTs: stream.changes.size === 0 ? this.#closedTs : tsZero, changes }
+  }
+
+  /** It is asked again with each round: its replica may only be on its way. */
+  #doubt(storeId: StoreId, regionId: RegionId): void {
+    const told = this.#told.get(regionId)
+    if (told === undefined || peerOnStore(told, storeId) === undefined) return
+    told.doubts ??= new Set()
+    told.doubts.add(storeId)
+    this.#streams.get(storeId)?.changes.set(regionId, told.change)
+    this.#ports.resolved.moving.add(told.led)
+  }
+
+  #conclude(now: Ts, measured: readonly Measured[], answered: ReadonlySet<StoreId>): void {
+    const { resolved, safe, storeId: own } = this.#ports
+    // Who has not been told that we lead could not say that it knows better.
+    const isUntold = (storeId: StoreId, id: RegionId): boolean => storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
+    const isAgreed = ({ led: { region: { regionId, peers } }, doubts }: Told): boolean =>
+      haveMajority(peers, ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUntold(storeId, regionId))
+    const silent = [...this.#streams.keys()].filter(storeId => !answered.has(storeId)).sort((left, right) => left - right).join()
+    const isSame = silent === this.#silent
+    this.#silent = silent
+    const looked = new Set(measured.map(({ led }) => led))
+    // Others stood still, and are confirmed as before, unless somebody else is silent now or doubts.
+    for (const led of isSame ? resolved.moving : resolved.all) {
+      const told = looked.has(led) ? undefined : this.#told.get(led.region.regionId)
+      if (told?.change.isOpen !== true || isAgreed(told)) continue
+      this.#hold(told)
+      resolved.moving.add(led)
+    }
+    for (const one of measured) {
+      const told = this.#told.get(one.led.region.regionId)
+      if (told?.led !== one.led) continue
+      if (one.ts !== undefined && isAgreed(told)) this.#advance(told, one, now)
+      else {
+        this.#hold(told)
+        resolved.moving.add(one.led)
+      }
+    }
+    this.#closedTs = now
+    const stream = this.#streams.get(own)
+    if (stream !== undefined && !safe.learn(this.#next(own, stream), own).ok) stream.isNew = true
+  }
+
+  #advance(told: Told, { led, version, index, ts, isLocked }: Measured, now: Ts): void {
+    const { change } = told
+    const isOpen = ts === now && !isLocked
+    const known = change.isOpen ? this.#closedTs : change.ts
+    if (!isOpen) this.#ports.resolved.moving.add(led)
+    if (version === change.version && (isOpen ? change.isOpen && change.index === index : ts! <= known)) {
+      // Held back where it was, whatever comes for all.
+      if (!isOpen) this.#hold(told)
+      return
+    }
+    told.change = { ...change, version, index, ts: ts!, isOpen }
+    this.#tell(led.region.peers, told.change)
+  }
+
+  // —— for people
+
+  /** Nothing is committed any more at this timestamp or below in what is led here, and why not later. */
+  report(): { readonly resolvedTs: Ts; readonly heldBy: HoldingLock | undefined } {
+    let resolvedTs = this.#closedTs
+    let oldest: LedRegion | undefined
+    for (const led of [...this.#ports.resolved.moving, ...this.#measured.map(one => one.led)]) {
+      const change = this.#told.get(led.region.regionId)?.change
+      if (change === undefined || change.isOpen || change.ts >= resolvedTs) continue
+      resolvedTs = change.ts
+      oldest = led
+    }
+    const txn = oldest?.locks.oldest
+    const sample = txn && sampleOf(txn)
+    return { resolvedTs, heldBy: sample && { key: sample.key, primary: sample.lock.primary, startTs: sample.lock.startTs } }
+  }
+
+  /** By PD's clock, which goes on while PD is away. 0: not known, or nothing is led here. */
+  secondsSince(ts: Ts): number {
+    if (ts === tsZero || this.#now === tsZero || this.#told.size === 0) return 0
+    return Math.max(0, Number((this.#now - ts) >> 18n) + this.#ports.env.clock.monotonicMs() - this.#nowAtMs) / 1_000
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    const { resolvedTs, heldBy } = this.report()
+    return {
+      txn_resolved_ts_lag_seconds: this.secondsSince(resolvedTs),
+      txn_oldest_lock_seconds: heldBy === undefined ? 0 : this.secondsSince(heldBy.startTs),
+      txn_regions_moving: this.#ports.resolved.moving.size,
+    }
+  }
+}

@@ -1,0 +1,226 @@
+import type { Env } from '../../common/env.js'
+import { textKey } from '../../common/bytes.js'
+import { peerId } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import type { LockInfo } from '../../common/key-error.js'
+import { wholeRegion } from '../../common/key-range.js'
+import type { Epoch } from '../../common/region.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { ServerError } from '../../common/errors.js'
+import { Cf } from '../../engine/api.js'
+import { changeBytes, changeOf, neededTs, packChanges } from '../../mvcc/changes.js'
+import type { Change, Cursor, Part } from '../../mvcc/changes.js'
+import { versionKey } from '../../mvcc/keys.js'
+import { PastChanges } from '../../mvcc/past-changes.js'
+import type { Backlog } from '../../mvcc/past-changes.js'
+import type { RegionStore, RegionView } from '../../store/api.js'
+import type { Responses, RpcResult } from '../../wire/messages.js'
+import { readRecords, readValues } from '../read/records.js'
+import type { LedRegion } from '../resolved-ts/resolved-ts.js'
+import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
+
+/** Of one answer, without values that are longer than the rest. */
+export const answerBytesMax = 1 << 20
+/** Answers that others are about to ask for, too, and for how long that is likely. */
+const recentBytesMax = 16 << 20
+const recentMs = 100
+/** To put together so few costs less than to know them again. */
+const fewChanges = 8
+/** Searches among old versions at a time; others wait. */
+const searchesMax = 4
+/** Values requested from the engine for one response. */
+const valuesMax = 4_096
+const timeoutMs = 10_000
+
+export type WatchAnswer = RpcResult<'KvWatch'>
+export type AnswerWatch = (answer: WatchAnswer) => void
+
+/** What somebody watches, and how far he has come. */
+export interface Watched {
+  readonly led: LedRegion
+  /** In which the region had all of the range. */
+  readonly epoch: Epoch
+  readonly start: Uint8Array
+  /** Within the region. */
+  readonly end: Uint8Array
+  readonly cursor: Cursor
+}
+
+interface Search {
+  readonly watched: Watched
+  readonly upTo: Ts
+  readonly done: AnswerWatch
+}
+
+/** @param blockers  a lock of each transaction that holds the watch back */
+export const watchAnswer = ({ changes, next }: Part, blockers: readonly LockInfo[] = []): WatchAnswer => ok<Responses['KvWatch']>({
+  changes: packChanges(changes), next: next.ts, nextKey: next.key, heldBy: blockers[0], alsoHeldBy: blockers.slice(1),
+})
+
+const rangeOf = ({ led, start, end }: Watched): string => `${led.region.regionId}/${start.length}/${textKey(start)}${textKey(end)}`
+const isUnread = ({ value }: Change): boolean => value === undefined
+const isLong = (change: Change): boolean => isUnread(change) && change.shortValueBytes === undefined
+
+/**
+ * Answers to watchers, each put together once: all who have come as far on the same range are sent the same bytes, also those who ask
+ * while it is being read, or a moment later.
+ */
+export class WatchAnswers {
+  readonly #env: Env
+  readonly #store: RegionStore
+  readonly #reading = new Map<string, AnswerWatch[]>()
+  readonly #recent = new Map<string, WatchAnswer>()
+  #recentBytes = 0
+  readonly #searches: Search[] = []
+  #searching = 0
+  readonly backlogs: WatchBacklogs
+
+  constructor(env: Env, store: RegionStore) {
+    this.#env = env
+    this.#store = store
+    this.backlogs = new WatchBacklogs(env)
+  }
+
+  /** Changes that are known but for their long values. */
+  tell(watched: Watched, part: Part, done: AnswerWatch): void {
+    if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchAnswer(part))
+    this.#once(watched, done, all => { this.#withValues(watched, part, all) })
+  }
+
+  /** Changes that are older than the region's change log. @param upTo  the resolved timestamp */
+  search(watched: Watched, upTo: Ts, done: AnswerWatch): void {
+    this.#once(watched, done, all => {
+      if (this.#fromBacklog(watched, all)) return
+      this.#searches.push({ watched, upTo, done: all })
+      this.#searchNext()
+    })
+  }
+
+  #fromBacklog(watched: Watched, done: AnswerWatch): boolean {
+    const backlog = this.backlogs.find(rangeOf(watched), watched.cursor)
+    if (backlog !== undefined) this.#withValues(watched, backlog.after(watched.cursor, answerBytesMax), done)
+    return backlog !== undefined
+  }
+
+  #once(watched: Watched, done: AnswerWatch, read: (done: AnswerWatch) => void): void {
+    const { ts, key } = watched.cursor
+    const name = `${ts}/${key.length}/${textKey(key)}${rangeOf(watched)}`
+    const recent = this.#recent.get(name)
+    if (recent !== undefined) return done(recent)
+    const waiting = this.#reading.get(name)
+    if (waiting !== undefined) {
+      waiting.push(done)
+      return
+    }
+    const all = [done]
+    this.#reading.set(name, all)
+    read(answer => {
+      this.#reading.delete(name)
+      this.#remember(name, answer)
+      for (const one of all) one(answer)
+    })
+  }
+
+  /** What comes behind a place stays true: whoever hears only a part of it goes on from there. */
+  #remember(name: string, answer: WatchAnswer): void {
+    if (!answer.ok || answer.value.changes.length === 0) return
+    const { length: bytes } = answer.value.changes.bytes
+    if (this.#recentBytes + bytes > recentBytesMax) this.#forget()
+    if (this.#recent.size === 0) this.#env.setTimer(recentMs, this.#forget)
+    this.#recent.set(name, answer)
+    this.#recentBytes += bytes
+  }
+
+  readonly #forget = (): void => {
+    this.#recent.clear()
+    this.#recentBytes = 0
+  }
+
+  #searchNext(): void {
+    if (this.#searching >= searchesMax) return
+    const search = this.#searches.shift()
+    if (search === undefined) return
+    this.#searching++
+    const { watched, upTo, done } = search
+    const { start, end, cursor } = watched
+    const finish = (): void => {
+      this.#searching--
+      // Deferred: thousands may wait, and each may finish at once.
+      if (this.#searches.length > 0) this.#env.defer(() => { this.#searchNext() })
+    }
+    if (this.#fromBacklog(watched, done)) return finish()
+    this.#scan(watched, new PastChanges(cursor, upTo, start, end, backlogBytesMax), found => {
+      finish()
+      if (!found.ok) return done(found)
+      const backlog = found.value
+      const part = backlog.after(cursor, answerBytesMax)
+      const mayTakeMorePolls = backlog.covers(part.next) || part.changes.length > valuesMax || part.changes.some(isLong)
+      if (mayTakeMorePolls) this.backlogs.add(rangeOf(watched), backlog)
+      this.#withValues(watched, part, done)
+    })
+  }
+
+  /** May something be gone that is behind the cursor? To be asked after it was read, too. */
+  tooOld(cursor: Cursor): Result<never, ServerError> | undefined {
+    const { safePoint } = this.#store
+    return neededTs(cursor) < safePoint ? err({ kind: 'BelowSafePoint', safeTs: safePoint }) : undefined
+  }
+
+  #scan(watched: Watched, past: PastChanges, done: (found: Result<Backlog, ServerError>) => void): void {
+    this.#view(watched, done, view => {
+      readRecords(view, true, source => past.look(source), found => {
+        if (!found.ok) return done(found)
+        past.take(found.value)
+        if (past.isDone) done(ok(past.result))
+        else this.#env.defer(() => { this.#scan(watched, past, done) })
+      })
+    })
+  }
+
+  /** Responds with as many of the changes as fit once their values are read. */
+  #withValues(watched: Watched, part: Part, done: AnswerWatch): void {
+    const respond = (read: Part): void => { done(this.tooOld(watched.cursor) ?? watchAnswer(read)) }
+    this.#fill(watched, part, Cf.Write, done, withShort => { this.#fill(watched, withShort, Cf.Default, done, respond) })
+  }
+
+  /** Reads the values that are in one column family. The part ends before the first that was not read. */
+  #fill(watched: Watched, part: Part, cf: Cf, fail: AnswerWatch, done: (part: Part) => void): void {
+    const isWanted = (change: Change): boolean => isUnread(change) && isLong(change) === (cf === Cf.Default)
+    const keys = part.changes.filter(isWanted).slice(0, valuesMax)
+      .map(({ engineKey, startTs, commitTs }) => versionKey(engineKey, cf === Cf.Default ? startTs : commitTs))
+    if (keys.length === 0) return done(part)
+    this.#view(watched, fail, view => {
+      readValues(view, cf, keys, answerBytesMax, found => {
+        if (!found.ok) return fail(found)
+        const { values } = found.value
+        const changes: Change[] = []
+        let [taken, read, bytes] = [0, 0, 0]
+        for (const change of part.changes) {
+          if (bytes >= answerBytesMax || (isWanted(change) && read === values.length)) break
+          taken++
+          let { value } = change
+          if (isWanted(change)) {
+            const stored = values[read]
+            value = stored && cf === Cf.Write ? changeOf(keys[read]!, stored)?.value : stored
+            read++
+            // Its range has been destroyed since. The watcher must not get an empty value instead.
+            if (value === undefined) continue
+          }
+          changes.push({ ...change, value })
+          bytes += changeBytes(changes.at(-1)!)
+        }
+        const last = part.changes[taken - 1]!
+        done({ changes, next: taken === part.changes.length ? part.next : { ts: last.commitTs, key: last.engineKey } })
+      })
+    })
+  }
+
+  #view({ led, epoch }: Watched, fail: (error: Result<never, ServerError>) => void, then: (view: RegionView) => void): void {
+    const { region: { regionId }, index } = led
+    this.#store.readReplica({ regionId, epoch, peerId: peerId(0), timeoutMs }, wholeRegion, index, viewed => {
+      if (viewed.ok) then(viewed.value)
+      else fail(err(viewed.error))
+    })
+  }
+}

@@ -1,0 +1,49 @@
+import type { Env, Timer } from '../../common/env.js'
+import type { Cursor } from '../../mvcc/changes.js'
+import type { Backlog } from '../../mvcc/past-changes.js'
+
+/** Of one backlog: about 200,000 changes with short keys. */
+export const backlogBytesMax = 16 << 20
+const storeBytesMax = 64 << 20
+const backlogsMax = 1_024
+const idleMs = 30_000
+
+interface Kept {
+  /** Names the region and the key range. */
+  readonly range: string
+  readonly backlog: Backlog
+  usedAtMs: number
+}
+
+/** The backlogs of watches that are catching up, kept between their polls. */
+export class WatchBacklogs {
+  readonly #env: Env
+  #kept: Kept[] = []
+  #timer: Timer | undefined
+
+  constructor(env: Env) { this.#env = env }
+
+  get bytes(): number { return this.#kept.reduce((sum, { backlog }) => sum + backlog.bytes, 0) }
+
+  find(range: string, cursor: Cursor): Backlog | undefined {
+    const found = this.#kept.find(kept => kept.range === range && kept.backlog.covers(cursor))
+    if (found !== undefined) found.usedAtMs = this.#env.clock.monotonicMs()
+    return found?.backlog
+  }
+
+  add(range: string, backlog: Backlog): void {
+    if (this.#kept.length >= backlogsMax) this.#kept.sort((left, right) => right.usedAtMs - left.usedAtMs).pop()
+    this.#kept.push({ range, backlog, usedAtMs: this.#env.clock.monotonicMs() })
+    // The largest is shortened, not evicted: watches that take turns would evict each other's at every poll.
+    while (this.bytes > storeBytesMax) {
+      this.#kept.reduce((largest, kept) => kept.backlog.bytes > largest.backlog.bytes ? kept : largest).backlog.halve()
+    }
+    this.#timer ??= this.#env.setTimer(idleMs / 4, this.#sweep, true)
+  }
+
+  readonly #sweep = (): void => {
+    const nowMs = this.#env.clock.monotonicMs()
+    this.#kept = this.#kept.filter(({ usedAtMs }) => nowMs - usedAtMs < idleMs)
+    this.#timer = this.#kept.length === 0 ? undefined : this.#env.setTimer(idleMs / 4, this.#sweep, true)
+  }
+}

@@ -1,0 +1,343 @@
+import type { Env, Timer } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import { peerId } from '../../common/ids.js'
+import type { LogIndex, RegionId, Ts } from '../../common/ids.js'
+import type { LockInfo } from '../../common/key-error.js'
+import { singleKey, wholeRegion } from '../../common/key-range.js'
+import { endWithin } from '../../common/region.js'
+import type { Region } from '../../common/region.js'
+import { err } from '../../common/result.js'
+import { laterTs, tsPrevious } from '../../common/ts-codec.js'
+import { afterAll, ChangeLog, firstPart } from '../../mvcc/changes.js'
+import type { Part } from '../../mvcc/changes.js'
+import { sampleOf } from '../../mvcc/lock-index.js'
+import { lockInfo } from '../../mvcc/lock.js'
+import type { RegionObserver, RegionStore } from '../../store/api.js'
+import type { RequestContext, Requests } from '../../wire/messages.js'
+import { checkBounds } from '../limits.js'
+import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
+import type { SafeTs } from '../resolved-ts/safe-ts.js'
+import type { Timestamps } from '../timestamps.js'
+import { answerBytesMax, watchAnswer, WatchAnswers } from './watch-answers.js'
+import type { AnswerWatch } from './watch-answers.js'
+import { WatchPolls } from './watch-polls.js'
+import type { Poll } from './watch-polls.js'
+
+/** Of one region's latest changes, and of all together. */
+const regionBytesMax = 8 << 20
+const storeBytesMax = 64 << 20
+/** A commit waits so long for others to be told with it, and longer the more are to be told: they cost time that others want, too. */
+const gapMsMin = 4
+const gapMsMax = 80
+/** When it comes this soon after the last were told, more will: it waits as long, and a stream of commits costs half the rounds. */
+const streamGapMs = 15
+const gapMsPerAnswer = 0.06
+const againMs = 50
+/** Who was not told anything hears how far all is known; whose region nobody watches any more forgets its changes. */
+const sweepMs = 100
+const idleMs = 10_000
+const waitMsMax = 30_000
+/** Watchers are shown the locks of transactions older than this, to resolve or push them: their clients may be gone. */
+const heldMsMin = 1_500
+/** Of the locks in one response. */
+const blockersMax = 1_024
+const blockerBytesMax = 1 << 20
+/** So many polls of a region get all those locks in one sweep. The rest get one, because one client is enough to resolve them. */
+const resolversMax = 2
+/** Polls outlive their connection, so its limits do not bound them. */
+const openMax = 65_536
+const rawMode = 0x72
+
+const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: `${openMax} watchers wait on this store already`, backoffMs: 200 })
+const noVersions = err<ServerError>({
+  kind: 'InvalidArgument', reason: 'raw keys have no versions: only those of transactions can be watched',
+})
+
+export interface WatchPorts {
+  readonly env: Env
+  readonly store: RegionStore
+  readonly timestamps: Timestamps
+  readonly resolved: ResolvedTs
+  readonly safe: SafeTs
+}
+
+interface WatchedRegion {
+  readonly led: LedRegion
+  log: ChangeLog
+  readonly polls: WatchPolls
+  usedAtMs: number
+}
+
+/**
+ * Changes of regions that are led here, for those who watch them. They are told when nothing can be committed before them any more: that
+ * needs a timestamp of PD, asked for right after a commit, for all regions together. Who has come as far as the latest changes go is told
+ * out of memory; whoever is older, or slower, out of the versions that the engine keeps.
+ */
+export class WatchHub implements RegionObserver {
+  readonly #ports: WatchPorts
+  readonly #answers: WatchAnswers
+  readonly #regions = new Map<RegionId, WatchedRegion>()
+  #isDue = false
+  /** Something has happened since PD was asked: its answer may be too old for that. */
+  #isStirred = false
+  #retry: Timer | undefined
+  /** Questions that are not answered. */
+  #open = 0
+  #isSweeping = false
+  #answered = 0
+  #answeredAtMs = Number.NEGATIVE_INFINITY
+  #told = 0
+
+  constructor(ports: WatchPorts) {
+    this.#ports = ports
+    this.#answers = new WatchAnswers(ports.env, ports.store)
+  }
+
+  get #nowMs(): number { return this.#ports.env.clock.monotonicMs() }
+
+  watch({ context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'], respond: AnswerWatch): void {
+    const refusal = checkBounds(start, end, afterKey)
+    if (refusal !== undefined) return respond(err(refusal))
+    if (start[0] === rawMode) return respond(noVersions)
+    const leader = this.#ports.store.leaderOf(context, singleKey(start))
+    if (!leader.ok) return respond(leader)
+    const { regionId } = context
+    const led = this.#ports.resolved.get(regionId)
+    if (leader.value !== undefined || led === undefined) return respond(err({ kind: 'NotLeader', regionId, leader: leader.value }))
+    const cursor = { ts: after, key: afterKey }
+    const tooOld = this.#answers.tooOld(cursor)
+    if (tooOld !== undefined) return respond(tooOld)
+    if (this.#open >= openMax) return respond(crowded)
+    this.#open++
+    const region = this.#regionOf(led)
+    const poll: Poll = {
+      led, epoch: led.region.epoch, start, end: endWithin(end, led.region), cursor, wanted,
+      untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
+      respond: answer => {
+        this.#open--
+        respond(answer)
+      },
+    }
+    region.usedAtMs = this.#nowMs
+    this.#sweepSoon()
+    if (bounds.length > 0) push(led, bounds)
+    region.polls.add(poll)
+    if (!this.#serve(region, poll) && isNeedy(region)) this.#soon()
+  }
+
+  #regionOf(led: LedRegion): WatchedRegion {
+    const { regionId } = led.region
+    const known = this.#regions.get(regionId)
+    if (known?.led === led) return known
+    const region = { led, log: new ChangeLog(regionBytesMax), polls: new WatchPolls(), usedAtMs: 0 }
+    this.#regions.set(regionId, region)
+    return region
+  }
+
+  /** Responds to an active poll, or parks it if it can. @returns false: there is nothing to send yet */
+  #serve(region: WatchedRegion, poll: Poll): boolean {
+    const { log, polls } = region
+    const { cursor, start, end, wanted, respond } = poll
+    if (!log.reaches(cursor)) {
+      if (cursor.ts > log.mark || (cursor.ts === log.mark && cursor.key.length === 0)) return false
+      polls.delete(poll, log.mark)
+      this.#answers.search(poll, log.mark, respond)
+      return true
+    }
+    const part = log.after(cursor, start, end, answerBytesMax)
+    if (part.changes.length === 0 && (wanted === 0n || part.next.ts < wanted)) {
+      poll.cursor = part.next
+      if (wanted === 0n && part.next.ts === log.mark && part.next.key.length === 0) polls.park(poll)
+      return false
+    }
+    polls.delete(poll, log.mark)
+    this.#send(poll, part)
+    return true
+  }
+
+  #send(poll: Poll, part: Part): void {
+    this.#told += part.changes.length
+    this.#answers.tell(poll, part, poll.respond)
+  }
+
+  // —— what happens to regions
+
+  // hot path: bench txn
+  onApplied(regionId: RegionId, _index: LogIndex, records: Uint8Array): void {
+    if (this.#regions.size === 0) return
+    const region = this.#regions.get(regionId)
+    if (region === undefined) return
+    region.log.apply(records)
+    if (region.log.isOverfull) restartLog(region)
+    if (isNeedy(region)) this.#soon()
+  }
+
+  onFollowing(regionId: RegionId): void {
+    const region = this.#regions.get(regionId)
+    this.#regions.delete(regionId)
+    this.#refuse(region, { kind: 'NotLeader', regionId, leader: undefined })
+  }
+
+  onSplit(regions: readonly Region[]): void {
+    this.#refuse(this.#regions.get(regions.at(-1)!.regionId), { kind: 'EpochNotMatch', currentRegions: regions })
+  }
+
+  #refuse(region: WatchedRegion | undefined, error: ServerError): void {
+    if (region === undefined || region.polls.size === 0) return
+    const polls = region.polls.all
+    for (const poll of polls) region.polls.delete(poll, region.log.mark)
+    this.#ports.env.defer(() => { for (const { respond } of polls) respond(err(error)) })
+  }
+
+  // —— how far all is known
+
+  #soon(): void {
+    this.#isStirred = true
+    if (this.#isDue) return
+    this.#isDue = true
+    const leastMs = this.#nowMs - this.#answeredAtMs < streamGapMs ? streamGapMs : 0
+    const gapMs = Math.min(gapMsMax, Math.max(leastMs, gapMsMin + this.#answered * gapMsPerAnswer))
+    this.#answered = 0
+    this.#ports.env.setTimer(gapMs, this.#advance)
+  }
+
+  #again(): void {
+    this.#retry ??= this.#ports.env.setTimer(againMs, () => {
+      this.#retry = undefined
+      this.#soon()
+    })
+  }
+
+  readonly #advance = (): void => {
+    const { timestamps, resolved } = this.#ports
+    // A log that is begun later may lack what was committed since PD has answered.
+    const needy = [...this.#regions.values()].filter(isNeedy).map(region => ({ region, log: region.log }))
+    this.#isStirred = false
+    this.#isDue = needy.length > 0
+    if (!this.#isDue) return
+    timestamps.fresh(now => {
+      this.#isDue = false
+      if (now === undefined) return this.#again()
+      for (const { region, log } of needy) if (resolved.isLed(region.led) && region.log === log) this.#ask(region, now)
+      if (this.#isStirred) this.#soon()
+    })
+  }
+
+  /** Nobody else has led when `now` was given out, if we can say so now. */
+  #ask(region: WatchedRegion, now: Ts): void {
+    const { led, log } = region
+    const { store, resolved } = this.#ports
+    store.read(contextOf(led), wholeRegion, viewed => {
+      if (!resolved.isLed(led)) return
+      if (viewed.ok && region.log === log) {
+        log.begin(now)
+        this.#resolve(region, resolved.upToForWatches(led, now) ?? log.mark)
+      }
+      // A transaction that is open holds it back: it is looked at again when that ends, and now and then.
+      if (isNeedy(region)) this.#again()
+    })
+  }
+
+  #resolve(region: WatchedRegion, ts: Ts): void {
+    const { log, polls } = region
+    const before = log.mark
+    if (ts <= before) return
+    for (const [{ items }, changes] of polls.affectedBy(log.resolve(ts))) {
+      const part = firstPart(changes, afterAll(ts), answerBytesMax)
+      for (const poll of [...items]) {
+        polls.delete(poll, before)
+        this.#send(poll, part)
+        this.#answered++
+      }
+    }
+    for (const poll of [...polls.active]) if (this.#serve(region, poll)) this.#answered++
+    if (this.#answered > 0) this.#answeredAtMs = this.#nowMs
+  }
+
+  #sweepSoon(): void {
+    if (this.#isSweeping) return
+    this.#isSweeping = true
+    this.#ports.env.setTimer(sweepMs, () => {
+      this.#isSweeping = false
+      this.#sweep()
+      if (this.#regions.size > 0) this.#sweepSoon()
+    })
+  }
+
+  #sweep(): void {
+    const nowMs = this.#nowMs
+    let bytes = 0
+    for (const [regionId, region] of this.#regions) {
+      if (region.polls.size === 0 && nowMs - region.usedAtMs > idleMs) {
+        this.#regions.delete(regionId)
+        continue
+      }
+      this.#followSafeTs(region)
+      this.#expire(region, region.polls.all.filter(({ untilMs }) => untilMs <= nowMs))
+      bytes += region.log.bytes
+      if (bytes > storeBytesMax) restartLog(region)
+    }
+  }
+
+  /** Where nothing happens this costs no question. A successor may have said it, of entries that are not here. */
+  #followSafeTs(region: WatchedRegion): void {
+    const { led, log } = region
+    const { store, safe, resolved } = this.#ports
+    const { ts, index } = safe.of(led.region)
+    if (!log.hasBegun || ts <= log.mark || index > led.index) return
+    store.readReplica(contextOf(led), wholeRegion, index, viewed => {
+      if (viewed.ok && resolved.isLed(led) && region.log === log) this.#resolve(region, ts)
+    })
+  }
+
+  #expire({ led, log, polls }: WatchedRegion, expired: readonly Poll[]): void {
+    if (expired.length === 0) return
+    const blockers = this.#blockers(led)
+    for (const [at, poll] of expired.entries()) {
+      polls.delete(poll, log.mark)
+      // The latest, because the client of an earlier poll may have left.
+      const isResolver = at >= expired.length - resolversMax
+      poll.respond(watchAnswer({ changes: [], next: poll.cursor }, isResolver ? blockers : blockers.slice(0, 1)))
+    }
+  }
+
+  /** A lock of each old transaction, starting with the one that holds watches back the furthest. */
+  #blockers({ locks }: LedRegion): LockInfo[] {
+    const old = locks.open.filter(({ startTs }) => this.#ports.timestamps.ageMs(startTs) > heldMsMin)
+    const blockers: LockInfo[] = []
+    let bytes = 0
+    for (const txn of old.sort((left, right) => Number(left.commitsAbove - right.commitsAbove))) {
+      const { key, lock } = sampleOf(txn)
+      bytes += key.length + lock.primary.length
+      if (blockers.length === blockersMax || bytes > blockerBytesMax) break
+      blockers.push({ ...lockInfo(key, lock), secondaries: [] })
+    }
+    return blockers
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    let [watchers, bytes] = [0, this.#answers.backlogs.bytes]
+    for (const { polls, log } of this.#regions.values()) {
+      watchers += polls.size
+      bytes += log.bytes
+    }
+    return { txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#told }
+  }
+}
+
+/** Drops the region's changes. Its watchers continue from the stored versions. */
+function restartLog(region: WatchedRegion): void {
+  region.polls.activateAll(region.log.mark)
+  region.log = new ChangeLog(regionBytesMax)
+}
+
+/** Records what a watcher has found at the primary keys of open transactions. */
+function push({ locks }: LedRegion, bounds: readonly Ts[]): void {
+  const byStart = new Map<Ts, Ts>()
+  for (let at = 0; at + 1 < bounds.length; at += 2) byStart.set(bounds[at]!, bounds[at + 1]!)
+  for (const txn of locks.open) txn.commitsAbove = laterTs(txn.commitsAbove, tsPrevious(byStart.get(txn.startTs) ?? txn.startTs))
+}
+
+const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({ regionId, epoch, peerId: peerId(0), timeoutMs: 1_000 })
+
+const isNeedy = ({ log, polls }: WatchedRegion): boolean => polls.wanting > 0 || (polls.size > 0 && log.isPending)

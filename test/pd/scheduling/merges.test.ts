@@ -1,0 +1,131 @@
+/** PD makes small regions part of their neighbours, and lets go of a merge as soon as anything else matters more. */
+import t from 'tap'
+import { regionId } from '../../../src/common/ids.js'
+import type { PeerRef } from '../../../src/common/region.js'
+import { defaultPdConfig } from '../../../src/pd/config.js'
+import { mergeMistake, mergePlan, targetFor } from '../../../src/pd/core/merge-checker.js'
+import { planOf } from '../../../src/pd/core/operator-steps.js'
+import { Operators } from '../../../src/pd/core/operators.js'
+import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { RegionTree } from '../../../src/pd/core/region-tree.js'
+import { RegionMerger } from '../../../src/pd/scheduling/region-merger.js'
+import type { RegionBeat } from '../../../src/wire/messages.js'
+import { TestEnv, World } from '../kit.js'
+import { beat, peer } from '../samples.js'
+
+const hour = 3_600_000
+const noRules = undefined
+const anySize = { bytes: Infinity, keys: Infinity, rules: noRules }
+const on = (...stores: number[]): PeerRef[] => stores.map(store => peer(store + 10, store))
+
+type Shape = NonNullable<Parameters<typeof beat>[0]> & { readonly mib: number }
+const told = ({ mib, ...shape }: Shape): RegionBeat => ({ ...beat(shape), approximateBytes: mib << 20 })
+
+/** Regions side by side, `[id, MiB, stores]`, from left to right. */
+function side(...regions: [number, number, number[]?][]): [Shape, ...Shape[]] {
+  const edge = (at: number): string => at === 0 || at === regions.length ? '' : `k${at}`
+  return regions.map(([id, mib, stores = [1, 2, 3]], at): Shape =>
+    ({ id, start: edge(at), end: edge(at + 1), peers: on(...stores), mib })) as [Shape, ...Shape[]]
+}
+
+const recordOf = (shape: Shape): RegionRecord => RegionRecord.fromBeat(told(shape))
+
+class Model {
+  readonly world = new World(1)
+  readonly tree = new RegionTree()
+  readonly operators = new Operators(defaultPdConfig)
+  readonly requests = new Map<number, number>()
+  #id = 500
+  readonly merger = new RegionMerger({
+    env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
+    tree: this.tree, operators: this.operators,
+    takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false,
+  })
+
+  tell(...regions: Shape[]): void { for (const region of regions) this.tree.putBeat(told(region)) }
+  patrol(afterMs = 1_000): string[] {
+    this.world.runFor(afterMs)
+    this.merger.patrol(this.world.nowMs)
+    return this.operators.all().map(({ operator: { regionId: id }, steps }) => {
+      const wish = steps.at(-1)!
+      return `${id}>${wish.kind === 'mergeRegion' ? wish.target : wish.kind}`
+    })
+  }
+}
+
+t.test('a small region goes to the smaller neighbour, some at a time, and nobody is in two merges', t => {
+  const model = new Model()
+  model.tell(...side([1, 90], [2, 10], [3, 60], [4, 0], [5, 20], [6, 300]))
+  t.same(model.patrol(), [], 'PD has just begun to lead')
+  t.same(model.patrol(hour), ['2>3', '4>5'])
+  t.same(model.patrol(), ['2>3', '4>5'])
+  // The neighbour tells that it is done.
+  model.tell({ ...side([3, 70])[0], start: 'k1', end: 'k3', version: 9 })
+  t.same(model.patrol(), ['4>5'])
+  t.equal(model.operators.outcomes.get('mergeRegion/done'), 1)
+  t.end()
+})
+
+t.test('what was split stays as it is for split-merge-interval', t => {
+  const model = new Model()
+  model.world.runFor(hour)
+  model.tell(...side([1, 10], [2, 100]))
+  model.merger.onSplit([model.tree.byId(regionId(1))!.region()])
+  t.same(model.patrol(), [])
+  t.match(model.merger.explain(model.tree.byId(regionId(1))!), /split less than/)
+  t.same(model.patrol(hour), ['1>2'])
+  t.end()
+})
+
+t.test('a busy region neither goes nor takes another, so what load has cut stays cut', t => {
+  const model = new Model()
+  model.tell(...side([1, 1], [2, 1]))
+  model.requests.set(2, 1_500)
+  t.same(model.patrol(hour), [])
+  t.match(model.merger.explain(model.tree.byId(regionId(2))!), /requests a second/)
+  model.requests.set(2, 5)
+  t.same(model.patrol(), ['1>2'])
+  t.end()
+})
+
+t.test('a merge is given up when its region is cut, loses a replica, or its neighbour needs something', t => {
+  const [small, large] = side([1, 10], [2, 100]) as [Shape, Shape]
+  const spoilt: Record<string, (model: Model) => void> = {
+    'the neighbour is another one': model => { model.tell({ ...small, end: 'k05', version: 7 }) },
+    'a replica is lost': model => { model.tell({ ...small, down: [{ peer: peer(13, 3), downSeconds: 40 }] }) },
+    'the neighbour has lost one': model => { model.tell({ ...large, down: [{ peer: peer(13, 3), downSeconds: 40 }] }) },
+    'the neighbour gets another one': model => {
+      const place = { regionId: regionId(2), epoch: { confVer: 1, version: 1 } }
+      model.operators.add(planOf({ kind: 'addLearner', ...place, peer: peer(0, 4, 'learner') }), 'checker', model.world.nowMs)
+    },
+  }
+  for (const [what, spoil] of Object.entries(spoilt)) {
+    const model = new Model()
+    model.tell(small, large)
+    t.same(model.patrol(hour), ['1>2'])
+    spoil(model)
+    t.notOk(model.patrol().includes('1>2'), what)
+  }
+  t.end()
+})
+
+t.test('replicas go to where those of the neighbour are, and then the regions are merged', t => {
+  const records = side([1, 10, [1, 2, 3]], [2, 100, [2, 3, 4]]).map(recordOf)
+  const [source, target] = records as [RegionRecord, RegionRecord]
+  const plan = mergePlan(source, target, [77])
+  t.same(plan.steps.map(step => step.kind), ['addLearner', 'changePeers', 'removePeer', 'mergeRegion'])
+  t.match(plan.steps[0], { peer: { peerId: 77, storeId: 4 } })
+  t.match(plan.steps[2], { peer: { storeId: 1 } })
+  t.end()
+})
+
+t.test('who cannot, and why', t => {
+  const [one, two, three] = side([1, 10], [2, 490], [3, 10]).map(recordOf)
+  t.match(mergeMistake(one!, three, noRules), /no neighbour/)
+  t.match(mergeMistake(one!, undefined, noRules), /does not know/)
+  t.equal(mergeMistake(one!, two, noRules), undefined)
+  t.equal(targetFor(one!, [two!], defaultPdConfig, anySize), two)
+  t.match(targetFor(recordOf({ ...side([1, 50])[0], end: 'k1' }), [two!], defaultPdConfig, anySize), /large enough/)
+  t.match(targetFor(one!, [two!], defaultPdConfig, { ...anySize, bytes: 1 }), /large enough/, 'it would be cut again')
+  t.end()
+})

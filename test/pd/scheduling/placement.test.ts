@@ -1,0 +1,26 @@
+import t from 'tap'
+import { storeId } from '../../../src/common/ids.js'
+import { leaderRefusal, moveRefusal } from '../../../src/pd/core/placement.js'
+import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
+import type { StoreView } from '../../../src/pd/core/store-view.js'
+import { beat, peer, store } from '../samples.js'
+
+const config = { locationLabels: ['zone', 'host'] }
+const view = (id: number, zone: string, host = `h${id}`): StoreView =>
+  ({ meta: store(id, { labels: { zone, host } }), liveness: 'up', isBusy: false, regions: 1, space: noSpaceKnown })
+const views = [view(1, 'a'), view(2, 'b'), view(3, 'c'), view(4, 'c'), view(5, 'a')]
+const stores = new Map(views.map(one => [one.meta.storeId, one]))
+const region = RegionRecord.fromBeat(beat({ peers: [peer(11, 1), peer(12, 2), peer(13, 3, 'learner')], leader: peer(11, 1) }))
+const to = (id: number): StoreView => stores.get(storeId(id))!
+
+t.test('a replica moves for balance only where the region is spread as well as before', async t => {
+  t.equal(moveRefusal(region, peer(13, 3), to(4), stores, config), undefined)
+  t.equal(moveRefusal(region, peer(13, 3), to(5), stores, config), 'store 5 is nearer to the other replicas')
+  t.equal(moveRefusal(region, peer(13, 3), to(2), stores, config), 'store 2 has a replica already')
+})
+
+t.test('who leads votes', async t => {
+  t.equal(leaderRefusal(region, peer(12, 2)), undefined)
+  t.equal(leaderRefusal(region, peer(13, 3)), 'peer 13 is no voter')
+})

@@ -1,0 +1,236 @@
+/** What placement rules mean: the semantics of TiKV's PD, case by case. */
+import t from 'tap'
+import { emptyBytes, toHex } from '../../../src/common/bytes.js'
+import { peerId, storeId } from '../../../src/common/ids.js'
+import { defaultPdConfig } from '../../../src/pd/config.js'
+import { ClusterState } from '../../../src/pd/core/cluster-state.js'
+import { decodeProposal, encodeProposal } from '../../../src/pd/core/commands.js'
+import type { PdCommand } from '../../../src/pd/core/commands.js'
+import { keyText } from '../../../src/pd/core/key-text.js'
+import { borderRefusal, leaderRefusal, moveRefusal } from '../../../src/pd/core/placement.js'
+import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { checkReplicas, noCircumstances } from '../../../src/pd/core/replica-checker.js'
+import { matches } from '../../../src/pd/core/rules/constraints.js'
+import { Layout } from '../../../src/pd/core/rules/layout.js'
+import { bundlesJson, parsePlacement } from '../../../src/pd/core/rules/placement-json.js'
+import { PlacementState } from '../../../src/pd/core/rules/placement-state.js'
+import { ruleName } from '../../../src/pd/core/rules/rule.js'
+import type { LabelConstraint } from '../../../src/pd/core/rules/rule.js'
+import type { StoreView } from '../../../src/pd/core/store-view.js'
+import { engineKeyOf, wireKeyOfText } from '../../../src/rawkv/codec.js'
+import { peersOf, RegionModel, storeAt, storesOf } from './rules-model.js'
+import { region, store } from '../samples.js'
+
+/** A border between two keys of clients, as regions have it. */
+const border = (text: string): Uint8Array => engineKeyOf(wireKeyOfText(0, text))
+const hex = (text: string): string => toHex(border(text))
+
+function stateOf(...rules: readonly object[]): PlacementState {
+  const parsed = parsePlacement(JSON.stringify(rules))
+  if (!parsed.ok) throw new Error(parsed.error)
+  const state = PlacementState.empty.changed(parsed.value)
+  if (!state.ok) throw new Error(JSON.stringify(state.error))
+  return state.value
+}
+
+function layoutOf(state: PlacementState): Layout {
+  const layout = Layout.of(state.effective(defaultPdConfig), state.groups)
+  if (!layout.ok) throw new Error(layout.error)
+  return layout.value
+}
+
+const rule = (id: string, more: object = {}): object => ({ group_id: 'pd', id, role: 'voter', count: 1, ...more })
+const inDc = (...values: string[]): object => ({ label_constraints: [{ key: 'dc', op: 'in', values }], location_labels: ['dc'] })
+const at = (id: number, dc: string, more: Partial<StoreView> = {}): StoreView => storeAt(id, { dc }, more)
+
+t.test('constraints look at labels; reserved stores are taken only by rules that name the label', async t => {
+  const is = (labels: Record<string, string>, key: string, op: LabelConstraint['op'], ...values: string[]): boolean =>
+    matches(labels, [{ key, op, values }])
+  t.ok(is({ dc: 'a' }, 'dc', 'in', 'a', 'b'))
+  t.notOk(is({ dc: 'c' }, 'dc', 'in', 'a', 'b'))
+  t.notOk(is({}, 'dc', 'in', 'a'))
+  t.ok(is({}, 'dc', 'notIn', 'a'), 'who has no such label is not in it')
+  t.notOk(is({ dc: 'a' }, 'dc', 'notIn', 'a'))
+  t.ok(is({ disk: 'ssd' }, 'disk', 'exists'))
+  t.ok(is({ disk: '' }, 'disk', 'notExists'), 'an empty label is none')
+  for (const key of ['engine', 'exclusive', '$dedicated']) {
+    t.notOk(matches({ [key]: 'x' }, []), `${key} reserves a store`)
+    t.ok(is({ [key]: 'x' }, key, 'in', 'x'))
+  }
+  t.ok(matches({ 'karst-grpc': 'a:1', __proto__: 'x' } as Record<string, string>, []))
+})
+
+t.test('rules hold by key range; groups and rules that override leave out what stands before them', async t => {
+  const state = stateOf(
+    rule('wide', { index: 1, count: 2 }), rule('mine', { index: 2, override: true, start_key: hex('m'), end_key: hex('t') }),
+    { group_id: 'top', group_index: 5, group_override: true, rules: [{ id: 'x', role: 'voter', count: 5, start_key: hex('s') }] },
+  )
+  const layout = layoutOf(state)
+  const held = (key: string): string => layout.at(keyText(border(key))).rules.map(ruleName).join(' ')
+  t.equal(held('a'), 'pd/default pd/wide')
+  t.equal(held('m'), 'pd/mine')
+  t.equal(held('rz'), 'pd/mine')
+  t.equal(held('s'), 'top/x')
+  t.equal(held('z'), 'top/x')
+  const [m, s] = [keyText(border('m')), keyText(border('s'))]
+  t.same(layout.bordersIn('', '', 9), [m, s])
+  t.same(layout.bordersIn(m, s, 9), [])
+  t.same(layout.bordersIn('', keyText(border('q')), 9), [m])
+  t.same(layout.bordersIn('', '', 1), [m])
+})
+
+t.test('a region is cut where other rules begin, and then each part goes its way', async t => {
+  const rules = layoutOf(stateOf(rule('mine', { start_key: hex('m'), override: true })))
+  const region = new RegionModel(peersOf('1 2 3'), () => true)
+  const step = checkReplicas(region.record(), storesOf([at(1, 'a'), at(2, 'b'), at(3, 'c')]), { ...defaultPdConfig, rules }, noCircumstances)
+  t.match(step, { kind: 'splitRegion', keys: [border('m')] })
+})
+
+t.test('neighbours with other rules are not merged: they would be cut again', async t => {
+  const rules = layoutOf(stateOf(rule('mine', { start_key: hex('m'), override: true })))
+  const part = (id: number, start: string, end: string): RegionRecord => RegionRecord.fromRegion({
+    ...region({ id }), startKey: start === '' ? emptyBytes : border(start), endKey: end === '' ? emptyBytes : border(end),
+  }, peerId(3))
+  const [left, middle, right] = [part(1, '', 'f'), part(2, 'f', 'm'), part(3, 'm', '')]
+  t.equal(borderRefusal(left, middle, { rules }), undefined)
+  t.equal(borderRefusal(middle, right, { rules }), 'other placement rules hold for region 3')
+  t.equal(borderRefusal(right, middle, { rules }), 'other placement rules hold for region 2')
+  t.equal(borderRefusal(middle, right, {}), undefined)
+})
+
+/** What the checker does, to the end. */
+function play(region: RegionModel, stores: readonly StoreView[], rules: Layout, mayReplace = true): string[] {
+  const steps: string[] = []
+  for (let i = 0; i < 40; i++) {
+    const next = checkReplicas(region.record(), storesOf(stores), { ...defaultPdConfig, rules }, { ...noCircumstances, mayReplace })
+    if (next.kind === 'none') return [...steps, `none: ${next.reason}`]
+    const before = region.alive
+    region.do(next)
+    steps.push(region.describe())
+    if (region.alive < Math.min(before, 3)) throw new Error(`fewer than three live voters: ${steps.join(' → ')}`)
+  }
+  throw new Error(steps.join(' → '))
+}
+
+t.test('leaders in dc1, one voter each in dc2 and dc3', async t => {
+  const rules = layoutOf(stateOf(
+    { group_id: 'pd', id: 'default', action: 'del' }, rule('lead', { role: 'leader', ...inDc('dc1') }),
+    rule('second', { role: 'follower', ...inDc('dc2') }), rule('third', { role: 'follower', ...inDc('dc3') }),
+  ))
+  const stores = [at(1, 'dc1'), at(2, 'dc2'), at(3, 'dc3'), at(4, 'dc2'), at(5, 'dc3')]
+  const region = new RegionModel(peersOf('2 3 1'), () => true)
+  t.same(play(region, stores, rules), ['1! 2 3', 'none: all replicas are in place'])
+  const crowded = new RegionModel(peersOf('2 4 3'), () => true)
+  t.same(play(crowded, stores, rules).at(-1), 'none: all replicas are in place')
+  t.match(crowded.describe(), '1! 3 4')
+  const record = region.record()
+  const config = { ...defaultPdConfig, rules }
+  const [first, second] = [region.peers.find(one => one.storeId === 1)!, region.peers.find(one => one.storeId === 2)!]
+  t.match(leaderRefusal(record, second, storesOf(stores), config), /store 2 should not lead: rule pd\/lead wants the leader at dc in dc1/)
+  t.equal(leaderRefusal(record, first, storesOf(stores), config), undefined)
+  t.equal(moveRefusal(record, second, stores[3]!, storesOf(stores), config), undefined)
+  t.match(moveRefusal(record, second, stores[4]!, storesOf(stores), config), /store 5 is not allowed by rule pd\/second: dc in dc2/)
+})
+
+t.test('all of a region moves to another zone without ever having fewer than three live voters', async t => {
+  const rules = layoutOf(stateOf({ group_id: 'pd', id: 'default', action: 'del' }, rule('all', { count: 3, ...inDc('z2') })))
+  const stores = [1, 2, 3].map(id => at(id, 'z1')).concat([4, 5, 6].map(id => at(id, 'z2')))
+  for (const mayReplace of [true, false]) {
+    const region = new RegionModel(peersOf('1 2 3'), () => true)
+    t.equal(play(region, stores, rules, mayReplace).at(-1), 'none: all replicas are in place')
+    t.match(region.describe(), /^4!? 5!? 6!?$/)
+  }
+})
+
+t.test('learners for good, beside voters; who votes and shall only learn is told to', async t => {
+  const rules = layoutOf(stateOf(rule('default', { count: 3, ...inDc('a', 'b', 'c') }), rule('reports', { role: 'learner', ...inDc('far') })))
+  const stores = [at(1, 'a'), at(2, 'b'), at(3, 'c'), at(4, 'far')]
+  const region = new RegionModel(peersOf('1 2 3'), () => true)
+  t.same(play(region, stores, rules), ['1! 2 3 4l', 'none: all replicas are in place'])
+  const voting = new RegionModel(peersOf('1 2 3 4'), () => true)
+  t.same(play(voting, stores, rules), ['1! 2 3 4l', 'none: all replicas are in place'])
+})
+
+t.test('voters stand apart, not just replicas: a learner and a voter change parts', async t => {
+  const rules = layoutOf(stateOf(rule('default', { count: 3, location_labels: ['dc'] }), rule('reports', { role: 'learner' })))
+  const region = new RegionModel(peersOf('1 2 3 4l'), () => true)
+  t.same(play(region, [at(1, 'a'), at(2, 'b'), at(3, 'a'), at(4, 'c')], rules), ['1! 2 3l 4', 'none: all replicas are in place'])
+})
+
+t.test('no place is shared where the isolation level forbids it, rather a replica less; and what is nowhere has a reason', async t => {
+  const rules = layoutOf(stateOf(rule('default', { count: 3, location_labels: ['dc'], isolation_level: 'dc' })))
+  const two = [at(1, 'a'), at(2, 'b'), at(3, 'b')]
+  t.same(play(new RegionModel(peersOf('1 2'), () => true), two, rules), ['none: no healthy store in another dc is without a replica'])
+  t.same(play(new RegionModel(peersOf('1 2 3'), () => true), [...two, at(4, 'c')], rules).at(-1), 'none: all replicas are in place')
+  const nowhere = layoutOf(stateOf(rule('default', { count: 3, ...inDc('dc9') })))
+  t.match(play(new RegionModel(peersOf('1 2 3'), () => true), two, nowhere), ['none: no healthy store with dc in dc9 is without a replica'])
+})
+
+t.test('the only store of the wanted data centre is emptied: leaders go at once, and do not come back', async t => {
+  const rules = layoutOf(stateOf(rule('lead', { role: 'leader', ...inDc('dc1') }), rule('default', { role: 'follower', count: 2, location_labels: ['dc'] })))
+  const draining = at(1, 'dc1')
+  const stores = [{ ...draining, meta: { ...draining.meta, state: 'offline' as const } }, at(2, 'dc2'), at(3, 'dc3')]
+  const region = new RegionModel(peersOf('1 2 3'), () => true)
+  t.same(play(region, stores, rules), ['1 2! 3', 'none: no healthy store with dc in dc1 is without a replica'])
+})
+
+t.test('PD\'s JSON comes back as it was; what is wrong is told all at once, with what is allowed', async t => {
+  const json = [{
+    group_id: 'pd', group_index: 2, group_override: true, rules: [{
+      group_id: 'pd', id: 'b', start_key: '', end_key: '', role: 'voter', is_witness: false, count: 1,
+    }, {
+      group_id: 'pd', id: 'a', index: 3, override: true, start_key: hex('a').toUpperCase(), end_key: hex('k').toUpperCase(), role: 'voter',
+      is_witness: false, count: 2, label_constraints: [{ key: 'dc', op: 'in', values: ['x'] }, { key: 'disk', op: 'notExists' }],
+      location_labels: ['dc', 'host'], isolation_level: 'dc',
+    }],
+  }]
+  const state = stateOf(...json)
+  t.same(bundlesJson(state.effective(defaultPdConfig), state.groups), json)
+  const refusal = (value: unknown): string => {
+    const parsed = parsePlacement(typeof value === 'string' ? value : JSON.stringify(value))
+    if (!parsed.ok) return parsed.error
+    const changed = PlacementState.empty.changed(parsed.value)
+    return changed.ok ? 'taken' : JSON.stringify(changed.error)
+  }
+  t.match(refusal('{'), /this is no JSON/)
+  t.match(refusal([]), /there is no rule in it/)
+  t.match(refusal(7), /is an object, not 7/)
+  t.match(refusal(rule('x', { role: 'boss' })), /rule pd\/x: role is voter, leader, follower, learner, not "boss"/)
+  t.match(refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })), /there is no "colour".*it is not hex.*count is a whole number from 1 to 15, not 0/)
+  t.match(refusal(rule('x', { role: 'leader', count: 2 })), /a region has one leader/)
+  t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'near' }] })), /op is in, notIn, exists, notExists, not "near"/)
+  t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'in' }] })), /in takes at least one of values/)
+  t.match(refusal(rule('x', { isolation_level: 'dc', location_labels: ['zone'] })), /isolation_level must be one of location_labels \(zone\), not dc/)
+  t.match(refusal({ group_id: 'pd', id: 'default', action: 'del' }), /nobody who may lead: one rule of role voter or leader must hold/)
+  t.match(refusal([rule('x', { role: 'leader' }), rule('y', { role: 'leader' })]), /more than one leader, by pd\/x and pd\/y/)
+  t.match(refusal([rule('x', { count: 15 }), rule('y')]), /would have 16 voters; at most 15 are allowed/)
+  t.match(refusal(Array.from({ length: 70 }, (_, i) => rule(`r${i}`, { role: 'learner' }))), /at most 64 may hold for a key/)
+})
+
+t.test('rules and labels are in PD\'s state: the same bytes everywhere, and without any it is as it was', async t => {
+  const state = new ClusterState()
+  state.apply({ kind: 'allocIds', count: 9 })
+  const told = (labels: Record<string, string>): void => { state.apply({ kind: 'putStore', store: store(3, { labels }) }) }
+  const labels = (of = state): unknown => of.stores.get(storeId(3))?.labels
+  told({ dc: 'a', host: 'h' })
+  const before = state.encode()
+  const apply = (command: PdCommand): boolean => {
+    const { command: again } = decodeProposal(encodeProposal({ incarnation: 1, sequence: 1 }, command))
+    return state.apply(again).ok
+  }
+  t.ok(apply({ kind: 'labelStore', storeId: storeId(3), labels: { dc: 'b', host: '', disk: 'ssd' } }))
+  t.same(labels(), { dc: 'b', disk: 'ssd' })
+  told({ dc: 'a', host: 'h' })
+  t.same(labels(), { dc: 'b', disk: 'ssd' }, 'what people said stands over a restart of the store')
+  const changes = parsePlacement(JSON.stringify(rule('x', { count: 2, ...inDc('b') })))
+  t.ok(changes.ok && apply({ kind: 'changePlacement', changes: changes.value }))
+  const again = ClusterState.decode(state.encode())
+  t.same(again.encode(), state.encode())
+  t.same(again.placement.effective(defaultPdConfig), state.placement.effective(defaultPdConfig))
+  told({ dc: 'c', host: 'h' })
+  t.same(labels(), { dc: 'c', disk: 'ssd' }, 'until the store says something else of that label')
+  t.ok(apply({ kind: 'labelStore', storeId: storeId(3), labels: { dc: 'a', host: 'h', disk: '' } }))
+  told({ dc: 'a', host: 'h' })
+  t.ok(apply({ kind: 'changePlacement', changes: [{ kind: 'removeRule', group: 'pd', id: 'x' }] }))
+  t.same(state.encode(), before)
+})

@@ -1,0 +1,106 @@
+/** The detector of deadlocks and the stores that report to it, without a network: what it believes, whom, and for how long. */
+import t from 'tap'
+import { utf8 } from '../../../src/common/bytes.js'
+import { regionId, storeId, ts } from '../../../src/common/ids.js'
+import type { WaitForEntry } from '../../../src/common/key-error.js'
+import type { Region } from '../../../src/common/region.js'
+import type { RpcChannel } from '../../../src/transport/api.js'
+import { DeadlockDetector } from '../../../src/txn/lock-wait/deadlock-detector.js'
+import { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
+import type { Requests, RpcResult } from '../../../src/wire/messages.js'
+import { FakeEnv } from '../../rawkv/fake-store.js'
+
+const wait = (txn: number, waitForTxn: number): WaitForEntry =>
+  ({ txn: ts(BigInt(txn)), waitForTxn: ts(BigInt(waitForTxn)), key: utf8(`held by ${waitForTxn}`) })
+const region = (id: number, start: string): Region =>
+  ({ regionId: regionId(id), startKey: utf8(start), endKey: utf8(''), epoch: { confVer: 1, version: 1 }, peers: [] })
+
+class Setup {
+  readonly env = new FakeEnv()
+  readonly detector = new DeadlockDetector(this.env.clock)
+
+  constructor() { this.detector.onLeading(region(7, '')) }
+
+  /** What store `from` hears. */
+  report(from: number, began: readonly WaitForEntry[], more: Partial<Requests['ReportWaits']> = {}): string {
+    const answer = this.detector.report({ regionId: regionId(7), isAll: true, began, ended: [], ...more }, storeId(from))
+    if (!answer.ok) return answer.error.kind
+    return answer.value.deadlocks.map(({ at, chain }) => `${at}: ${chain.map(one => `${one.txn}>${one.waitForTxn}`).join(' ')}`).join()
+  }
+}
+
+t.test('the wait that would close a circle is refused, and hears the way back to itself', t => {
+  const setup = new Setup()
+  t.equal(setup.report(1, [wait(1, 2), wait(2, 3)]), '')
+  t.equal(setup.report(2, [wait(9, 3), wait(3, 1)]), '1: 1>2 2>3')
+  t.equal(setup.report(2, [wait(3, 9)], { isAll: false }), '0: 9>3')
+  t.equal(setup.report(1, [], { isAll: false, ended: [wait(1, 2)] }), '')
+  t.equal(setup.report(2, [wait(3, 1)], { isAll: false }), '', 'who does not wait any more is in no circle')
+  t.end()
+})
+
+t.test('it believes whom it has heard everything of, lately', t => {
+  const setup = new Setup()
+  t.equal(setup.report(1, [wait(1, 2)], { isAll: false }), 'StaleCommand', 'a part is nothing')
+  t.equal(setup.report(1, [wait(1, 2)]), '')
+  t.equal(setup.report(1, [wait(5, 6)]), '', 'everything anew: the former is void')
+  t.equal(setup.report(2, [wait(2, 1)]), '')
+  t.equal(setup.report(2, [wait(6, 5)], { isAll: false }), '0: 5>6')
+  setup.env.nowMs += 2_100
+  t.equal(setup.report(2, [wait(6, 5)]), '', 'store 1 is silent, perhaps dead')
+  t.equal(setup.report(1, [], { isAll: false }), 'StaleCommand')
+  t.end()
+})
+
+t.test('it is one for as long as it leads the region in which keys begin', t => {
+  const setup = new Setup()
+  setup.report(1, [wait(1, 2)])
+  setup.detector.onSplit([region(8, ''), region(7, 'm')])
+  t.equal(setup.report(2, [wait(2, 1)]), 'NotLeader', 'that is another one after a split')
+  setup.detector.onLeading(region(8, ''))
+  t.equal(setup.report(2, [wait(2, 1)], { regionId: regionId(8) }), '', 'and it begins with an empty graph')
+  setup.detector.onFollowing(regionId(7))
+  t.equal(setup.detector.firstRegion, 8)
+  setup.detector.onFollowing(regionId(8))
+  t.equal(setup.report(1, [], { regionId: regionId(8) }), 'NotLeader')
+  t.end()
+})
+
+t.test('a store tells one thing at a time, and everything again when an answer is lost', async t => {
+  const env = new FakeEnv()
+  const said: Requests['ReportWaits'][] = []
+  let answer: (result: RpcResult<'ReportWaits'> | undefined) => void = () => {}
+  const channel = {
+    send: (_name: string, request: Requests['ReportWaits'], _options: object, done: (result: object) => void) => {
+      said.push(request)
+      answer = result => { done(result === undefined ? { answered: false } : { answered: true, result }) }
+    },
+  } as unknown as RpcChannel
+  const nowhere = { firstRegion: undefined, report: (): never => { throw new Error('it is elsewhere') } }
+  const reports = new WaitReports(env, nowhere, done => { done({ regionId: regionId(7), channel }) })
+  const heard: string[] = []
+  const begin = (txn: number, waitForTxn: number): Parameters<WaitReports['begin']>[0] => {
+    const report = { wait: wait(txn, waitForTxn), onDeadlock: () => { heard.push(`${txn}`) } }
+    reports.begin(report)
+    return report
+  }
+  const [first] = [begin(1, 2), begin(2, 3)]
+  await env.advance(0)
+  t.match(said, [{ isAll: true, began: [{ txn: 1n }, { txn: 2n }] }])
+  begin(3, 4)
+  reports.end(first)
+  await env.advance(10)
+  t.equal(said.length, 1, 'the first report is not answered')
+  answer({ ok: true, value: { deadlocks: [{ at: 0, chain: [] }] } })
+  t.same(heard, [], 'that one does not wait any more')
+  await env.advance(0)
+  t.match(said[1], { isAll: false, began: [{ txn: 3n }], ended: [{ txn: 1n }] })
+  answer(undefined)
+  await env.advance(100)
+  t.match(said[2], { isAll: true, ended: [] })
+  t.same(said[2]!.began.map(({ txn }) => txn), [2n, 3n], 'to whoever is the detector now')
+  answer({ ok: true, value: { deadlocks: [{ at: 1, chain: [] }] } })
+  t.same(heard, ['3'])
+  await env.advance(250)
+  t.match(said[3], { isAll: false, began: [], ended: [] }, 'it says now and then that it is there')
+})

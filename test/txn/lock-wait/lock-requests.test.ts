@@ -1,0 +1,66 @@
+/** How long a store lets somebody wait for a lock. */
+import t from 'tap'
+import { fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import type { Env } from '../../../src/common/env.js'
+import { regionId, ts } from '../../../src/common/ids.js'
+import type { KeyError, LockInfo } from '../../../src/common/key-error.js'
+import { err, ok } from '../../../src/common/result.js'
+import { LockRequests } from '../../../src/txn/lock-wait/lock-requests.js'
+import { LockWaits } from '../../../src/txn/lock-wait/lock-waits.js'
+import type { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
+import type { Requests } from '../../../src/wire/messages.js'
+import { FakeEnv } from '../../rawkv/fake-store.js'
+
+t.test('queues: the longest first, who is next first, and a wait goes on while its client asks again', async t => {
+  const env = new FakeEnv()
+  const waits = new LockWaits(env)
+  const wait = (startTs: number, row: string, forMs = 1_000): void => {
+    const lock = { key: utf8(row), lockVersion: ts(1n) } as LockInfo
+    waits.add({ regionId: regionId(1), startTs: ts(BigInt(startTs)), lock, untilMs: env.clock.monotonicMs() + forMs, resume: () => {} })
+  }
+  const told = (): string[] => waits.queues(10, 2).map(({ key, waiting, waiters }) =>
+    `${fromUtf8(key)} ${waiting}: ${waiters.map(({ txn, waitedMs }) => `${txn} since ${waitedMs}`).join(', ')}`)
+  wait(9, 'cold')
+  wait(5, 'hot')
+  await env.advance(300)
+  wait(4, 'hot')
+  wait(6, 'hot')
+  t.same(told(), ['hot 3: 4 since 0, 5 since 300', 'cold 1: 9 since 300'])
+  t.equal(waits.queues(1, 2).length, 1)
+  await env.advance(1_100)
+  t.same(told(), [], 'all were told to ask again')
+  wait(5, 'hot')
+  wait(5, 'cold')
+  t.same(told(), ['hot 1: 5 since 1400', 'cold 1: 5 since 0'])
+  await env.advance(4_000)
+  wait(4, 'hot')
+  t.same(told(), ['hot 1: 4 since 0'], 'that is another wait')
+  await env.advance(4_000)
+})
+
+t.test('who asks to wait for seven weeks has given its place back within half a minute', t => {
+  let nowMs = 0
+  const timers: { readonly atMs: number; readonly run: () => void }[] = []
+  const env = {
+    clock: { monotonicMs: () => nowMs }, defer: () => {},
+    setTimer: (ms: number, run: () => void) => {
+      timers.push({ atMs: nowMs + ms, run })
+      return { cancel: () => {} }
+    },
+  } as unknown as Env
+  const waits = new LockWaits(env)
+  const reports = { begin: () => {}, end: () => {} } as unknown as WaitReports
+  const locked = { kind: 'Locked', lock: { key: utf8('row'), lockVersion: ts(1n) } } as KeyError
+  const request = { context: { regionId: regionId(1) }, startTs: ts(2n), keys: [], waitMs: 2 ** 32 - 1 } as unknown as Requests['KvPessimisticLock']
+  const answers: unknown[] = []
+  new LockRequests(env, waits, reports).run(request, done => { done(ok(err([locked]))) }, result => { answers.push(result) })
+  t.equal(waits.count, 1)
+  while (answers.length === 0 && nowMs < 30_000) {
+    const timer = timers.shift()!
+    nowMs = timer.atMs
+    timer.run()
+  }
+  t.match(answers, [{ ok: true, value: { ok: false, error: [{ kind: 'Locked' }] } }])
+  t.equal(waits.count, 0)
+  t.end()
+})
