@@ -18,10 +18,10 @@ const preloadLanes = 4
 const auditKeys = 1_000
 
 /** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
-function withDoors(options: KarstOptions, pdDoor: string): KarstOptions {
+function withDoors(options: KarstOptions, pdServices: string): KarstOptions {
   if (options.pd.length > 0) throw new BenchError('--client go runs on a cluster of its own: leave --pd away')
   const { flags = [], pdFlags = [] } = options
-  return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdDoor] }
+  return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdServices] }
 }
 
 export interface SystemOptions extends KarstOptions {

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { chromium } from 'playwright-core'
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
-import { regionFrom } from '../../src/cli/ctl-scatter.js'
+import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
 import { ignore } from '../../src/common/assert.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { openConnection } from '../../src/server/connection.js'

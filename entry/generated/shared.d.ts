@@ -2711,7 +2711,7 @@ interface LockUser {
     onClosed(): void;
 }
 /** A transaction that has locks. Its primary key's lock says whether it lives. */
-interface Kept {
+interface MetadataStore {
     readonly startTs: Ts;
     readonly primary: Uint8Array;
     /** Monotonic: before its timestamp was asked for, so that a lock never ends early. */
@@ -2724,8 +2724,8 @@ declare class Keeper {
     #private;
     constructor(calls: TxnCalls);
     get size(): number;
-    keep(txn: Kept): void;
-    leave(txn: Kept): void;
+    keep(txn: MetadataStore): void;
+    leave(txn: MetadataStore): void;
     close(): void;
 }
 

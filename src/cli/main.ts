@@ -7,13 +7,13 @@ import { reportFailure } from './failures.js'
 interface CommandModule { readonly register: (program: Command) => void }
 
 const commands: readonly { readonly name: string; readonly about: string; readonly load: () => Promise<CommandModule> }[] = [
-  { name: 'playground', about: 'a whole cluster on this machine: PD and 3 stores', load: () => import('./playground-command.js') },
-  { name: 'kv', about: 'get, put, delete, scan and swap keys', load: () => import('./kv-command.js') },
-  { name: 'ctl', about: 'look at and steer a cluster: stores, regions, members', load: () => import('./ctl-command.js') },
-  { name: 'top', about: 'stores, hot ranges, slow requests and lock waits, refreshed', load: () => import('./top-command.js') },
-  { name: 'pd', about: 'run a member of the Placement Driver', load: () => import('./pd-command.js') },
-  { name: 'store', about: 'run a store', load: () => import('./store-command.js') },
-  { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./setup-command.js') },
+  { name: 'playground', about: 'a whole cluster on this machine: PD and 3 stores', load: () => import('./playground/playground-command.js') },
+  { name: 'kv', about: 'get, put, delete, scan and swap keys', load: () => import('./kv/kv-command.js') },
+  { name: 'ctl', about: 'look at and steer a cluster: stores, regions, members', load: () => import('./ctl/ctl-command.js') },
+  { name: 'top', about: 'stores, hot ranges, slow requests and lock waits, refreshed', load: () => import('./top/top-command.js') },
+  { name: 'pd', about: 'run a member of the Placement Driver', load: () => import('./node/pd-command.js') },
+  { name: 'store', about: 'run a store', load: () => import('./node/store-command.js') },
+  { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./node/setup-command.js') },
   { name: 'bench', about: 'measure a cluster, also against etcd', load: () => optional('bench', '../../bench/bench-command.js') },
   { name: 'verify', about: 'check consistency while nodes are killed', load: () => optional('verify', '../verify/verify-command.js') },
   { name: 'sim', about: 'run clusters in a simulator, replay a seed', load: () => optional('sim', '../sim/cli.js') },

@@ -4,12 +4,12 @@ import type { LogOp } from './log-records.js'
 import { encodedEntryBytes, recordBytes } from './log-records.js'
 
 /** A record that is needed: how long it is, in which segment. */
-interface Kept {
+interface MetadataStore {
   readonly bytes: number
   segment: number
 }
 
-interface KeptEntry extends Kept {
+interface KeptEntry extends MetadataStore {
   /** Over the whole log, to tell what is older. */
   place: number
 }
@@ -19,9 +19,9 @@ interface RegionSpace {
   first: number
   entries: KeptEntry[]
   /** The record that says where the entries begin. */
-  base: Kept | undefined
-  hardState: Kept | undefined
-  readonly states: Map<number, Kept>
+  base: MetadataStore | undefined
+  hardState: MetadataStore | undefined
+  readonly states: Map<number, MetadataStore>
 }
 
 interface SegmentUse {
@@ -135,19 +135,19 @@ export class MemLogSpace {
     return region
   }
 
-  #born(bytes: number): Kept {
+  #born(bytes: number): MetadataStore {
     this.#segments.get(this.#active)!.live += bytes
     this.#liveBytes += bytes
     return { bytes, segment: this.#active }
   }
 
-  #dead(record: Kept | undefined): void {
+  #dead(record: MetadataStore | undefined): void {
     if (record === undefined) return
     this.#segments.get(record.segment)!.live -= record.bytes
     this.#liveBytes -= record.bytes
   }
 
-  #replace(record: Kept | undefined, bytes: number): Kept {
+  #replace(record: MetadataStore | undefined, bytes: number): MetadataStore {
     this.#dead(record)
     return this.#born(bytes)
   }
@@ -182,8 +182,8 @@ export class MemLogSpace {
   #moveStragglers(): boolean {
     const oldest = this.#oldest
     if (this.#segments.get(oldest)!.live * aliveShare > this.#segmentBytes) return false
-    const isHere = (record: Kept | undefined): boolean => record !== undefined && record.segment === oldest
-    const moving: Kept[] = []
+    const isHere = (record: MetadataStore | undefined): boolean => record !== undefined && record.segment === oldest
+    const moving: MetadataStore[] = []
     for (const region of this.#regions.values()) {
       const small = [region.base, region.hardState, ...region.states.values()].filter(one => one !== undefined)
       if (!isHere(region.entries[0])) {
@@ -204,4 +204,4 @@ export class MemLogSpace {
   }
 }
 
-function copy(record: Kept | undefined): Kept | undefined { return record === undefined ? undefined : { ...record } }
+function copy(record: MetadataStore | undefined): MetadataStore | undefined { return record === undefined ? undefined : { ...record } }

@@ -2,7 +2,7 @@ import { compareBytes, concatBytes, emptyBytes } from '../common/bytes.js'
 import { decodeBytes, encodeBytes } from '../common/memcomparable.js'
 import { ceilWireKey, keyspaceMax, sharedSpace, spaceEnd, wireKey } from '../rawkv/codec.js'
 import type * as metapb from './generated/metapb.js'
-import type { Sent } from './proto-codec.js'
+import type { Sent } from './grpc/proto-codec.js'
 
 /** What a cluster of API version 1 calls itself (label of its stores); of version 2 there is no word. With TTL it has raw keys only. */
 export type BareApi = '1' | '1ttl'

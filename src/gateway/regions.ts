@@ -1,7 +1,7 @@
 import type { PeerRef, PeerRole, Region } from '../common/region.js'
 import { PeerRole as RoleNumber } from './generated/metapb.js'
 import type * as metapb from './generated/metapb.js'
-import type { Sent } from './proto-codec.js'
+import type { Sent } from './grpc/proto-codec.js'
 
 const roles: Readonly<Record<PeerRole, number>> = {
   voter: RoleNumber.Voter, learner: RoleNumber.Learner, incomingVoter: RoleNumber.IncomingVoter, demotingVoter: RoleNumber.DemotingVoter,

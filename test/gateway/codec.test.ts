@@ -1,8 +1,8 @@
 import t from 'tap'
-import { crc64 } from '../../src/gateway/crc64.js'
+import { crc64 } from '../../src/gateway/kv/crc64.js'
 import type * as kvrpcpb from '../../src/gateway/generated/kvrpcpb.js'
 import type { Timestamp } from '../../src/gateway/generated/pdpb.js'
-import { codecOf } from '../../src/gateway/proto-codec.js'
+import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 
 const scans = codecOf<kvrpcpb.ScanRequest>('kvrpcpb.ScanRequest')
 const times = codecOf<Timestamp>('pdpb.Timestamp')

@@ -8,15 +8,15 @@ import type { KeyError } from '../../src/common/key-error.js'
 import { limits } from '../../src/common/limits.js'
 import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/rows.js'
-import { messageCommandsMax } from '../../src/gateway/batch-message.js'
+import { messageCommandsMax } from '../../src/gateway/kv/batch-message.js'
 import type { RawBatchScanRequest, ScanRequest } from '../../src/gateway/generated/kvrpcpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../../src/gateway/generated/tikvpb.js'
-import { codecOf } from '../../src/gateway/proto-codec.js'
-import type { Sent } from '../../src/gateway/proto-codec.js'
-import { rawCommands } from '../../src/gateway/raw-commands.js'
-import { StoreCalls } from '../../src/gateway/store-calls.js'
-import { storeDoor } from '../../src/gateway/store-door.js'
-import { readCommands } from '../../src/gateway/txn-reading.js'
+import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
+import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
+import { storeServices } from '../../src/gateway/kv/store-services.js'
+import { readCommands } from '../../src/gateway/kv/txn-reading.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 import { withDefaults } from './messages.js'
@@ -42,7 +42,7 @@ const handlers: RpcHandlers = {
     })
   },
 }
-const server = storeDoor({ ...options, handlers, destroyRange: () => Promise.resolve() })
+const server = storeServices({ ...options, handlers, destroyRange: () => Promise.resolve() })
 const listener = createServer(socket => { server.accept(socket) })
 await new Promise<void>(resolve => { listener.listen(0, '127.0.0.1', resolve) })
 const tikv = new GrpcClient<TikvService>(`127.0.0.1:${(listener.address() as AddressInfo).port}`, 'tikvpb.Tikv')

@@ -16,11 +16,11 @@ import { PackedRows } from '../../src/common/rows.js'
 import { BareKeys } from '../../src/gateway/bare-keys.js'
 import { definitions } from '../../src/gateway/generated/definitions.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
-import type { GrpcServer } from '../../src/gateway/grpc-server.js'
-import { pdDoor } from '../../src/gateway/pd-door.js'
-import { methodsOf } from '../../src/gateway/proto-codec.js'
-import type { Sent } from '../../src/gateway/proto-codec.js'
-import { storeDoor } from '../../src/gateway/store-door.js'
+import type { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
+import { pdServices } from '../../src/gateway/pd/pd-services.js'
+import { methodsOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { RpcChannel, RpcHandlers } from '../../src/transport/api.js'
 import { GrpcClient } from './grpc-client.js'
 
@@ -114,12 +114,12 @@ async function listen(server: GrpcServer): Promise<string> {
   return `127.0.0.1:${(listener.address() as AddressInfo).port}`
 }
 
-const storeWith = (bareKeys: BareKeys | undefined): Promise<string> => listen(storeDoor({
+const storeWith = (bareKeys: BareKeys | undefined): Promise<string> => listen(storeServices({
   env, handlers, bareKeys, storeId: () => storeId(1), clusterId: () => 5n,
   destroyRange: (...range) => Promise.resolve(void calls.push(range)),
 }))
 const [storeV2, storeV1] = [await storeWith(undefined), await storeWith(new BareKeys('1'))]
-const pd = await listen(pdDoor({ env, client, channel: () => ({}) as RpcChannel, name: 'pd', memberId: () => 1, url: () => '' }).server)
+const pd = await listen(pdServices({ env, client, channel: () => ({}) as RpcChannel, name: 'pd', memberId: () => 1, url: () => '' }).server)
 
 // —— requests
 

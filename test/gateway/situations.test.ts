@@ -3,7 +3,7 @@ import t from 'tap'
 import type { PrewriteResponse } from '../../src/gateway/generated/kvrpcpb.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { key, OpenDoor } from './open-door.js'
+import { key, OpenDoor } from './open-endpoint.js'
 
 useSteadyClock()
 

@@ -8,15 +8,15 @@ import { fromUtf8 } from '../../src/common/bytes.js'
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
-import { AnswerBudget } from '../../src/gateway/answer-budget.js'
-import { BatchStream } from '../../src/gateway/batch-commands.js'
+import { ResponseBudget } from '../../src/gateway/grpc/response-budget.js'
+import { BatchStream } from '../../src/gateway/kv/batch-commands.js'
 import type { BatchCommandsRequest, TikvService } from '../../src/gateway/generated/tikvpb.js'
-import { GrpcServer } from '../../src/gateway/grpc-server.js'
-import type { UnaryCalls } from '../../src/gateway/grpc-server.js'
-import { codecOf } from '../../src/gateway/proto-codec.js'
-import { rawCommands } from '../../src/gateway/raw-commands.js'
-import { StoreCalls } from '../../src/gateway/store-calls.js'
-import { bounded } from '../../src/gateway/store-door.js'
+import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
+import type { UnaryCalls } from '../../src/gateway/grpc/grpc-server.js'
+import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
+import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
+import { bounded } from '../../src/gateway/kv/store-services.js'
 import { GrpcClient } from './grpc-client.js'
 
 const bytesMax = 1 << 20
@@ -29,8 +29,8 @@ const env = {
 } as unknown as Env
 
 /** A door behind which every key has a value, and one a long one. */
-async function open(): Promise<{ readonly address: string; readonly answers: AnswerBudget }> {
-  const answers = new AnswerBudget(env, bytesMax)
+async function open(): Promise<{ readonly address: string; readonly answers: ResponseBudget }> {
+  const answers = new ResponseBudget(env, bytesMax)
   const calls = new StoreCalls({
     env, storeId: () => storeId(1), clusterId: () => 1n,
     handlers: { RawGet: ({ key }, respond) => { respond(ok({ value: fromUtf8(key).endsWith('long') ? longValue : value })) } },

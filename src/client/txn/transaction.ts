@@ -18,7 +18,7 @@ import { checkPut } from './entry-size.js'
 import { CommitUndeterminedError, DeadlockError, KeyExistsError, TxnEndedError, TxnLostError, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { committing } from './keeper.js'
-import type { Keeper, Kept, LockUser } from './keeper.js'
+import type { Keeper, MetadataStore, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
@@ -92,7 +92,7 @@ export class Transaction {
   #reads: SnapshotReads | undefined
   #end: TxnEnd | undefined
   #locks: PessimisticLocks | undefined
-  #kept: Kept | undefined
+  #kept: MetadataStore | undefined
   #choosing: Promise<void> | undefined
   /** Asked for, and not got: not yet, or in vain, when a late copy of the request may still lock them. */
   readonly #asked = new Set<readonly Uint8Array[]>()

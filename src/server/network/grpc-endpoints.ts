@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import type { BareApi } from '../../gateway/bare-keys.js'
-import type { GrpcServer } from '../../gateway/grpc-server.js'
-import type { StoreDoorOptions } from '../../gateway/store-door.js'
+import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'
+import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
 import { hostOf, isAnyHost, portOf } from './advertise.js'
 import { openConnection } from '../connection.js'
 import type { Connection, ConnectionOptions } from '../connection.js'
@@ -39,19 +39,19 @@ async function open(server: GrpcServer, { address, nearAddress, onHttp }: Place)
 /** Nobody who sent it waits for longer. */
 const destroyTimeoutMs = 5 * 60_000
 
-type OwnOptions = Omit<StoreDoorOptions, 'destroyRange' | 'bareKeys'> & Pick<ConnectionOptions, 'name' | 'log' | 'pdAddresses'> &
+type OwnOptions = Omit<StoreGrpcOptions, 'destroyRange' | 'bareKeys'> & Pick<ConnectionOptions, 'name' | 'log' | 'pdAddresses'> &
   { readonly bareApi: BareApi | undefined }
 
 export async function openStoreGrpc(place: Place, { name, log, pdAddresses, bareApi, ...options }: OwnOptions): Promise<GrpcEndpoint> {
-  const [{ storeDoor }, { BareKeys }] = await Promise.all([import('../../gateway/store-door.js'), import('../../gateway/bare-keys.js')])
+  const [{ storeServices }, { BareKeys }] = await Promise.all([import('../../gateway/kv/store-services.js'), import('../../gateway/bare-keys.js')])
   const bareKeys = bareApi && new BareKeys(bareApi)
   // To the other stores, for the few who ask for it.
   let connection: Connection | undefined
-  const destroyRange: StoreDoorOptions['destroyRange'] = (start, end) => {
+  const destroyRange: StoreGrpcOptions['destroyRange'] = (start, end) => {
     connection ??= openConnection({ name, log, pdAddresses })
     return connection.client.destroyRange({ start, end }, destroyTimeoutMs)
   }
-  const door = await open(storeDoor({ ...options, destroyRange, bareKeys }), place)
+  const door = await open(storeServices({ ...options, destroyRange, bareKeys }), place)
   return {
     address: door.address, close: () => {
       door.close()
@@ -70,10 +70,10 @@ export interface PdGrpcOptions {
 
 /** It asks the whole of PD, as any client does: whichever member leads. */
 export async function openPdGrpc(place: Place, { pdAddresses, log, ...options }: PdGrpcOptions): Promise<GrpcEndpoint> {
-  const [{ pdDoor }, { keptKeyspace }] = await Promise.all([import('../../gateway/pd-door.js'), import('../../gateway/kept.js')])
-  const { client, channel, close } = openConnection({ name: options.name, log, pdAddresses, keyspace: keptKeyspace })
+  const [{ pdServices }, { metadataKeyspace }] = await Promise.all([import('../../gateway/pd/pd-services.js'), import('../../gateway/pd/metadata-store.js')])
+  const { client, channel, close } = openConnection({ name: options.name, log, pdAddresses, keyspace: metadataKeyspace })
   const told = { address: '' }
-  const { server, announce, urls } = pdDoor({ ...options, client, channel, url: () => `http://${told.address}` })
+  const { server, announce, urls } = pdServices({ ...options, client, channel, url: () => `http://${told.address}` })
   try {
     const door = await open(server, place)
     told.address = door.address

@@ -1,7 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { apiLabel, doorLabel } from '../../gateway/door-label.js'
+import { apiLabel, grpcAddressLabel } from '../../gateway/store-labels.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
 import { probeIdentity } from '../../transport/identity-probe.js'
@@ -235,7 +235,7 @@ export class StoreNode implements StoreFace {
 
   #meta(storeId: StoreId): StoreMeta {
     const { labels: given, bareApi } = this.settings
-    const labels = { ...given, ...(this.#door && { [doorLabel]: this.#door.address }), ...(bareApi && { [apiLabel]: bareApi }) }
+    const labels = { ...given, ...(this.#door && { [grpcAddressLabel]: this.#door.address }), ...(bareApi && { [apiLabel]: bareApi }) }
     return {
       storeId, address: this.address, statusAddress: this.statusAddress, labels, version: karstVersion(), state: 'up',
       startedAtWallMs: this.startedAtWallMs,

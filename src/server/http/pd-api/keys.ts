@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../common/ids.js'
 import { BareKeys } from '../../../gateway/bare-keys.js'
 import type { BareApi } from '../../../gateway/bare-keys.js'
-import { apiLabel } from '../../../gateway/door-label.js'
+import { apiLabel } from '../../../gateway/store-labels.js'
 import { keyBytes, keyText } from '../../../pd/core/key-text.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 

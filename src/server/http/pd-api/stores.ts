@@ -1,6 +1,6 @@
 import { listText } from '../../../common/error-text.js'
 import { labelOf } from '../../../common/labels.js'
-import { doorLabel } from '../../../gateway/door-label.js'
+import { grpcAddressLabel } from '../../../gateway/store-labels.js'
 import { storeLimitMax } from '../../../pd/core/schedule/config.js'
 import { isOwnLabel } from '../../../pd/core/store-labels.js'
 import { schedulingStatus } from '../../../pd/scheduling/schedule-views.js'
@@ -16,7 +16,7 @@ const weightRange = [0.01, 100] as const
 
 export const liveStores = ({ node }: Call): readonly StoreMeta[] => node.server.liveStores()
 /** The one that TiKV's clients know. */
-export const addressOf = ({ labels, address }: StoreMeta): string => labels[doorLabel] ?? address
+export const addressOf = ({ labels, address }: StoreMeta): string => labels[grpcAddressLabel] ?? address
 
 export const byStore = <T>(stores: readonly StoreMeta[], of: (store: StoreMeta) => T): Record<string, T> =>
   Object.fromEntries(stores.map(store => [store.storeId, of(store)]))

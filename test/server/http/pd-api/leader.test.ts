@@ -2,7 +2,7 @@
 import t from 'tap'
 import { utf8 } from '../../../../src/common/bytes.js'
 import { storeId } from '../../../../src/common/ids.js'
-import { apiLabel } from '../../../../src/gateway/door-label.js'
+import { apiLabel } from '../../../../src/gateway/store-labels.js'
 import { allKeys, ClientKeys } from '../../../../src/server/http/pd-api/keys.js'
 import { play } from '../../../pd/cluster-kit.js'
 import { beat, peer, store } from '../../../pd/samples.js'

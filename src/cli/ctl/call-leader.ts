@@ -1,0 +1,41 @@
+import { errorText } from '../../common/error-text.js'
+import { peerId } from '../../common/ids.js'
+import type { Connection } from '../../server/connection.js'
+import type { RegionRoute, RequestContext, Requests, Responses } from '../../wire/messages.js'
+import { CommandError } from '../output.js'
+import { pause, timeLeftMs } from '../time-limit.js'
+
+/** With their pauses, longer than a few elections. */
+export const attempts = 120
+export const pauseMs = 100
+
+/** Asks the leader of a region; looks again while leadership or boundaries move. */
+export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'KvInspect' | 'KvScanLock' | 'CheckRegion'>(
+  connection: Connection, find: () => Promise<RegionRoute | undefined>, name: N,
+  request: (context: RequestContext) => Requests[N], timeoutMs = 5_000,
+): Promise<Responses[N]> {
+  let reason = 'the region has no leader'
+  // With --timeout, pause() ends the loop.
+  const endMs = timeLeftMs() === Infinity ? performance.now() + attempts * pauseMs : Infinity
+  for (let attempt = 0; performance.now() < endMs; attempt++) {
+    if (attempt > 0) await pause(pauseMs, reason)
+    const route = await find()
+    const leader = route?.leader
+    if (route === undefined || leader === undefined) continue
+    const stores = await connection.pd.getStores()
+    const address = stores.find(store => store.storeId === leader.storeId)?.address
+    if (address === undefined) continue
+    const { region } = route
+    const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(leader.peerId), timeoutMs }
+    const answer = await connection.channel(address).call(name, request(context), { timeoutMs })
+    if (!answer.answered) reason = `${address}: ${answer.failure.reason}`
+    else if (answer.result.ok) return answer.result.value as Responses[N]
+    else if (!transient.has(answer.result.error.kind)) {
+      const { error } = answer.result
+      throw new CommandError(error.kind, `store ${leader.storeId} refuses: ${errorText(error)}`)
+    } else reason = 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
+  }
+  throw new CommandError('Timeout', `gave up: ${reason}`)
+}
+
+const transient = new Set(['NotLeader', 'EpochNotMatch', 'ServerIsBusy', 'RegionNotFound', 'StaleCommand', 'ReadIndexNotReady'])

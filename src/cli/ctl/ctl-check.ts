@@ -1,0 +1,81 @@
+import type { Command } from 'commander'
+import { emptyBytes } from '../../common/bytes.js'
+import { regionId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import type { Connection } from '../../server/connection.js'
+import type { RegionRoute } from '../../wire/messages.js'
+import type { ReplicaVerdict } from '../../wire/upkeep-messages.js'
+import { callLeader } from './call-leader.js'
+import { idOption, onCluster } from './ctl-cluster.js'
+import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { timeLeftMs } from '../time-limit.js'
+
+const help = `
+Each replica reads all that a reader may see at one entry of the region's log; reads and writes go on meanwhile. Nothing is repaired:
+\`karst ctl region remove-peer\` takes a replica away that differs, and PD builds another from the leader's rows.
+Exit codes: 0 all equal, 1 a replica differs or cannot be read, 3 something could not be compared.`
+
+const regionMsMax = 300_000
+/** A safe point that moved, or a replica that was just being made, is seldom in the way twice. */
+const triesMax = 2
+
+interface Checked {
+  readonly region: Region
+  readonly index: number | null
+  readonly replicas: readonly ReplicaVerdict[]
+}
+
+export function addCheck(parent: Command): void {
+  parent.command('check').argument('[id]', 'the region; without it all, one after the other', idOption)
+    .description('do all replicas hold the same? names those that differ').addHelpText('after', help)
+    .action(async (given: number | undefined, _options: unknown, command: Command) => {
+      const id = given ?? command.optsWithGlobals<{ id?: number }>().id
+      await onCluster(command, async (connection, { json }) => {
+        const all: Checked[] = []
+        const { pd } = connection
+        // By keys, so that what is split or merged meanwhile is not left out.
+        do {
+          const key = all.at(-1)?.region.endKey ?? emptyBytes
+          const checked = await check(connection, () => id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)))
+          if (checked === undefined) {
+            throw new CommandError('RegionNotFound', `PD knows no region ${id ?? `behind the ${all.length} that were checked`}`)
+          }
+          if (!json) print(checked)
+          all.push(checked)
+        } while (id === undefined && all.at(-1)!.region.endKey.length > 0)
+        conclude(all, json === true)
+      })
+    })
+}
+
+async function check(connection: Connection, find: () => Promise<RegionRoute | undefined>, tries = triesMax): Promise<Checked | undefined> {
+  const { safePoint } = await connection.pd.getGcStatus()
+  const checked = await callLeader(connection, find, 'CheckRegion', context => ({ context, safePoint }), regionMsMax)
+    .catch(async (error: unknown) => {
+      if (!(error instanceof CommandError) || timeLeftMs() === 0) throw error
+      const region = (await find())?.region
+      const skipped = { verdict: 'skipped', detail: error.message }
+      return region && { region, index: null, replicas: region.peers.map(({ storeId }) => ({ storeId, ...skipped })) }
+    })
+  return checked !== undefined && tries > 1 && verdictOf(checked) === 'incomplete' ? await check(connection, find, tries - 1) : checked
+}
+
+function verdictOf({ replicas }: Checked): 'equal' | 'incomplete' | 'inconsistent' {
+  if (replicas.some(one => one.verdict === 'differs' || one.verdict === 'unreadable')) return 'inconsistent'
+  return replicas.every(one => one.verdict === 'equal') ? 'equal' : 'incomplete'
+}
+
+function print(checked: Checked): void {
+  const { region: { regionId: id, epoch }, index, replicas } = checked
+  printLine(`region ${id}, epoch ${epoch.confVer}:${epoch.version}${index === null ? '' : `, entry ${index}`}: ${verdictOf(checked)}`)
+  for (const { storeId, verdict, detail } of replicas) if (verdict !== 'equal') printLine(`  store ${storeId} ${verdict}: ${detail}`)
+}
+
+function conclude(all: readonly Checked[], isJson: boolean): void {
+  const count = { equal: 0, inconsistent: 0, incomplete: 0 }
+  for (const checked of all) count[verdictOf(checked)]++
+  process.exitCode = count.inconsistent > 0 ? exitCodes.failed : count.incomplete > 0 ? exitCodes.undetermined : exitCodes.ok
+  if (!isJson) return printLine(`${count.equal} equal, ${count.inconsistent} inconsistent, ${count.incomplete} incomplete`)
+  const regions = all.map(one => ({ ...one, region: one.region.regionId, epoch: one.region.epoch, verdict: verdictOf(one) }))
+  printJson({ ...count, regions })
+}

@@ -1,0 +1,63 @@
+import type { Command } from 'commander'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import type { StoreHealth } from '../../wire/messages.js'
+import { onCluster } from './ctl-cluster.js'
+import { resolvedJson, resolvedOf } from './ctl-resolved.js'
+import type { Resolved } from './ctl-resolved.js'
+import { CommandError, printJson, printLine, printTable, showBytes } from '../output.js'
+
+/** Up to where old versions are collected, and who keeps them. */
+export function addGc(ctl: Command): void {
+  const gc = ctl.command('gc').description('garbage collection of old versions: up to where, and who holds it back')
+    .action(async (_options: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        const [status, { stores }] = await Promise.all([pd.getGcStatus(), pd.getHealth()])
+        const slowest = slowestOf(stores, status.now)
+        const ageMs = physicalOf(status.now) - physicalOf(status.safePoint)
+        const barriers = status.barriers.map(one => ({ ...one, ts: String(one.ts), ageMs: physicalOf(status.now) - physicalOf(one.ts) }))
+        if (options.json) {
+          return printJson({
+            safePoint: String(status.safePoint), now: String(status.now), ageMs: status.safePoint === 0n ? null : ageMs,
+            lifeTimeMs: status.lifeTimeMs, heldBy: status.heldBy === '' ? null : status.heldBy, barriers,
+            resolved: slowest === undefined ? null : resolvedJson(slowest),
+          })
+        }
+        const of = status.safePoint === 0n ? 'nothing was collected yet'
+          : `${status.safePoint}, ${seconds(ageMs)} ago: who reads older versions is refused`
+        printLine(`safe point  ${of}`)
+        printLine(`life time   ${status.lifeTimeMs === 0 ? 'for ever' : seconds(status.lifeTimeMs)}`)
+        printLine(`held by     ${status.heldBy === '' ? 'nobody' : status.heldBy}`)
+        printLine(`resolved    ${resolvedText(slowest)}`)
+        if (barriers.length === 0) return
+        printTable(['barrier', 'needs', 'for another', 'reason'], barriers.map(one => [one.owner, `${seconds(one.ageMs)} ago`,
+          one.unmovedMs === undefined ? seconds(one.leftMs) : `unlimited, not moved for ${seconds(one.unmovedMs)}`, one.reason]))
+      })
+    })
+  gc.command('drop <owner>').description('remove a barrier or service safe point, such as gc_worker, whose owner is gone')
+    .action(async (owner: string, _options: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        const { barriers } = await pd.getGcStatus()
+        const isThere = barriers.some(one => one.owner === owner)
+        if (!isThere) throw new CommandError('NotFound', `${owner} has no barrier: \`karst ctl gc\` lists them`)
+        await pd.dropGcBarrier(owner)
+        if (options.json) printJson({ ok: true, owner })
+        else printLine(`${owner} holds nothing any more`)
+      })
+    })
+}
+
+/** Of the stores that answer and lead something. */
+const slowestOf = (stores: readonly StoreHealth[], now: Ts): Resolved | undefined =>
+  stores.filter(({ liveness, stats }) => liveness === 'up' && stats.leaderCount > 0).map(store => resolvedOf(store, now))
+    .sort((left, right) => Number(left.resolvedTs - right.resolvedTs))[0]
+
+function resolvedText(slowest: Resolved | undefined): string {
+  if (slowest === undefined || slowest.behindMs === null) return 'not told yet'
+  const { resolvedTs, behindMs, storeId, lock } = slowest
+  const text = `${resolvedTs}, ${seconds(behindMs)} ago, on store ${storeId}`
+  return lock === null ? text : `${text}: held by the lock on ${showBytes(lock.key)} of transaction ${lock.startTs}, `
+    + `which began ${seconds(lock.ageMs)} ago (primary ${showBytes(lock.primary)})`
+}
+
+const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`

@@ -1,0 +1,121 @@
+import type { Command } from 'commander'
+import { compareBytes } from '../../common/bytes.js'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import type { LockInfo } from '../../common/key-error.js'
+import { toTxnRange } from '../../client/txn/keys.js'
+import { lockOf, userKey } from '../../client/txn/errors.js'
+import { engineKeyOf } from '../../rawkv/codec.js'
+import type { Connection } from '../../server/connection.js'
+import type { RegionRoute } from '../../wire/messages.js'
+import type { LockQueue } from '../../wire/txn-messages.js'
+import { callLeader } from './call-leader.js'
+import { onCluster } from './ctl-cluster.js'
+import { withKeyOptions } from './ctl-mvcc.js'
+import type { KeyOptions } from './ctl-mvcc.js'
+import { bytesJson, printJson, printLine, printTable, showBytes } from '../output.js'
+
+/** A key that transactions wait for. */
+interface Wait extends LockQueue {
+  /** undefined: it was given back a moment ago, and the first of the queue is about to have it. */
+  readonly holder: LockInfo | undefined
+}
+
+const askMsMax = 5_000
+const shownWaiters = 5
+
+export function addLock(ctl: Command): void {
+  const about = 'who waits for whose lock, the longest queue first; then the locks in the order of keys'
+  withKeyOptions(ctl.command('lock').description(about), 100)
+    .action(async (given: KeyOptions, command: Command) => {
+      await onCluster(command, async (connection, options) => {
+        const [waits, locks] = [await waitsOf(connection, given), await locksOf(connection, given, toTxnRange(given.keyspace, {}))]
+        const view = new LockView(await connection.pd.tso(1), given.hex === true)
+        if (options.json) return printJson({ locks: locks.map(lock => view.lockJson(lock)), waits: waits.map(wait => view.waitJson(wait)) })
+        if (waits.length > 0) {
+          printTable(['key', 'locked by', 'which began', 'waits', 'since'], waits.flatMap(wait => view.waitRows(wait)))
+          printLine('')
+        }
+        printTable(['key', 'type', 'transaction', 'began', 'lives', 'primary'], locks.map(lock => view.lockRow(lock)))
+      })
+    })
+}
+
+const ago = (ms: number): string => `${seconds(ms)} ago`
+const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
+
+class LockView {
+  constructor(readonly now: Ts, readonly isHex: boolean) {}
+
+  #ageMs(txn: Ts): number { return physicalOf(this.now) - physicalOf(txn) }
+  #key(key: Uint8Array): string | { hex: string } { return bytesJson(userKey(key), this.isHex) }
+
+  lockRow({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): unknown[] {
+    const [began, lives] = [ago(this.#ageMs(lockVersion)), seconds(Number(lockTtl))]
+    return [showBytes(userKey(key)), lockType, lockVersion, began, lives, showBytes(userKey(primaryLock))]
+  }
+
+  lockJson({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): object {
+    return {
+      key: this.#key(key), type: lockType, txn: String(lockVersion), ageMs: this.#ageMs(lockVersion), ttlMs: Number(lockTtl),
+      primary: this.#key(primaryLock),
+    }
+  }
+
+  /** A line for each that waits, in the order in which they will have the lock. */
+  waitRows({ key, holder, waiting, waiters }: Wait): unknown[][] {
+    const owner = holder === undefined ? ['nobody now', ''] : [holder.lockVersion, ago(this.#ageMs(holder.lockVersion))]
+    const lock = [showBytes(userKey(key)), ...owner]
+    const rows = waiters.map(({ txn, waitedMs }, at) => [...at === 0 ? lock : ['', '', ''], txn, ago(waitedMs)])
+    return waiting > waiters.length ? [...rows, ['', '', '', `and ${waiting - waiters.length} more`, '']] : rows
+  }
+
+  waitJson({ key, holder, waiting, waiters }: Wait): object {
+    return {
+      key: this.#key(key), lockedBy: holder === undefined ? null : String(holder.lockVersion),
+      lockedByAgeMs: holder === undefined ? null : this.#ageMs(holder.lockVersion), waiting,
+      waiters: waiters.map(({ txn, waitedMs }) => ({ txn: String(txn), waitedMs: Math.round(waitedMs) })),
+    }
+  }
+}
+
+/** Each store knows who waits in the regions that it leads. */
+async function waitsOf(connection: Connection, given: KeyOptions): Promise<Wait[]> {
+  const { start, end } = toTxnRange(given.keyspace, {})
+  const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
+  const queues = await Promise.all(stores.map(async ({ storeId, address }) => {
+    const request = { queuesMax: given.limit, waitersMax: shownWaiters }
+    const answer = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: askMsMax })
+    if (answer.answered && answer.result.ok) return answer.result.value.queues
+    const reason = !answer.answered ? answer.failure.reason : answer.result.ok ? '' : answer.result.error.kind
+    process.stderr.write(`store ${storeId} does not say who waits there: ${reason}\n`)
+    return []
+  }))
+  const ours = queues.flat().filter(({ key }) => compareBytes(key, start) >= 0 && compareBytes(key, end) < 0)
+    .sort((left, right) => right.waiting - left.waiting).slice(0, given.limit)
+  return await Promise.all(ours.map(async queue => {
+    const alone = { start: queue.key, end: Buffer.concat([queue.key, Buffer.alloc(1)]) }
+    const [holder] = await locksOf(connection, { ...given, limit: 1 }, alone)
+    return { ...queue, holder }
+  }))
+}
+
+/** Region by region. @param range  keys as they travel */
+async function locksOf(connection: Connection, { limit }: KeyOptions, range: { readonly start: Uint8Array; readonly end: Uint8Array }):
+Promise<LockInfo[]> {
+  const end = engineKeyOf(range.end)
+  const maxTs = await connection.pd.tso(1)
+  const locks: LockInfo[] = []
+  for (let start = engineKeyOf(range.start); locks.length < limit && compareBytes(start, end) < 0;) {
+    const from = start
+    // The one that answers: regions move.
+    let route: RegionRoute | undefined
+    const find = async (): Promise<RegionRoute | undefined> => route = await connection.pd.getRegion(from)
+    const page = await callLeader(connection, find, 'KvScanLock',
+      context => ({ context, start: from, end, maxTs, locksMax: limit - locks.length }))
+    locks.push(...page.locks, ...page.errors.flatMap(error => lockOf(error) ?? []))
+    const border = route?.region.endKey
+    start = page.resume ?? (border === undefined || border.length === 0 ? end : border)
+  }
+  return locks
+}

@@ -1,0 +1,117 @@
+import type { Command } from 'commander'
+import { noRegionText, noReplicaText } from '../../common/error-text.js'
+import { peerId, regionId, storeId } from '../../common/ids.js'
+import { peerOnStore } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
+import type { PdClient } from '../../pd/api.js'
+import type { Operator } from '../../wire/messages.js'
+import { idOption, onCluster } from './ctl-cluster.js'
+import { addOperatorLists } from './ctl-scheduler.js'
+import { CommandError, printJson, printLine, usageError } from '../output.js'
+
+const kinds: Readonly<Record<string, Kind>> = {
+  'add-learner': 'addLearner', 'promote-learner': 'promoteLearner', 'remove-peer': 'removePeer', 'transfer-leader': 'transferLeader',
+}
+
+type Kind = Exclude<Operator['kind'], 'splitRegion' | 'changePeers' | 'mergeRegion'>
+
+interface OperatorOptions {
+  readonly region: number
+  readonly store: number
+  readonly force?: true
+  readonly to?: number
+}
+
+const withPlace = (command: Command): Command => command
+  .requiredOption('--region <id>', 'the region', idOption).requiredOption('--store <id>', 'the store of the replica', idOption)
+  .option('--force', 'also where it costs the region its quorum; without it, PD says what would be lost')
+
+export function addOperators(ctl: Command): void {
+  const operator = ctl.command('operator').description('wishes PD passes to the leader of a region')
+  addOperatorLists(operator)
+  withPlace(operator.command('add <kind>').description(`one of ${Object.keys(kinds).join(', ')}`))
+    .action(async (word: string, _given: unknown, command: Command) => {
+      const kind = Object.hasOwn(kinds, word) ? kinds[word] : undefined
+      if (kind === undefined) throw usageError(`"${word}" is no operator: ${Object.keys(kinds).join(', ')}`)
+      await ask(command, kind, word)
+    })
+}
+
+/** What people want most, under `region`. */
+export function addReplicaCommands(region: Command): void {
+  withPlace(region.command('add-peer').description('a replica on another store: it learns, then votes'))
+    .action(async (_given: unknown, command: Command) => { await ask(command, 'addLearner', 'add-peer') })
+  withPlace(region.command('remove-peer').description('drop the replica of a store; PD puts another one elsewhere if it can'))
+    .action(async (_given: unknown, command: Command) => { await ask(command, 'removePeer', 'remove-peer') })
+  withPlace(region.command('move-peer').description('a replica on another store learns, takes the vote of this one, and this one goes'))
+    .requiredOption('--to <id>', 'the store that gets it', idOption)
+    .action(async (_given: unknown, command: Command) => { await move(command) })
+}
+
+/** @param into  its neighbour, which has its keys afterwards */
+export function addMergeCommand(region: Command): void {
+  region.command('merge <region> <into>').description('make a region part of its neighbour; its replicas are moved first if need be')
+    .action(async (source: string, into: string, _given: unknown, command: Command) => {
+      const [from, target] = [idOption(source), idOption(into)]
+      await onCluster(command, async ({ pd }, options) => {
+        const route = await pd.getRegionById(regionId(from))
+        if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(from))
+        await pd.addOperator({ kind: 'mergeRegion', regionId: regionId(from), epoch: route.region.epoch, target: regionId(target) })
+        if (options.json) printJson({ ok: true, kind: 'mergeRegion', region: from, target })
+        else printLine(`PD will have region ${from} become part of region ${target}`)
+      })
+    })
+}
+
+async function move(command: Command): Promise<void> {
+  const { region, store, to = 0, force } = command.optsWithGlobals<OperatorOptions>()
+  await onCluster(command, async ({ pd }, options) => {
+    const { region: found, existing } = await find(pd, region, store)
+    if (existing === undefined) throw new CommandError('InvalidArgument', noReplicaText(found, store))
+    const { regionId: id, epoch } = found
+    const peers: PeerRef[] = [{ peerId: peerId(0), storeId: storeId(to), role: 'voter' }, { ...existing, role: 'learner' }]
+    await pd.addOperator({ kind: 'changePeers', regionId: id, epoch, peers, ...(force === true && { isForced: true }) })
+    if (options.json) printJson({ ok: true, kind: 'changePeers', region, store, to })
+    else printLine(`PD will have region ${region} moved from store ${store} to store ${to}`)
+  })
+}
+
+interface Found {
+  readonly region: Region
+  readonly existing: PeerRef | undefined
+}
+
+async function find(pd: PdClient, region: number, store: number): Promise<Found> {
+  const route = await pd.getRegionById(regionId(region))
+  if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(region))
+  return { region: route.region, existing: peerOnStore(route.region, storeId(store)) }
+}
+
+const newPeerPolls = { count: 50, everyMs: 100 } as const
+
+/** The id that PD gave to a new replica. null: the region's leader has not added the replica within five seconds. */
+async function newPeerId(pd: PdClient, { region, store }: OperatorOptions): Promise<number | null> {
+  for (let poll = 0; poll < newPeerPolls.count; poll++) {
+    const route = await pd.getRegionById(regionId(region))
+    const peer = route && peerOnStore(route.region, storeId(store))
+    if (peer !== undefined) return peer.peerId
+    await new Promise(resolve => setTimeout(resolve, newPeerPolls.everyMs))
+  }
+  return null
+}
+
+async function ask(command: Command, kind: Kind, word: string): Promise<void> {
+  const given = command.optsWithGlobals<OperatorOptions>()
+  await onCluster(command, async ({ pd }, options) => {
+    const { region, existing } = await find(pd, given.region, given.store)
+    if (kind !== 'addLearner' && existing === undefined) {
+      throw new CommandError('InvalidArgument', noReplicaText(region, given.store))
+    }
+    // PD gives a new replica its id.
+    const peer: PeerRef = existing ?? { peerId: peerId(0), storeId: storeId(given.store), role: 'learner' }
+    const place = { regionId: region.regionId, epoch: region.epoch }
+    await pd.addOperator({ kind, ...place, peer, ...(given.force === true && { isForced: true }) })
+    if (!options.json) return printLine(`PD will ask the leader of region ${given.region}: ${word} on store ${given.store}`)
+    printJson({ ok: true, kind, region: given.region, store: given.store, peer: existing?.peerId ?? await newPeerId(pd, given) })
+  })
+}

@@ -1,0 +1,95 @@
+import { readFileSync } from 'node:fs'
+import type { Command } from 'commander'
+import { storeId } from '../../common/ids.js'
+import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
+import { idOption, onCluster } from './ctl-cluster.js'
+import { CommandError, exitCodes, printJson, printLine, printTable, usageError } from '../output.js'
+
+const whereText = ({ label_constraints: constraints = [] }: RuleJson): string =>
+  constraints.length === 0 ? 'anywhere' : constraints.map(({ key, op, values = [] }) => [key, op, ...values].join(' ')).join(', ')
+const keysText = ({ start_key: start, end_key: end }: RuleJson): string =>
+  start === '' && end === '' ? 'all' : `${start || '…'} to ${end || '…'}`
+
+/** Where replicas are to stand, and where they do not. */
+export function addPlacement(ctl: Command): void {
+  const placement = ctl.command('placement').description('placement rules: which replicas stand where').action(show)
+  placement.command('show').description('the rules, in the order in which they hold').action(show)
+  placement.command('set <file>').description('PD\'s JSON: a rule, a group with all of its rules, or a list of these; - reads stdin')
+    .action(async (file: string, _options: unknown, command: Command) => {
+      const rules = readText(file)
+      await onCluster(command, async ({ pd }, options) => {
+        await pd.setPlacement(rules)
+        if (options.json) printJson({ ok: true })
+        else printLine('the rules hold from now on; karst ctl placement check tells how far replicas are')
+      })
+    })
+  placement.command('delete <group> [id]').description('a rule, or a group with all of its rules')
+    .action(async (group: string, id: string | undefined, _options: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        const bundles = await bundlesOf(pd.getPlacement())
+        if (id === undefined && !bundles.some(bundle => bundle.group_id === group)) {
+          throw new CommandError('NotFound', `there is no group ${group}; there are ${bundles.map(bundle => bundle.group_id).join(', ')}`)
+        }
+        await pd.setPlacement(JSON.stringify(id === undefined ? { group_id: group, rules: [] } : { group_id: group, id, action: 'del' }))
+        if (options.json) printJson({ ok: true, group, ...(id !== undefined && { id }) })
+        else printLine(`${id === undefined ? `group ${group}` : `rule ${group}/${id}`} is gone`)
+      })
+    })
+  placement.command('check').description('regions that are not as the rules want them; exit code 1 if there are any').action(check)
+}
+
+const bundlesOf = async (text: Promise<string>): Promise<readonly BundleJson[]> => JSON.parse(await text) as readonly BundleJson[]
+
+function readText(file: string): string {
+  try {
+    return readFileSync(file === '-' ? 0 : file, 'utf8')
+  } catch (error) {
+    throw usageError(`${file} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+  }
+}
+
+async function show(_options: unknown, command: Command): Promise<void> {
+  await onCluster(command, async ({ pd }, options) => {
+    const bundles = await bundlesOf(pd.getPlacement())
+    if (options.json) return printJson({ groups: bundles })
+    printTable(['group', 'rule', 'role', 'count', 'stores', 'apart by', 'keys'], bundles.flatMap(bundle => bundle.rules.map(rule => [
+      `${bundle.group_id}${bundle.group_override ? ' (overrides)' : ''}`, `${rule.id}${rule.override === true ? ' (overrides)' : ''}`,
+      rule.role, rule.count, whereText(rule), rule.isolation_level ?? rule.location_labels?.join(', '), keysText(rule),
+    ])))
+  })
+}
+
+async function check(_options: unknown, command: Command): Promise<void> {
+  await onCluster(command, async ({ pd }, options) => {
+    const { regions, holes, countedMsAgo, violations, violationCount } = await pd.checkPlacement()
+    if (violationCount + holes > 0) process.exitCode = exitCodes.failed
+    if (options.json) {
+      const list = violations.map(({ subject, text }) => ({ region: subject, text }))
+      return printJson({ regions, holes, countedMsAgo, violationCount, violations: list })
+    }
+    if (holes > 0) printLine(`! PD knows no region for ${holes} stretches of keys`)
+    for (const { text } of violations) printLine(`! ${text}`)
+    if (violationCount > violations.length) printLine(`! and ${violationCount - violations.length} more`)
+    if (violationCount === 0) printLine(`${regions} regions are as the rules want them`)
+  })
+}
+
+/** `zone=dc1`, and `zone=` for none. */
+export function addStoreLabels(store: Command): void {
+  store.command('label <id> <labels...>').description('where a store stands: zone=dc1 host=h7; zone= takes a label away')
+    .action(async (text: string, words: readonly string[], _options: unknown, command: Command) => {
+      const labels = Object.fromEntries(words.map(word => {
+        const at = word.indexOf('=')
+        if (at < 1) throw usageError(`"${word}" is not name=value`)
+        return [word.substring(0, at), word.substring(at + 1)]
+      }))
+      const id = idOption(text)
+      await onCluster(command, async ({ pd }, options) => {
+        await pd.setStoreLabels(storeId(id), labels)
+        const known = (await pd.getStores()).find(one => one.storeId === id)?.labels ?? {}
+        const told = Object.entries(known).map(([name, value]) => `${name}=${value}`).join(', ')
+        if (options.json) printJson({ ok: true, id, labels: known })
+        else printLine(`store ${id}: ${told === '' ? 'no labels' : told}`)
+      })
+    })
+}

@@ -1,0 +1,46 @@
+import type { Command } from 'commander'
+import { physicalOf } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/ts-codec.js'
+import { userKey } from '../../client/txn/errors.js'
+import type { StoreHealth } from '../../wire/messages.js'
+import { onCluster } from './ctl-cluster.js'
+import { bytesJson, printJson, printTable, showBytes } from '../output.js'
+
+export interface Resolved {
+  readonly storeId: StoreId
+  readonly resolvedTs: Ts
+  /** null: the store has not told. */
+  readonly behindMs: number | null
+  readonly lock: { readonly key: Uint8Array; readonly primary: Uint8Array; readonly startTs: Ts; readonly ageMs: number } | null
+}
+
+export function resolvedOf({ storeId, stats: { resolvedTs, heldBy } }: StoreHealth, now: Ts): Resolved {
+  const ageMs = (ts: Ts): number => physicalOf(now) - physicalOf(ts)
+  return {
+    storeId, resolvedTs, behindMs: resolvedTs === tsZero ? null : ageMs(resolvedTs),
+    lock: heldBy === undefined ? null
+      : { key: userKey(heldBy.key), primary: userKey(heldBy.primary), startTs: heldBy.startTs, ageMs: ageMs(heldBy.startTs) },
+  }
+}
+
+export const resolvedJson = ({ lock, ...rest }: Resolved): object =>
+  ({ ...rest, lock: lock && { ...lock, key: bytesJson(lock.key, false), primary: bytesJson(lock.primary, false) } })
+
+/** Up to when nothing is committed any more, by store, and the lock that keeps it from going on. */
+export function addResolved(ctl: Command): void {
+  ctl.command('resolved')
+    .description('up to when followers answer by themselves and watchers have heard all, and which lock holds that back')
+    .action(async (_options: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        const [now, { stores }] = await Promise.all([pd.tso(1), pd.getHealth()])
+        const rows = stores.map(store => resolvedOf(store, now))
+        if (options.json) return printJson(rows.map(resolvedJson))
+        const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
+        const ofLock = (lock: Resolved['lock']): readonly unknown[] => lock === null ? ['nobody', '', '', '']
+          : [showBytes(lock.key), lock.startTs, `${seconds(lock.ageMs)} ago`, showBytes(lock.primary)]
+        printTable(['store', 'resolved', 'held by the lock on', 'of transaction', 'began', 'primary'],
+          rows.map(({ storeId, behindMs: ms, lock }) => [storeId, ms === null ? 'not told' : `${seconds(ms)} ago`, ...ofLock(lock)]))
+      })
+    })
+}

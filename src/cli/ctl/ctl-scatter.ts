@@ -1,0 +1,86 @@
+import type { Command } from 'commander'
+import { compareBytes, equalBytes } from '../../common/bytes.js'
+import { regionId } from '../../common/ids.js'
+import type { RegionId } from '../../common/ids.js'
+import type { PdClient } from '../../pd/api.js'
+import type { Connection } from '../../server/connection.js'
+import { scatterName } from '../../wire/schedule-messages.js'
+import { durationOption } from '../arguments.js'
+import { attempts, callLeader, pauseMs } from './call-leader.js'
+import { allRegions, engineKey, idOption, onCluster } from './ctl-cluster.js'
+import type { KeyOptions } from './ctl-cluster.js'
+import { isOpen } from './ctl-scheduler.js'
+import { CommandError, exitCodes, printJson, printLine, usageError } from '../output.js'
+import { pause } from '../time-limit.js'
+
+interface ScatterOptions extends KeyOptions {
+  readonly all?: true
+  readonly splitAt?: readonly string[]
+  readonly group?: string
+  readonly wait: number
+}
+
+interface Failure { readonly region: number; readonly reason: string }
+
+/** Of one request. */
+const regionsMax = 1_024
+const lookMs = 250
+
+/** Under `region`, whose --hex and --keyspace hold for the keys. */
+export function addScatter(region: Command): void {
+  region.command('scatter').description('spread regions and their leaders over the stores; exit code 1 if any was not')
+    .argument('[ids...]', 'regions', (text: string, ids: readonly number[]) => [...ids, idOption(text)], [])
+    .option('--all', 'every region').option('--split-at <keys...>', 'split there first, and scatter the regions that begin with these keys')
+    .option('--group <name>', 'spread evenly together with others of this name')
+    .option('--wait <duration>', 'how long to wait for them to arrive', durationOption, 600_000).action(run)
+}
+
+async function run(named: readonly number[], _given: unknown, command: Command): Promise<void> {
+  const given = command.optsWithGlobals<ScatterOptions>()
+  const keys = (given.splitAt ?? []).map(text => engineKey(text, given)).sort(compareBytes)
+  if (named.length + keys.length === 0 && given.all !== true) throw usageError('give ids of regions, --split-at KEY… or --all')
+  await onCluster(command, async (connection, options) => {
+    const { pd } = connection
+    const wanted = new Set(named.map(regionId))
+    // Ids are known after the last split only: the old one stays with the right part.
+    for (const key of keys) await regionFrom(connection, key)
+    for (const key of keys) wanted.add(await regionFrom(connection, key))
+    for (const { region } of given.all ? await allRegions(pd) : []) wanted.add(region.regionId)
+    const [ids, untilMs, group] = [[...wanted], performance.now() + given.wait, given.group ?? `ctl-${Date.now()}`]
+    const failed: Failure[] = []
+    for (let at = 0; at < ids.length; at += regionsMax) failed.push(...await scatter(pd, ids.slice(at, at + regionsMax), group, untilMs))
+    for (const { region } of failed) wanted.delete(regionId(region))
+    if (failed.length > 0) process.exitCode = exitCodes.failed
+    if (options.json) return printJson({ ok: failed.length === 0, scattered: [...wanted], failed })
+    printLine(`${wanted.size} of ${ids.length} regions are scattered`)
+    for (const { region, reason } of failed) printLine(`! region ${region}: ${reason}`)
+  })
+}
+
+/** The region that begins with a key, once PD knows it; it is split off if need be. */
+export async function regionFrom(connection: Connection, key: Uint8Array): Promise<RegionId> {
+  const { pd } = connection
+  for (let attempt = 0; attempt < attempts; attempt++) {
+    const route = await pd.getRegion(key)
+    if (route !== undefined && equalBytes(route.region.startKey, key)) return route.region.regionId
+    if (attempt === 0) await callLeader(connection, () => pd.getRegion(key), 'SplitRegion', context => ({ context, keys: [key] }))
+    else await pause(attempt * pauseMs / 4, 'PD has not heard of a split yet')
+  }
+  throw new CommandError('Timeout', 'PD has not heard of a split; the keys before it are split, and nothing is scattered')
+}
+
+async function scatter(pd: PdClient, ids: readonly RegionId[], group: string, untilMs: number): Promise<readonly Failure[]> {
+  const failed: Failure[] = (await pd.scatterRegions(ids, group)).map(({ regionId: region, reason }) => ({ region, reason }))
+  const open = new Set(ids.filter(id => !failed.some(one => one.region === id)))
+  while (open.size > 0) {
+    await pause(lookMs, `${open.size} regions are still being scattered`)
+    const records = (await pd.getOperators([...open])).filter(one => one.by === scatterName)
+    for (const region of open) {
+      const { status = 'not known', detail = 'another member leads PD now' } = records.find(one => one.regionId === region) ?? {}
+      if (isOpen({ status }) && performance.now() < untilMs) continue
+      open.delete(region)
+      if (status !== 'done') failed.push({ region, reason: detail === '' ? status : `${status}: ${detail}` })
+    }
+  }
+  return failed
+}

@@ -1,0 +1,50 @@
+import type { Command } from 'commander'
+import { userKey } from '../../client/txn/errors.js'
+import { toHex } from '../../common/bytes.js'
+import type { Connection } from '../../server/connection.js'
+import type { Requests, StoreMeta } from '../../wire/messages.js'
+import { slowKeptMs, slowRequestsMax, worstOf } from '../../wire/vitals-messages.js'
+import type { SlowRequest } from '../../wire/vitals-messages.js'
+import { durationOption, integerOption } from '../arguments.js'
+import { onCluster } from './ctl-cluster.js'
+import { bytesJson, exitCodes, printJson, printLine, printTable, showBytes, usageError } from '../output.js'
+import { msText, waterfallSummary } from '../waterfall.js'
+
+type Found = SlowRequest & { readonly storeId: number }
+
+const askMsMax = 5_000
+
+export function addSlow(ctl: Command): void {
+  ctl.command('slow').description('the slowest requests of the last hour over all stores; exits 1 when a store does not answer')
+    .option('--limit <requests>', 'requests at most', integerOption(1, slowRequestsMax), 20)
+    .option('--since <duration>', 'only those that ended within this time', durationOption, slowKeptMs)
+    .action(async ({ limit, since }: { readonly limit: number; readonly since: number }, command: Command) => {
+      if (since < 1 || since > slowKeptMs) throw usageError('--since is from 1ms to 1h: stores keep no more')
+      await onCluster(command, async (connection, options) => {
+        const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
+        const answers = await Promise.all(stores.map(store => ask(connection, store, { slowMax: limit, slowWithinMs: Math.ceil(since) })))
+        const storesWithoutAnswer = stores.filter((_store, at) => answers[at] === undefined).map(store => store.storeId)
+        const worst = worstOf(answers.flatMap(answer => answer ?? []), limit)
+        if (options.json) printJson({ requests: worst.map(jsonOf), storesWithoutAnswer })
+        else if (worst.length === 0) printLine('no slow requests')
+        else printTable(['took', 'on', 'request', 'region', 'key', 'ended', 'outcome', 'where the time went'], worst.map(rowOf))
+        if (storesWithoutAnswer.length > 0) process.exitCode = exitCodes.failed
+      })
+    })
+}
+
+async function ask(connection: Connection, store: StoreMeta, request: Requests['StoreVitals']): Promise<Found[] | undefined> {
+  const { storeId, address } = store
+  const answer = await connection.channel(address).call('StoreVitals', request, { timeoutMs: askMsMax })
+  const result = answer.answered ? answer.result : { ok: false as const, error: answer.failure }
+  if (result.ok) return result.value.slow.map(one => ({ storeId, ...one }))
+  process.stderr.write(`store ${storeId} does not tell its slow requests: ${result.error.kind}\n`)
+  return undefined
+}
+
+const jsonOf = (found: Found): object => ({ ...found, key: bytesJson(userKey(found.key), false), wireKey: toHex(found.key) })
+
+const rowOf = ({ storeId, kind, regionId, key, msAgo, outcome, waterfall }: Found): unknown[] => [
+  msText(waterfall.totalMs), `store ${storeId}`, kind, regionId || '', key.length === 0 ? '' : showBytes(userKey(key)),
+  `${Math.round(msAgo / 1_000)} s ago`, outcome, waterfallSummary(waterfall),
+]

@@ -1,0 +1,104 @@
+import type { Command } from 'commander'
+import { storeId } from '../../common/ids.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import { storeLimitMax } from '../../pd/core/schedule/config.js'
+import type { StoreStatus } from '../../wire/schedule-messages.js'
+import { integerOption } from '../arguments.js'
+import { idOption, mustStore, onCluster } from './ctl-cluster.js'
+import { CommandError, exitCodes, printJson, printLine, printTable } from '../output.js'
+import { pause } from '../time-limit.js'
+
+const lookMs = 1_000
+/** Who waits for a removal gives up when it has had an obstacle and has not moved for so many looks. */
+const stuckLooksMax = 30
+/** A new leader of PD knows all regions after two reports of each store. */
+const unknownLooksMax = 30
+
+function progressText({ state, progress }: StoreStatus): string {
+  if (progress === undefined) return state === 'removing' ? 'not known yet' : ''
+  return `${progress.percent} %, ${progress.secondsLeft < 0 ? 'time left not known' : `${progress.secondsLeft} s left`}`
+}
+
+/** Under `store`. */
+export function addStoreLife(store: Command): void {
+  store.command('progress').description('preparing, serving, removing or removed; how far, and the time left').action(showProgress)
+  store.command('remove').description('as offline, but refused if the other stores could not take its replicas')
+    .argument('<id>', 'store id', idOption).option('--wait', 'until it is empty and safe to stop').action(remove)
+  store.command('limit').description('how many regions a minute a store gets, and gives away').argument('<id>', 'store id', idOption)
+    .argument('<regions>', '0: as configured (schedule.store-limit)', integerOption(0, storeLimitMax))
+    .action(async (id: number, wanted: number, _given: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        await pd.changeScheduling({ action: 'limit', storeId: storeId(id), limit: wanted })
+        const { limit } = await statusOf(pd, id)
+        if (options.json) printJson({ ok: true, id, limit })
+        else printLine(`store ${id}: ${limit} regions a minute`)
+      })
+    })
+}
+
+async function showProgress(_given: unknown, command: Command): Promise<void> {
+  await onCluster(command, async ({ pd }, options) => {
+    const { unknown, stores } = await pd.getScheduling()
+    if (options.json) return printJson({ unknown: unknown || null, stores })
+    if (unknown !== '') printLine(`! the figures are not complete: ${unknown}`)
+    printTable(['id', 'state', 'heard', 'leaders', 'regions', 'MiB', 'requests/s', 'slow score', 'limit', 'progress'], stores.map(one => [
+      one.storeId, one.state, one.liveness, one.leaders, one.regions, Math.round(one.regionBytes / 2 ** 20), one.requests,
+      one.slowScore || '', one.limit, progressText(one),
+    ]))
+  })
+}
+
+async function statusOf(pd: PdClient, id: number): Promise<StoreStatus> {
+  return mustStore((await pd.getScheduling()).stores, id)
+}
+
+/** Why a store cannot be emptied. A PD of an earlier version names nothing. */
+export async function obstaclesOf(pd: PdClient, id: number): Promise<readonly string[]> {
+  try {
+    return (await pd.explain('store', String(id))).obstacles
+  } catch (error) {
+    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return []
+    throw error
+  }
+}
+
+const infeasible = (id: number, obstacles: readonly string[], advice: string): CommandError =>
+  new CommandError('Infeasible', `store ${id} cannot be emptied: ${obstacles.join('; ')}. ${advice}`, exitCodes.failed, { obstacles })
+
+async function remove(id: number, { wait }: { readonly wait?: true }, command: Command): Promise<void> {
+  await onCluster(command, async ({ pd }, options) => {
+    const known = mustStore(await pd.getStores(), id)
+    await untilKnown(pd)
+    const obstacles = await obstaclesOf(pd, id)
+    if (obstacles.length > 0) throw infeasible(id, obstacles, `Nothing was changed; "store offline ${id}" moves what can be moved`)
+    if (known.state === 'up') await pd.putStore({ ...known, state: 'offline' })
+    if (wait) await untilRemoved(pd, id, options.json ? () => {} : printLine)
+    const { state } = await statusOf(pd, id)
+    if (options.json) printJson({ ok: true, id, state, isSafeToStop: state === 'removed' })
+    else printLine(`store ${id} is ${state === 'removed' ? 'removed, and safe to stop' : 'being emptied; keep it running meanwhile'}`)
+  })
+}
+
+/** Before, the absence of obstacles would be ignorance. */
+async function untilKnown(pd: PdClient): Promise<void> {
+  for (let looks = 0; ; looks++) {
+    const { unknown } = await pd.getScheduling()
+    if (unknown === '') return
+    if (looks === unknownLooksMax) throw new CommandError('Timeout', `PD cannot tell what the store holds: ${unknown}`)
+    await pause(lookMs, unknown)
+  }
+}
+
+async function untilRemoved(pd: PdClient, id: number, tell: (line: string) => void): Promise<void> {
+  for (let [stuckLooks, before] = [0, -1]; ; await pause(lookMs, `store ${id} is still being emptied`)) {
+    const status = await statusOf(pd, id)
+    if (status.state === 'removed') return
+    if (status.state !== 'removing') throw new CommandError('Cancelled', `somebody has taken store ${id} back`)
+    if (status.regions !== before) tell(`${status.regions} regions left: ${progressText(status)}`)
+    const obstacles = status.regions === before ? await obstaclesOf(pd, id) : []
+    stuckLooks = obstacles.length === 0 ? 0 : stuckLooks + 1
+    if (stuckLooks === stuckLooksMax) throw infeasible(id, obstacles, 'It stays offline, and is not safe to stop')
+    before = status.regions
+  }
+}

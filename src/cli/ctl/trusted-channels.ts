@@ -1,0 +1,35 @@
+import type { Env } from '../../common/env.js'
+import { openClusterSecret } from '../../server/network/cluster-secret.js'
+import { quietLog } from '../../server/process/logging.js'
+import { openClientEnv } from '../../server/process/client-env.js'
+import { openChannel } from '../../transport/rpc-channel.js'
+import type { RpcChannel } from '../../transport/api.js'
+import { ownFeatures, spoken } from '../../wire/features.js'
+
+export interface Trusted {
+  readonly env: Env
+  /** One channel for each address. */
+  readonly open: (address: string) => RpcChannel
+  readonly close: () => void
+}
+
+/** For commands that speak to stores with PD's authority, and so need the cluster's secret. @throws StartupError */
+export function openTrusted(name: string, secretFile: string): Trusted {
+  const secret = openClusterSecret(secretFile)
+  const node = openClientEnv({ name, log: quietLog() })
+  const { env } = node
+  const channels = new Map<string, RpcChannel>()
+  const open = (address: string): RpcChannel => {
+    let channel = channels.get(address)
+    if (channel === undefined) {
+      const hello = { ...spoken, features: ownFeatures, clusterId: 0n, role: 'pd', nodeId: 0 } as const
+      channels.set(address, channel = openChannel({ env, address, hello: () => hello, secret }))
+    }
+    return channel
+  }
+  const close = (): void => {
+    for (const channel of channels.values()) channel.close()
+    setImmediate(() => setImmediate(node.close))
+  }
+  return { env, open, close }
+}

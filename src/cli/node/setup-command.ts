@@ -1,0 +1,27 @@
+import { addonPath, loadAddon } from '#first-use'
+import type { Command } from 'commander'
+import { karstVersion } from '../../server/version.js'
+import { socketLibraryStatus } from '../../transport/ws-network-library.js'
+import { printJson, printLine } from '../output.js'
+
+const help = `
+The first node that starts compiles the addon by itself. Run this beforehand when that should not happen then: in a container image,
+or as root for a service whose account cannot write anywhere.
+
+Examples:
+  karst setup
+  KARST_CACHE_DIR=/var/cache/karst karst setup
+
+Exit codes: 0 ready, 1 the addon cannot be built or loaded, 2 wrong usage.`
+
+export function register(program: Command): void {
+  program.command('setup').description('compile the storage addon if needed, and show what this installation uses')
+    .addHelpText('after', help)
+    .option('--json', 'print one JSON object')
+    .action(({ json }: { readonly json?: true }) => {
+      loadAddon()
+      const [version, addon, sockets] = [karstVersion(), addonPath(), socketLibraryStatus()]
+      if (json) printJson({ version, addon, sockets })
+      else printLine(`karst ${version} is ready\naddon    ${addon}\nsockets  ${sockets.library}: ${sockets.reason}`)
+    })
+}

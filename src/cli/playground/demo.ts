@@ -1,0 +1,72 @@
+/** `karst playground --demo`: three minutes of things to look at, over and over. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ignore } from '../../common/assert.js'
+import type { Fault, Playground } from '../../dashboard/api.js'
+import type { Connection } from '../../server/connection.js'
+import { DemoLoad, hotItem, prepareDemo } from './demo-load.js'
+import type { Stress } from './demo-load.js'
+
+export interface Scene {
+  readonly seconds: number
+  /** STORE stands for the one that has the fault. */
+  readonly text: string
+  readonly stress?: Stress
+  readonly fault?: Fault
+}
+
+const scenes: readonly Scene[] = [
+  { seconds: 20, text: 'A shop opens: items and users are read, orders are written one after another. PD spreads the leaders.' },
+  { seconds: 40, stress: 'hot reads', text: `A hot spot: everybody wants the items near ${hotItem}. A band appears in the heat map.` },
+  { seconds: 25, fault: 'kill', text: 'A crash: STORE is killed. The others elect new leaders, and requests go on.' },
+  { seconds: 30, stress: 'hot lock', text: 'A queue: slow payments wait for the lock of one account. See the lock waits below.' },
+  { seconds: 30, fault: 'slow', text: 'A bad disk: STORE syncs slowly. Writes suffer until PD has moved its leaders away.' },
+  { seconds: 35, text: 'Your turn: harm a store with its buttons, or click the heat map and split a region.' },
+]
+
+const tickMs = 100
+const againMs = 1_000
+/** With fewer, one that is lost takes the majority with it. */
+const storesMin = 3
+
+/**
+ * Each scene once. A fault is left out while people have caused one of their own: two would stop the cluster.
+ * @param show  resolves when the scene is over
+ */
+export async function playScenes(playground: Playground, show: (scene: Scene) => Promise<void>): Promise<void> {
+  for (const [at, scene] of scenes.entries()) {
+    const { stores } = await playground.state()
+    if (scene.fault === undefined) await show(scene)
+    else if (stores.length >= storesMin && stores.every(({ fault }) => fault === null)) {
+      const id = stores[at % stores.length]!.storeId
+      await playground.act({ action: scene.fault, id })
+      await show({ ...scene, text: scene.text.replace('STORE', `store ${id}`) })
+      const { fault } = (await playground.state()).stores.find(one => one.storeId === id) ?? {}
+      if (fault === scene.fault) await playground.act({ action: 'heal', id })
+    }
+  }
+}
+
+/** Until `signal`, which closes the connection. Never rejects: after a failure it says so and begins again. */
+export async function runDemo(playground: Playground & { scene: string }, connection: Connection, signal: AbortSignal): Promise<void> {
+  const load = new DemoLoad(connection.client)
+  const say = (text: string): void => { process.stderr.write(`demo: ${playground.scene = text}\n`) }
+  let stress: Stress = 'none'
+  let ticker: NodeJS.Timeout | undefined
+  signal.addEventListener('abort', () => { connection.close() })
+  playground.scene = 'The shelves are being filled.'
+  while (!signal.aborted) {
+    try {
+      if (ticker === undefined) await prepareDemo(connection)
+      ticker ??= setInterval(() => { load.tick(performance.now() / 1_000, stress) }, tickMs)
+      await playScenes(playground, async scene => {
+        stress = scene.stress ?? 'none'
+        say(scene.text)
+        await sleep(1_000 * scene.seconds, undefined, { signal })
+      })
+    } catch (error) {
+      if (!signal.aborted) say(`It begins again: ${(error as Error).message}`)
+      await sleep(againMs, undefined, { signal }).catch((end: unknown) => { ignore(end, 'the loop ends') })
+    }
+  }
+  clearInterval(ticker)
+}

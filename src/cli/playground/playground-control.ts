@@ -1,0 +1,100 @@
+import { regionId } from '../../common/ids.js'
+import type { Action, Fault, Note, Playground, PlaygroundState } from '../../dashboard/api.js'
+import type { Connection } from '../../server/connection.js'
+import { slowDiskMs } from '../../server/store/store-faults.js'
+import { callLeader } from '../ctl/call-leader.js'
+
+/** A store of the playground, in a process of its own or in this one. */
+export interface FaultyStore {
+  readonly storeId: number
+  readonly isUp: () => boolean
+  readonly kill: () => Promise<unknown>
+  readonly restart: () => Promise<unknown>
+  readonly suffer: (fault: Exclude<Fault, 'kill'> | 'none') => void
+}
+
+export interface ControlledCluster {
+  readonly stores: readonly FaultyStore[]
+  readonly connect: () => Connection
+}
+
+const notesMax = 30
+const words: Record<Fault, readonly [caused: string, healed: string]> = {
+  kill: ['is killed', 'is started again'], pause: ['is paused', 'goes on'], cut: ['is cut off', 'is connected again'],
+  slow: [`gets a slow disk: +${slowDiskMs} ms for each write`, 'has its disk repaired'],
+}
+
+/** Does what the buttons of the dashboard and the demo ask for. A store has one fault at a time. */
+export class PlaygroundControl implements Playground {
+  readonly #suffered = new Map<number, Fault>()
+  readonly #changing = new Set<number>()
+  #notes: readonly Note[] = []
+  /** undefined: while it starts and stops. */
+  cluster: ControlledCluster | undefined
+  scene = ''
+
+  constructor(readonly faults: readonly Fault[]) {}
+
+  /** Also one that died otherwise can be started again. */
+  #faultOf(store: FaultyStore): Fault | null { return store.isUp() ? this.#suffered.get(store.storeId) ?? null : 'kill' }
+
+  async state(): Promise<PlaygroundState> {
+    const stores = (this.cluster?.stores ?? []).map(store => ({ storeId: store.storeId, fault: this.#faultOf(store) }))
+    return { faults: this.faults, stores, scene: this.scene, notes: this.#notes }
+  }
+
+  async act({ action, id }: Action): Promise<void> {
+    const { cluster } = this
+    if (cluster === undefined) throw new Error('the playground is starting or stopping')
+    const atMs = Date.now()
+    const text = action === 'split' || action === 'scatter' ? await onRegion(cluster, action, id) : await this.#onStore(cluster, action, id)
+    this.#notes = [...this.#notes, { atMs, text }].slice(-notesMax)
+  }
+
+  async #onStore({ stores }: ControlledCluster, action: Fault | 'heal', id: number): Promise<string> {
+    const store = stores.find(one => one.storeId === id)
+    if (store === undefined) throw new Error(`the stores of this playground are ${stores.map(one => one.storeId).join(', ')}`)
+    if (this.#changing.has(id)) throw new Error(`store ${id} is being killed or started`)
+    this.#changing.add(id)
+    try {
+      return `store ${id} ${action === 'heal' ? await this.#heal(store) : await this.#harm(store, action)}`
+    } finally {
+      this.#changing.delete(id)
+    }
+  }
+
+  async #harm(store: FaultyStore, fault: Fault): Promise<string> {
+    if (!this.faults.includes(fault)) throw new Error(`this playground can ${this.faults.join(', ')}`)
+    if (this.#faultOf(store) !== null) throw new Error(`store ${store.storeId} has a fault already: heal it first`)
+    this.#suffered.set(store.storeId, fault)
+    if (fault === 'kill') await store.kill()
+    else store.suffer(fault)
+    return words[fault][0]
+  }
+
+  async #heal(store: FaultyStore): Promise<string> {
+    const fault = this.#faultOf(store)
+    if (fault === null) throw new Error(`store ${store.storeId} has no fault`)
+    if (fault === 'kill') await store.restart()
+    else store.suffer('none')
+    this.#suffered.delete(store.storeId)
+    return words[fault][1]
+  }
+}
+
+async function onRegion({ connect }: ControlledCluster, action: 'split' | 'scatter', id: number): Promise<string> {
+  const connection = connect()
+  const find = () => connection.pd.getRegionById(regionId(id))
+  try {
+    if (await find() === undefined) throw new Error(`PD knows no region ${id}`)
+    if (action === 'split') {
+      const { regions } = await callLeader(connection, find, 'SplitRegion', context => ({ context, keys: [] }))
+      return `region ${id} is split into ${regions.map(one => one.regionId).join(' and ')}`
+    }
+    const [refusal] = await connection.pd.scatterRegions([regionId(id)], 'playground')
+    if (refusal !== undefined) throw new Error(refusal.reason)
+    return `region ${id} is scattered`
+  } finally {
+    connection.close()
+  }
+}

@@ -1,0 +1,58 @@
+/** Between a playground and the nodes that it has started: Node's channel to a child process, which nobody else can reach. */
+import type { ChildProcess } from 'node:child_process'
+import { ignore } from '../../common/assert.js'
+import type { Action, Playground, PlaygroundState } from '../../dashboard/api.js'
+import { StoreFaults } from '../../server/store/store-faults.js'
+import type { InnerFault } from '../../server/store/store-faults.js'
+import { usageError } from '../output.js'
+
+/** From PD. Without an action it asks for the state alone. */
+interface Question { readonly id: number; readonly action?: Action | undefined }
+type Answer = { readonly id: number } & ({ readonly state: PlaygroundState } | { readonly refusal: string })
+
+export function tell(child: ChildProcess, message: Answer | InnerFault): void {
+  child.send(message, error => { ignore(error, 'a node that is gone needs no message') })
+}
+
+export function answerQuestions(child: ChildProcess, playground: Playground): void {
+  child.on('message', async ({ id, action }: Question) => {
+    try {
+      if (action !== undefined) await playground.act(action)
+      tell(child, { id, state: await playground.state() })
+    } catch (error) {
+      tell(child, { id, refusal: (error as Error).message })
+    }
+  })
+}
+
+function listenToParent<T>(onMessage: (message: T) => void): void {
+  if (process.channel === undefined) throw usageError('--in-playground is for nodes that `karst playground` starts')
+  process.on('message', message => { onMessage(message as T) })
+  process.channel.unref()
+}
+
+/** In a store. */
+export function faultsOfParent(): StoreFaults {
+  const faults = new StoreFaults()
+  listenToParent<InnerFault>(fault => { faults.set(fault) })
+  return faults
+}
+
+/** In a member of PD. */
+export function playgroundOfParent(): Playground {
+  const waiting = new Map<number, (answer: Answer) => void>()
+  const settle = (answer: Answer): void => {
+    waiting.get(answer.id)?.(answer)
+    waiting.delete(answer.id)
+  }
+  let lastId = 0
+  const ask = (action?: Action): Promise<PlaygroundState> => new Promise((resolve, reject) => {
+    const id = ++lastId
+    waiting.set(id, answer => 'state' in answer ? resolve(answer.state) : reject(new Error(answer.refusal)))
+    process.send!({ id, action } satisfies Question, (error: Error | null) => {
+      if (error) settle({ id, refusal: 'the playground has ended' })
+    })
+  })
+  listenToParent(settle)
+  return { state: ask, act: async action => { await ask(action) } }
+}

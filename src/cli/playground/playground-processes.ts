@@ -1,0 +1,165 @@
+import { spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { addonPath } from '#first-use'
+import { programPath } from '#package'
+import type { Playground } from '../../dashboard/api.js'
+import { createClusterSecretFile } from '../../server/network/cluster-secret.js'
+import { loopbackPorts } from '../../server/network/loopback-ports.js'
+import { CommandError } from '../output.js'
+import type { FaultyStore } from './playground-control.js'
+import { answerQuestions, tell } from './playground-link.js'
+
+/** `key=value` of the configuration: whose? */
+export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
+
+/** What a child says in its readiness line. */
+export interface ReadyLine {
+  readonly pid: number
+  readonly statusAddress: string
+  readonly grpcAddress: string
+  readonly dataDir: string
+  readonly storeId?: number
+  readonly address?: string
+  readonly name?: string
+  readonly addresses?: readonly string[]
+}
+
+export interface PlaygroundPlan {
+  readonly stores: number
+  readonly pd: number
+  readonly dataDir: string
+  /** Of the first PD member, if it is free; 0: any. */
+  readonly pdPort: number
+  readonly set: readonly string[]
+  /** The stores say that they stand in three zones. */
+  readonly hasZones: boolean
+}
+
+interface ChildPlan {
+  readonly kind: 'pd' | 'store'
+  readonly name: string
+  /** Without what only a parent gives. */
+  readonly args: readonly string[]
+}
+
+/** One process of the playground. */
+export class Child {
+  readonly #process: ChildProcess
+  readonly #errors: string[] = []
+  #pauser: ChildProcess | undefined
+  /** By us, so that its end is no news. */
+  isKilled = false
+  readonly ready: Promise<ReadyLine>
+  readonly gone: Promise<string>
+  /** How it ended; undefined while it runs. */
+  end: string | undefined
+  line: ReadyLine | undefined
+
+  constructor(readonly plan: ChildPlan, readonly logDir: string) {
+    const args = [...plan.args, '--json', '--stop-with-stdin', '--in-playground', '--log-file', join(logDir, `${plan.name}.log`)]
+    // A process group of its own: Ctrl-C reaches us alone, and we end them in order.
+    this.#process = spawn(process.execPath, [programPath, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
+    this.#process.stdin?.on('error', () => { /* it is gone; `gone` says so */ })
+    createInterface({ input: this.#process.stderr! }).on('line', line => {
+      this.#errors.push(line)
+      if (this.#errors.length > 20) this.#errors.shift()
+    })
+    this.gone = new Promise(resolve => {
+      this.#process.once('error', error => { resolve(this.end = error.message) })
+      this.#process.once('close', (code, signal) => { resolve(this.end = signal ?? `exit code ${code}`) })
+    })
+    this.ready = new Promise((resolve, reject) => {
+      createInterface({ input: this.#process.stdout! }).on('line', line => {
+        const said = parseLine(line)
+        if (said.ready === true) resolve(this.line = said as unknown as ReadyLine)
+        else if (said.error !== undefined) this.#errors.push(said.error.message)
+      })
+      void this.gone.then(end => {
+        const why = this.#errors.join('\n') || `see ${join(logDir, plan.name)}.log`
+        reject(new CommandError('NodeFailed', `${plan.name} did not start (${end}): ${why}`))
+      })
+    })
+    // Whoever starts the playground looks at all of them at once.
+    this.ready.catch(() => {})
+    void this.gone.then(() => { this.#resume() })
+  }
+
+  get pid(): number | undefined { return this.#process.pid }
+  /** Its last words on standard error. */
+  get errors(): readonly string[] { return this.#errors }
+
+  stop(): void {
+    if (this.plan.kind === 'store') this.suffer('none')
+    this.#process.stdin?.end()
+  }
+
+  kill(): void {
+    this.isKilled = true
+    if (this.end === undefined) this.#process.kill('SIGKILL')
+  }
+
+  /** Of a member of PD. */
+  serve(playground: Playground): void { answerQuestions(this.#process, playground) }
+
+  /** Of a store. */
+  readonly suffer: FaultyStore['suffer'] = fault => {
+    this.#resume()
+    if (fault !== 'pause') return tell(this.#process, fault)
+    // By a shell that lets it go on when its input ends: however the playground dies, it leaves no stopped process behind.
+    const script = 'kill -STOP "$0"; read -r _; kill -CONT "$0"'
+    this.#pauser = spawn('/bin/sh', ['-c', script, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
+  }
+
+  #resume(): void { this.#pauser?.stdin?.destroy() }
+}
+
+function parseLine(line: string): { readonly ready?: boolean; readonly error?: { readonly message: string } } {
+  try {
+    return JSON.parse(line) as { ready?: boolean; error?: { message: string } }
+  } catch (error) {
+    return { error: { message: `${line} (${(error as Error).message})` } }
+  }
+}
+
+const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260 }
+
+/** All nodes at once: the stores ask PD until it answers. */
+export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
+  // Compiled here if need be, because the children's standard error is not shown.
+  addonPath()
+  const wishes = (count: number, first: number, step: number): number[] =>
+    Array.from({ length: count }, (_, at) => plan.pdPort === 0 ? 0 : first + at * step)
+  const groups = [
+    wishes(plan.pd, plan.pdPort, 10), wishes(plan.pd, plan.pdPort + 1, 10), Array.from({ length: plan.pd }, () => 0),
+    wishes(plan.stores, firstPorts.store, 1), wishes(plan.stores, firstPorts.status, 1),
+    wishes(plan.pd, plan.pdPort + 2, 10), wishes(plan.stores, firstPorts.grpc, 1),
+  ]
+  const ports = await loopbackPorts(groups.flat())
+  const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdDoors = [], doors = []] =
+    groups.map(({ length }) => ports.splice(0, length))
+  const local = (port: number | undefined): string => `127.0.0.1:${port}`
+  const logDir = join(plan.dataDir, 'logs')
+  mkdirSync(logDir, { recursive: true })
+  const secret = join(plan.dataDir, 'cluster-secret')
+  createClusterSecretFile(secret)
+  const cluster = peers.map((port, at) => `pd-${at + 1}=http://${local(port)}`).join(',')
+  const pd = clients.map((port, at): ChildPlan => ({
+    kind: 'pd', name: `pd-${at + 1}`, args: ['pd', '--name', `pd-${at + 1}`, '--client-urls', `http://${local(port)}`,
+      '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), '--grpc-addr', local(pdDoors[at]),
+      '--initial-cluster', cluster,
+      '--data-dir', join(plan.dataDir, `pd-${at + 1}`), '--cluster-secret-file', secret,
+      ...plan.set.filter(isOfPd).flatMap(one => ['--set', one])],
+  }))
+  const stores = addresses.map((port, at): ChildPlan => ({
+    kind: 'store', name: `store-${at + 1}`, args: ['store', '--addr', local(port), '--status-addr', local(statuses[at]),
+      '--grpc-addr', local(doors[at]),
+      '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
+      '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
+      ...plan.hasZones ? ['--labels', `zone=${'abc'[at % 3]},host=host-${at + 1}`] : [],
+      ...plan.set.filter(one => !isOfPd(one)).flatMap(one => ['--set', one])],
+  }))
+  return { pd: pd.map(one => new Child(one, logDir)), stores: stores.map(one => new Child(one, logDir)) }
+}

@@ -1,0 +1,94 @@
+import { once } from 'node:events'
+import { get } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Command } from 'commander'
+import { ignore } from '../../common/assert.js'
+import { apiPrefix } from '../../dashboard/api.js'
+import type { Overview } from '../../dashboard/api.js'
+import { printable } from '../../dashboard/format.js'
+import { readSecretFile } from '../../server/network/cluster-secret.js'
+import { addressesOption, durationOption } from '../arguments.js'
+import { CommandError, printJson, printLine } from '../output.js'
+import { screenOf } from './top-screen.js'
+
+interface TopOptions {
+  readonly statusAddr: readonly string[]
+  readonly tokenFile?: string
+  readonly interval: number
+  readonly json?: true
+}
+
+const help = `
+Examples:
+  karst top                                  the playground on this machine; q or Ctrl-C ends it
+  karst top --json                           once, for machines
+  karst top --status-addr 10.0.0.1:3380,10.0.0.2:3380 --token-file ./status-token
+
+It shows what the dashboard does, and asks the same address. Into a pipe or a file it prints one screen.`
+
+const answerMsMax = 10_000
+/** The alternate screen, without cursor and without wrapping: wide characters take more columns than they count. */
+const terminal = { enter: '\x1b[?1049h\x1b[?25l\x1b[?7l', leave: '\x1b[?7h\x1b[?25h\x1b[?1049l', home: '\x1b[H\x1b[J' }
+
+export function register(program: Command): void {
+  program.command('top').description('stores, hottest ranges, slowest requests and lock waits, refreshed').addHelpText('after', help)
+    .option('--status-addr <host:port,…>', 'HTTP of members of PD; the first that answers is used', addressesOption, ['127.0.0.1:2380'])
+    .option('--token-file <file>', 'PD\'s status token, needed from other machines')
+    .option('--interval <duration>', 'between two screens', durationOption, 2_000)
+    .option('--json', 'one JSON object, then it ends')
+    .action(async (options: TopOptions) => {
+      const token = options.tokenFile === undefined ? undefined : readSecretFile(options.tokenFile, 'the status token')
+      const fetchNext = (signal?: AbortSignal): Promise<Overview> => fetchOverview(options.statusAddr, token, signal)
+      const first = await fetchNext()
+      if (options.json) printJson(first)
+      else if (process.stdout.isTTY) await refresh(first, fetchNext, options.interval)
+      else printLine(screenOf(first, { columns: Infinity, rows: Infinity }).join('\n'))
+    })
+}
+
+/** @throws CommandError */
+async function fetchOverview(addresses: readonly string[], token: string | undefined, signal: AbortSignal | undefined): Promise<Overview> {
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+  const failures: string[] = []
+  for (const address of addresses) {
+    try {
+      const request = get(`http://${address}${apiPrefix}overview`, { headers, signal, timeout: answerMsMax })
+      request.on('timeout', () => request.destroy(new Error('no answer'))).on('error', error => { ignore(error, 'the awaits hear of it') })
+      const [response] = await once(request, 'response') as [IncomingMessage]
+      const body = await json(response) as Overview | { readonly error?: string }
+      if ('hottest' in body) return body
+      failures.push(`${address}: ${body.error ?? 'this is not PD'}`)
+    } catch (error) {
+      failures.push(`${address}: ${error instanceof SyntaxError ? 'this is not the HTTP of PD' : (error as Error).message}`)
+    }
+  }
+  throw new CommandError('PdUnreachable', printable(`${failures.join('; ')}. --status-addr wants the address of the dashboard`))
+}
+
+/** Until a key or a signal ends it. While PD is away the last screen stays, under a line that says so. */
+async function refresh(first: Overview, fetchNext: (signal: AbortSignal) => Promise<Overview>, intervalMs: number): Promise<void> {
+  const { stdin, stdout } = process
+  const end = new AbortController()
+  let shown = { overview: first, failure: [] as string[] }
+  const draw = (): void => {
+    const size = { columns: stdout.columns || 80, rows: (stdout.rows || 24) - shown.failure.length }
+    const lines = [...shown.failure, ...screenOf(shown.overview, size)]
+    const styled = (line: string, at: number): string => lines[at - 1] === '' || line.startsWith('!') ? `\x1b[1m${line}\x1b[0m` : line
+    stdout.write(terminal.home + lines.map(styled).join('\n'))
+  }
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { end.abort() })
+  if (stdin.isTTY) stdin.setRawMode(true).on('data', keys => { if (keys.includes('q') || keys.includes('\x03')) end.abort() })
+  stdout.on('resize', draw).write(terminal.enter)
+  try {
+    while (!end.signal.aborted) {
+      draw()
+      shown = await sleep(intervalMs, end.signal, { signal: end.signal }).then(fetchNext)
+        .then(overview => ({ overview, failure: [] }), (error: unknown) => ({ ...shown, failure: [`! ${(error as Error).message}`] }))
+    }
+  } finally {
+    stdout.off('resize', draw).write(terminal.leave)
+    if (stdin.isTTY) stdin.setRawMode(false).pause()
+  }
+}

@@ -1,0 +1,172 @@
+import type { status } from '@grpc/grpc-js'
+import type { Env } from '../../common/env.js'
+import { limits } from '../../common/limits.js'
+import { commandsOf } from './batch-message.js'
+import type { UnparsedCommand } from './batch-message.js'
+import type { BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../generated/tikvpb.js'
+import type { ResponseBudget, ResponseClaim } from '../grpc/response-budget.js'
+import { decoded, statusOf } from '../grpc/grpc-server.js'
+import type { Caller, Stream, UnaryCalls } from '../grpc/grpc-server.js'
+import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
+import type { Sent } from '../grpc/proto-codec.js'
+
+type Commands = UnaryCalls<TikvService>
+
+/** What a command in a batch is called when it comes alone. */
+const names = {
+  Get: 'KvGet', Scan: 'KvScan', Prewrite: 'KvPrewrite', Commit: 'KvCommit', Cleanup: 'KvCleanup', BatchGet: 'KvBatchGet',
+  BatchRollback: 'KvBatchRollback', DeleteRange: 'KvDeleteRange', ScanLock: 'KvScanLock', ResolveLock: 'KvResolveLock',
+  PessimisticLock: 'KvPessimisticLock',
+  PessimisticRollback: 'KVPessimisticRollback', CheckTxnStatus: 'KvCheckTxnStatus', TxnHeartBeat: 'KvTxnHeartBeat',
+  CheckSecondaryLocks: 'KvCheckSecondaryLocks', Flush: 'KvFlush', BufferBatchGet: 'KvBufferBatchGet',
+  BroadcastTxnStatus: 'BroadcastTxnStatus', GetHealthFeedback: 'GetHealthFeedback',
+  RawGet: 'RawGet', RawBatchGet: 'RawBatchGet', RawPut: 'RawPut', RawBatchPut: 'RawBatchPut',
+  RawDelete: 'RawDelete', RawBatchDelete: 'RawBatchDelete', RawScan: 'RawScan', RawDeleteRange: 'RawDeleteRange',
+  RawBatchScan: 'RawBatchScan',
+} as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
+
+const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
+const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
+
+/** Of one request message. client-go packs up to 128 commands into it whatever their size, and each may fill a Raft entry. */
+export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
+/** Responses share a message up to this size, half of what gRPC clients accept by default. A larger response travels alone. */
+const responseBytesMax = 2 << 20
+
+/** Of the commands that one stream runs at a time. Further commands wait. */
+const commandsMax = 4_096
+const requestBytesMax = 32 << 20
+
+export interface BatchTarget {
+  readonly env: Env
+  readonly commands: Commands
+  readonly answers: ResponseBudget
+}
+
+interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
+
+interface Answer {
+  readonly id: bigint
+  readonly response: Sent<BatchedResponse>
+  readonly claim: ResponseClaim
+}
+
+/**
+ * One stream of many commands: answers leave as they come, those together that came while others were on their way. Who does not read
+ * them is not read from either.
+ */
+export class BatchStream {
+  readonly #env: Env
+  readonly #door: BatchTarget
+  readonly #stream: Stream
+  readonly #remote: string
+  /** Commands whose answer has not left. */
+  #running = 0
+  #requestBytes = 0
+  /** Received commands, of which the first `#started` have been started. */
+  readonly #waiting: Waiting[] = []
+  #started = 0
+  #answers: Answer[] = []
+  #isWriting = false
+  #isOver = false
+
+  constructor(door: BatchTarget, stream: Stream, remote: string) {
+    this.#env = door.env
+    this.#door = door
+    this.#stream = stream
+    this.#remote = remote
+    stream.on('data', (bytes: Uint8Array) => { this.#take(bytes) })
+    stream.on('end', () => { this.#finish() })
+    for (const end of ['cancelled', 'error']) {
+      stream.on(end, () => {
+        this.#isOver = true
+        for (const { claim } of this.#answers.splice(0)) claim.end()
+      })
+    }
+  }
+
+  #take(message: Uint8Array): void {
+    if (this.#isOver) return
+    try {
+      const arrivedAtMs = this.#env.clock.monotonicMs()
+      for (const command of commandsOf(message)) this.#waiting.push({ ...command, arrivedAtMs })
+      this.#goOn()
+    } catch (error) {
+      this.#fail(statusOf(this.#env, 'BatchCommands', error))
+    }
+  }
+
+  get #isFull(): boolean { return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax }
+
+  /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
+  #goOn(): void {
+    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) void this.#run(this.#waiting[this.#started++]!)
+    if (this.#started === this.#waiting.length) this.#started = this.#waiting.length = 0
+    if (this.#isFull) this.#stream.pause()
+    else if (this.#stream.isPaused()) this.#stream.resume()
+    if (this.#stream.readableEnded) this.#finish()
+  }
+
+  /** A response without a command tells the client that this one command failed. */
+  async #run({ id, bytes, arrivedAtMs }: Waiting): Promise<void> {
+    const claim = this.#door.answers.claim(this.#remote)
+    this.#running++
+    this.#requestBytes += bytes.length
+    const response = await this.#respond(bytes, { remote: this.#remote, arrivedAtMs, bytes: bytes.length, claim })
+      .catch((error: unknown) => {
+        statusOf(this.#env, 'BatchCommands', error)
+        return {}
+      })
+    this.#requestBytes -= bytes.length
+    this.#answer({ id, response, claim })
+    this.#goOn()
+  }
+
+  async #respond(bytes: Uint8Array, caller: Caller): Promise<Sent<BatchedResponse>> {
+    if (bytes.length > limits.frameBytesMax) {
+      const cmd = firstFieldOf('tikvpb.BatchedRequest', bytes)
+      const message = `a command of ${bytes.length} bytes exceeds the limit of ${limits.frameBytesMax}: send fewer or smaller pairs`
+      return cmd === undefined ? {} : { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
+    }
+    const request = decoded(requests, bytes)
+    const { cmd } = request
+    if (cmd === undefined) return {}
+    if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
+    const command = this.#door.commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
+    return { [cmd]: await command(request[cmd], caller) }
+  }
+
+  #answer(answer: Answer): void {
+    if (this.#isOver) return answer.claim.end()
+    this.#answers.push(answer)
+    if (this.#answers.length === 1) this.#env.defer(() => { this.#flush() })
+  }
+
+  #flush(): void {
+    if (this.#isOver || this.#isWriting || this.#answers.length === 0) return
+    let total = 0
+    const over = this.#answers.findIndex(({ claim }) => (total += claim.bytes) > responseBytesMax)
+    const answers = this.#answers.splice(0, over < 0 ? this.#answers.length : Math.max(1, over))
+    const bytes = responses.encode({ responses: answers.map(({ response }) => response), requestIds: answers.map(({ id }) => id) })
+    for (const { claim } of answers) claim.end()
+    this.#running -= answers.length
+    this.#isWriting = true
+    this.#stream.write(bytes, () => {
+      this.#isWriting = false
+      this.#flush()
+    })
+    this.#goOn()
+  }
+
+  #finish(): void {
+    if (this.#isOver || this.#running > 0) return
+    this.#isOver = true
+    this.#stream.end()
+  }
+
+  #fail(error: { readonly code: status; readonly details: string }): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.#stream.emit('error', Object.assign(new Error(error.details), error))
+  }
+}

@@ -1,0 +1,47 @@
+import { status } from '@grpc/grpc-js'
+import { CallError, decoded } from '../grpc/grpc-server.js'
+import { WideReader } from '../grpc/proto-codec.js'
+
+/** Commands in one BatchCommands message. client-go sends at most `max-batch-size`, 128 by default. */
+export const messageCommandsMax = 65_536
+
+export interface UnparsedCommand {
+  readonly id: bigint
+  /** A tikvpb.BatchedRequest; shares the memory of the message. */
+  readonly bytes: Uint8Array
+}
+
+/** Field number and wire type of BatchCommandsRequest's `requests`, and of `request_ids` packed and unpacked. */
+const tags = { request: 1 << 3 | 2, ids: 2 << 3 | 2, id: 2 << 3 }
+
+/**
+ * Splits a BatchCommandsRequest into its commands without parsing them. A message can be far larger than any command, and parsing
+ * all of it at once would take heap in proportion.
+ * @throws CallError
+ */
+export function commandsOf(message: Uint8Array): readonly UnparsedCommand[] {
+  const { requests, ids } = decoded({ decode: split }, message)
+  if (requests.length > messageCommandsMax || ids.length > messageCommandsMax) {
+    throw new CallError(status.RESOURCE_EXHAUSTED, `a message has more than ${messageCommandsMax} commands: lower max-batch-size`)
+  }
+  if (requests.length !== ids.length) {
+    throw new CallError(status.INVALID_ARGUMENT, `${ids.length} request_ids for ${requests.length} requests: send one for each`)
+  }
+  return requests.map((bytes, at) => ({ id: ids[at]!, bytes }))
+}
+
+/** Stops as soon as either list is over the limit. */
+function split(message: Uint8Array): { readonly requests: readonly Uint8Array[]; readonly ids: readonly bigint[] } {
+  const reader = new WideReader(message)
+  const requests: Uint8Array[] = []
+  const ids: bigint[] = []
+  const readId = (): void => { ids.push(reader.uint64() as unknown as bigint) }
+  while (reader.pos < reader.len && Math.max(requests.length, ids.length) <= messageCommandsMax) {
+    const tag = reader.uint32()
+    if (tag === tags.request) requests.push(reader.bytes())
+    else if (tag === tags.id) readId()
+    else if (tag !== tags.ids) reader.skipType(tag & 7)
+    else for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax;) readId()
+  }
+  return { requests, ids }
+}

@@ -1,0 +1,212 @@
+import { compareBytes } from '../../common/bytes.js'
+import { afterKey } from '../../common/key-range.js'
+import { limits } from '../../common/limits.js'
+import { PackedKeys } from '../../common/packed-keys.js'
+import { ceilWireKey, engineKeyOf, spaceEnd, wirePrefixBytes } from '../../rawkv/codec.js'
+import type { PackedRows } from '../../common/rows.js'
+import { ttlSecondsMax } from '../../rawkv/limits.js'
+import type { RawPair } from '../../wire/messages.js'
+import { crc64 } from './crc64.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import type { TikvService } from '../generated/tikvpb.js'
+import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { refuse, Refused } from './region-errors.js'
+import { answered, checkAnswerBytes, inRegionError, inText } from './store-calls.js'
+import type { StoreCalls } from './store-calls.js'
+
+type Raw = Pick<UnaryCalls<TikvService>, Extract<keyof TikvService, `Raw${string}`>>
+type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
+
+/** A keyspace prefix alone. It cannot be written, so reading it finds nothing and deleting it does nothing. */
+const isEmptyKey = (key: Uint8Array): boolean => key.length === wirePrefixBytes && spaceEnd(key) !== undefined
+
+/** There is one family of raw values. */
+function checkCf(cf: string): void {
+  if (cf !== '' && cf !== 'default') refuse(`there is no column family "${cf}": leave it empty`)
+}
+
+const secondsOf = (ttl: bigint): number => ttl <= BigInt(ttlSecondsMax) ? Number(ttl) : refuse(`a TTL is at most ${ttlSecondsMax} seconds`)
+
+function pairsOf({ pairs, ttl, ttls }: kvrpcpb.RawBatchPutRequest): readonly RawPair[] {
+  if (ttls.length > 1 && ttls.length !== pairs.length) refuse(`${ttls.length} TTLs for ${pairs.length} pairs`)
+  return pairs.map(({ key, value }, at) => ({ key, value, ttlSeconds: secondsOf(ttls.length > 1 ? ttls[at]! : ttls[0] ?? ttl) }))
+}
+
+async function batchGet(
+  calls: StoreCalls, request: kvrpcpb.RawBatchGetRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.RawBatchGetResponse>> {
+  checkCf(request.cf)
+  const context = calls.contextOf(request.context)
+  const pairs: Pair[] = []
+  const all = request.keys.filter(key => !isEmptyKey(key))
+  let bytes = 0
+  for (let from = 0; from < all.length;) {
+    calls.checkTime(context, caller)
+    const keys = all.slice(from, from + limits.batchKeysMax)
+    const { values } = await calls.ask('RawBatchGet', { context, keys: PackedKeys.of(keys), prefixWelcome: true }, caller)
+    values.forEach((value, at) => {
+      if (value === undefined) return
+      pairs.push({ key: keys[at]!, value })
+      bytes += keys[at]!.length + value.length
+    })
+    checkAnswerBytes(bytes, caller)
+    from += Math.max(1, values.length)
+  }
+  return { pairs }
+}
+
+interface Scan {
+  readonly context: kvrpcpb.Context | undefined
+  readonly limit: number
+  readonly keysOnly: boolean
+  readonly reverse: boolean
+  /** As the client sends them: downwards, the first is the upper one. */
+  readonly bounds: kvrpcpb.KeyRange
+}
+
+/** Page after page, to the end of the range or of the region. */
+async function* pagesOf(
+  calls: StoreCalls, { limit, keysOnly, reverse, bounds, ...request }: Scan, caller: Caller,
+): AsyncGenerator<PackedRows> {
+  const context = calls.contextOf(request.context)
+  let [start, end] = reverse ? [bounds.endKey, bounds.startKey] : [bounds.startKey, bounds.endKey]
+  if (reverse) {
+    const { startKey } = await calls.region(context, caller)
+    if (compareBytes(engineKeyOf(start), startKey) < 0) start = ceilWireKey(startKey)
+  }
+  for (let left = limit; left > 0;) {
+    calls.checkTime(context, caller)
+    const rowsMax = Math.min(left, limits.scanRowsMax)
+    const { rows, more } = await calls.ask('RawScan', { context, start, end, rowsMax, keysOnly, reverse }, caller)
+    yield rows
+    const last = more ? rows.unpack().at(-1) : undefined
+    if (last === undefined) return
+    left -= rows.length
+    if (reverse) end = last.key
+    else start = afterKey(last.key)
+  }
+}
+
+/**
+ * Fewer rows than asked for mean that the region is done.
+ * @param bytes  of the answer, before these
+ */
+async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0): Promise<readonly Pair[]> {
+  const pairs: Pair[] = []
+  for await (const rows of pagesOf(calls, request, caller)) {
+    pairs.push(...rows.unpack())
+    checkAnswerBytes(bytes += rows.bytes.length, caller)
+  }
+  return pairs
+}
+
+/** Of each row by itself, key first; then all are put together, in whatever order. */
+async function checksum(
+  calls: StoreCalls, { context, ranges }: kvrpcpb.RawChecksumRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.RawChecksumResponse>> {
+  const sum = { checksum: 0n, totalKvs: 0n, totalBytes: 0n }
+  for (const bounds of ranges) {
+    for await (const rows of pagesOf(calls, { context, limit: Infinity, keysOnly: false, reverse: false, bounds }, caller)) {
+      for (const { key: whole, value } of rows.unpack()) {
+        const key = calls.bareKeys?.rawOut(whole) ?? whole
+        sum.checksum ^= crc64(key, value)
+        sum.totalBytes += BigInt(key.length + value.length)
+      }
+      sum.totalKvs += BigInt(rows.length)
+    }
+  }
+  return sum
+}
+
+/** In a RawBatchScan, a range without an end stops where the next range starts. Only the last may stay open. */
+export const closedRanges = (ranges: readonly kvrpcpb.KeyRange[]): readonly kvrpcpb.KeyRange[] =>
+  ranges.map(({ startKey, endKey }, at) => ({ startKey, endKey: endKey.length > 0 ? endKey : ranges[at + 1]?.startKey ?? endKey }))
+
+async function batchScan(
+  calls: StoreCalls, request: kvrpcpb.RawBatchScanRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.RawBatchScanResponse>> {
+  checkCf(request.cf)
+  const ranges = closedRanges(request.ranges)
+  const order = request.reverse ? -1 : 1
+  const invalid = ranges.findIndex(({ startKey, endKey }) => endKey.length > 0 && order * compareBytes(startKey, endKey) >= 0)
+  if (invalid >= 0) refuse(`Invalid KeyRanges: range ${invalid} must start ${request.reverse ? 'above' : 'below'} its end`)
+  const kvs: Pair[] = []
+  let bytes = 0
+  for (const bounds of ranges) {
+    const found = await scan(calls, {
+      context: request.context, limit: request.eachLimit, keysOnly: request.keyOnly, reverse: request.reverse, bounds,
+    }, caller, bytes)
+    for (const pair of found) {
+      bytes += pair.key.length + (pair.value?.length ?? 0)
+      kvs.push(pair)
+    }
+  }
+  return { kvs }
+}
+
+async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest, caller: Caller): Promise<Sent<kvrpcpb.RawCASResponse>> {
+  const { key, value, previousNotExist, previousValue } = request
+  checkCf(request.cf)
+  const { swapped, previous } = await calls.ask('RawCas', {
+    context: calls.contextOf(request.context), key, expected: previousNotExist ? undefined : previousValue,
+    ...(request.delete ? { value: undefined, ttlSeconds: 0 } : { value, ttlSeconds: secondsOf(request.ttl) }),
+  }, caller)
+  // It has happened: what it found cannot be asked for again.
+  if (previous !== undefined && caller.claim?.reach(previous.length) === false) {
+    throw new Refused({ kind: 'Undetermined', reason: 'answers are not read: there is no room for what it found' })
+  }
+  return { succeed: swapped, previousNotExist: previous === undefined, previousValue: previous }
+}
+
+export const rawCommands = (calls: StoreCalls): Raw => ({
+  RawGet: answered(inText, async ({ context, key, cf }, caller) => {
+    checkCf(cf)
+    if (isEmptyKey(key)) return { notFound: true }
+    const { value } = await calls.ask('RawGet', { context: calls.contextOf(context), key }, caller)
+    if (value === undefined) return { notFound: true }
+    checkAnswerBytes(value.length, caller)
+    return { value }
+  }),
+  RawGetKeyTTL: answered(inText, async ({ context, key, cf }, caller) => {
+    checkCf(cf)
+    if (isEmptyKey(key)) return { notFound: true }
+    const { ttlSeconds } = await calls.ask('RawGetTtl', { context: calls.contextOf(context), key }, caller)
+    return ttlSeconds === undefined ? { notFound: true } : { ttl: BigInt(ttlSeconds) }
+  }),
+  RawPut: answered(inText, async ({ context, key, value, cf, ttl }, caller) => {
+    checkCf(cf)
+    await calls.ask('RawPut', { context: calls.contextOf(context), key, value, ttlSeconds: secondsOf(ttl) }, caller)
+    return {}
+  }),
+  RawDelete: answered(inText, async ({ context, key, cf }, caller) => {
+    checkCf(cf)
+    if (!isEmptyKey(key)) await calls.ask('RawDelete', { context: calls.contextOf(context), key }, caller)
+    return {}
+  }),
+  RawBatchGet: answered(inRegionError, (request, caller) => batchGet(calls, request, caller)),
+  RawBatchPut: answered(inText, async (request, caller) => {
+    checkCf(request.cf)
+    const pairs = pairsOf(request)
+    if (pairs.length > 0) await calls.ask('RawBatchPut', { context: calls.contextOf(request.context), pairs }, caller)
+    return {}
+  }),
+  RawBatchDelete: answered(inText, async ({ context, keys: all, cf }, caller) => {
+    checkCf(cf)
+    const keys = all.filter(key => !isEmptyKey(key))
+    if (keys.length > 0) await calls.ask('RawBatchDelete', { context: calls.contextOf(context), keys }, caller)
+    return {}
+  }),
+  RawScan: answered(inRegionError, async ({ context, limit, keyOnly, reverse, cf, startKey, endKey }, caller) => {
+    checkCf(cf)
+    return { kvs: await scan(calls, { context, limit, keysOnly: keyOnly, reverse, bounds: { startKey, endKey } }, caller) }
+  }),
+  RawBatchScan: answered(inRegionError, (request, caller) => batchScan(calls, request, caller)),
+  RawDeleteRange: answered(inText, async ({ context, startKey, endKey, cf }, caller) => {
+    checkCf(cf)
+    await calls.ask('RawDeleteRange', { context: calls.contextOf(context), start: startKey, end: endKey }, caller)
+    return {}
+  }),
+  RawChecksum: answered(inText, (request, caller) => checksum(calls, request, caller)),
+  RawCompareAndSwap: answered(inText, (request, caller) => compareAndSwap(calls, request, caller)),
+})

@@ -1,0 +1,169 @@
+import { status } from '@grpc/grpc-js'
+import type { Env } from '../../common/env.js'
+import { isRegionError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import type { KeyError } from '../../common/key-error.js'
+import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { err } from '../../common/result.js'
+import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
+import { noExtras } from '../../wire/context.js'
+import type { PeerInfo, RequestContext, RequestExtras, Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
+import type { BareKeys } from '../bare-keys.js'
+import { CommandPri } from '../generated/kvrpcpb.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { CallError } from '../grpc/grpc-server.js'
+import type { Caller } from '../grpc/grpc-server.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { checkTimestamp, finalOut, FutureTimestamp, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
+import type * as errorpb from '../generated/errorpb.js'
+
+/** Bytes of one answer. Clients have no word for "there is more": what does not fit is refused. */
+export const answerBytesMax = 64 << 20
+/** A client that is told ServerIsBusy sleeps for seconds: short waits are waited out here. */
+const busyMsMax = 2_000
+/** A new leader asks PD for a timestamp first. */
+const stepMs = 5
+const timeoutMsDefault = 30_000
+const timeoutMsMax = 10 * 60_000
+
+export interface StoreCallsOptions {
+  readonly env: Env
+  /** Of this store. */
+  readonly handlers: RpcHandlers
+  readonly storeId: () => StoreId | 0
+  readonly clusterId: () => bigint
+  /** Of a cluster of API version 1. */
+  readonly bareKeys?: BareKeys | undefined
+}
+
+const idOf = (id: bigint | undefined): number => id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
+
+/** The API version and the term of a context are checked before the command runs (request-checks.ts). */
+function extrasOf(context: kvrpcpb.Context | undefined): RequestExtras | undefined {
+  const priority = context?.priority === CommandPri.Low ? 'low' : 'normal'
+  const readMode = context?.staleRead === true ? 'stale' : context?.replicaRead === true ? 'replica' : 'leader'
+  return priority === 'normal' && readMode === 'leader' ? undefined : { ...noExtras, priority, readMode }
+}
+
+/** The requests of one store, asked from inside its process. What is refused ends the command: Refused. */
+export class StoreCalls {
+  readonly #options: StoreCallsOptions
+
+  constructor(options: StoreCallsOptions) { this.#options = options }
+
+  get bareKeys(): BareKeys | undefined { return this.#options.bareKeys }
+  get #nowMs(): number { return this.#options.env.clock.monotonicMs() }
+
+  /** @throws CallError when the request is addressed to another cluster */
+  checkCluster(context: kvrpcpb.Context | undefined): void {
+    const clusterId = context?.clusterId
+    const ownCluster = this.#options.clusterId()
+    if (clusterId !== undefined && clusterId !== 0n && ownCluster !== 0n && clusterId !== ownCluster) {
+      throw new CallError(status.INVALID_ARGUMENT, `this is cluster ${ownCluster}, not ${clusterId}`)
+    }
+  }
+
+  /** @throws Refused, CallError */
+  contextOf(context: kvrpcpb.Context | undefined): RequestContext {
+    const { regionId, regionEpoch, peer } = context ?? {}
+    this.checkCluster(context)
+    // Also where the first question is about no region.
+    const [asked, own] = [idOf(peer?.storeId), this.#options.storeId()]
+    if (asked !== 0 && asked !== own) {
+      throw new Refused({ kind: 'StoreNotMatch', requestStoreId: asked as StoreId, actualStoreId: own as StoreId })
+    }
+    const askedMs = Number(context?.maxExecutionDurationMs ?? 0n)
+    return {
+      regionId: idOf(regionId) as RegionId, peerId: idOf(peer?.id) as PeerId,
+      epoch: { confVer: idOf(regionEpoch?.confVer), version: idOf(regionEpoch?.version) },
+      timeoutMs: askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax), extras: extrasOf(context),
+    }
+  }
+
+  /** This store's replica of the region. @throws Refused */
+  async peer({ regionId }: RequestContext, caller: Caller): Promise<PeerInfo> {
+    const { peers } = await this.ask('ListPeers', { regionId }, caller)
+    const peer = peers.find(({ region }) => region.regionId === regionId)
+    if (peer === undefined) throw new Refused({ kind: 'RegionNotFound', regionId })
+    return peer
+  }
+
+  /** The region's bounds, for clipping a range. @throws Refused */
+  async region(context: RequestContext, caller: Caller): Promise<Region> {
+    const { region } = await this.peer(context, caller)
+    // A replica that lags may catch up before the read, which would then pass the epoch check with outdated bounds.
+    if (region.epoch.version < context.epoch.version) throw new Refused({ kind: 'EpochNotMatch', currentRegions: [region] })
+    return region
+  }
+
+  /** Waits while the store cannot do it for a moment. @throws Refused */
+  async ask<N extends RpcName>(name: N, request: Requests[N], { remote, arrivedAtMs }: Caller): Promise<Responses[N]> {
+    // Not every client looks whether what it asked for was done in two phases.
+    const rpc: RpcHandlerContext = { remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true }
+    const busyUntilMs = this.#nowMs + busyMsMax
+    for (;;) {
+      const result = await this.#once(name, request, rpc)
+      if (result.ok) {
+        checkTimestamp((result.value as { readonly errors?: readonly KeyError[] }).errors?.[0])
+        return result.value
+      }
+      const { error } = result
+      const waitMs = error.kind === 'ServerIsBusy' ? Math.max(1, error.backoffMs)
+        : error.kind === 'MaxTimestampNotSynced' ? stepMs : Infinity
+      if (this.#nowMs + waitMs > busyUntilMs) throw new Refused(error)
+      await this.pause(waitMs)
+    }
+  }
+
+  pause(ms: number): Promise<void> { return new Promise(resolve => { this.#options.env.setTimer(ms, resolve) }) }
+
+  #once<N extends RpcName>(name: N, request: Requests[N], rpc: RpcHandlerContext): Promise<RpcResult<N>> {
+    const handler = this.#options.handlers[name] as RpcHandler<N> | undefined
+    if (handler === undefined) return Promise.resolve(err<ServerError>({ kind: 'Unimplemented', what: name }))
+    return new Promise(resolve => { handler(request, resolve, rpc) })
+  }
+
+  /** Between two pages: does the client still wait? @throws Refused */
+  checkTime({ timeoutMs }: RequestContext, { arrivedAtMs }: Caller): void {
+    if (this.#nowMs - arrivedAtMs > timeoutMs) throw new Refused({ kind: 'DeadlineExceeded' })
+  }
+}
+
+const crowdedMs = 1_000
+
+/** @param bytes  what the answer has come to. @throws Refused */
+export function checkAnswerBytes(bytes: number, { claim }: Caller): void {
+  if (bytes > answerBytesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual: bytes, max: answerBytesMax })
+  if (claim?.reach(bytes) === false) throw new Refused({ kind: 'ServerIsBusy', reason: 'answers are not read', backoffMs: crowdedMs })
+}
+
+// —— where an answer has its place for errors of the request itself
+
+export interface WithRegionError { readonly regionError?: Sent<errorpb.Error> | undefined }
+
+export const inKeyError = (reason: string): { readonly error: Sent<kvrpcpb.KeyError> } => ({ error: { abort: reason } })
+export const inKeyErrors = (reason: string): { readonly errors: readonly Sent<kvrpcpb.KeyError>[] } => ({ errors: [{ abort: reason }] })
+export const inText = (reason: string): { readonly error: string } => ({ error: reason })
+export const inRegionError = (reason: string): WithRegionError => ({ regionError: finalOut(reason) })
+
+/** Runs a command to its answer: what was refused is part of it, but for an unknown outcome, which ends the call. */
+export function answered<Request, Response, Refusal>(
+  refuse: (reason: string) => Refusal, run: (request: Request, caller: Caller) => Promise<Response>,
+): (request: Request, caller: Caller) => Promise<Response | Refusal | WithRegionError> {
+  return async (request, caller) => {
+    try {
+      return await run(request, caller)
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error
+      const { refusal } = error
+      if (isRegionError(refusal)) {
+        return { ...(error instanceof FutureTimestamp && refuse(error.abort)), regionError: regionErrorOut(refusal) }
+      }
+      if (refusal.kind === 'DeadlineExceeded') return { regionError: lateOut }
+      // A client takes a call that broke for what it is: the write may have happened.
+      if (refusal.kind === 'Undetermined') throw new CallError(status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)
+      return refuse(reasonOf(refusal))
+    }
+  }
+}

@@ -1,0 +1,84 @@
+import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import { encodeBytes } from '../../common/memcomparable.js'
+import { bareCommands } from '../bare-calls.js'
+import { batchBytesMax, BatchStream } from './batch-commands.js'
+import type { TikvService } from '../generated/tikvpb.js'
+import { GrpcServer } from '../grpc/grpc-server.js'
+import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import type { DestroyRange } from './range-deletes.js'
+import { rangeDeletes } from './range-deletes.js'
+import { refuse, Refused, regionErrorOut } from './region-errors.js'
+import { rawCommands } from './raw-commands.js'
+import { regionOut } from '../regions.js'
+import { checkedCommands } from './request-checks.js'
+import { answered, inRegionError, StoreCalls } from './store-calls.js'
+import type { StoreCallsOptions, WithRegionError } from './store-calls.js'
+import { boundOf } from './txn-keys.js'
+import { readCommands } from './txn-reading.js'
+import { statusCommands } from './txn-status.js'
+import { writeCommands } from './txn-writing.js'
+
+export interface StoreGrpcOptions extends StoreCallsOptions { readonly destroyRange: DestroyRange }
+
+/** A store as TiKV's clients know it. */
+export function storeServices(options: StoreGrpcOptions): GrpcServer {
+  const { env } = options
+  const calls = new StoreCalls(options)
+  const all = storeCommands(calls, options)
+  const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
+  const commands = bounded(checkedCommands(mapped, calls), requestBytesMax)
+  const server = new GrpcServer(env)
+  server.allowMessages('/tikvpb.Tikv/BatchCommands', batchBytesMax)
+  server.add<TikvService>('tikvpb.Tikv', commands, {
+    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers: server.answers }, stream, remote) },
+  })
+  return server
+}
+
+/** Of all clients together, while they are answered. */
+const requestBytesMax = 256 << 20
+/** What a small request costs beside its bytes. */
+const requestOverheadBytes = 4 << 10
+
+type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
+
+/** Beyond the limit, clients are told that the store is busy, and come again. */
+export function bounded<Commands extends object>(commands: Commands, bytesMax: number): Commands {
+  let running = 0
+  const crowded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }
+  const within = (run: Command): Command => async (request, caller) => {
+    const bytes = caller.bytes + requestOverheadBytes
+    if (running + bytes > bytesMax || caller.claim?.isRefused === true) return crowded
+    running += bytes
+    try {
+      return await run(request, caller)
+    } finally {
+      running -= bytes
+    }
+  }
+  return Object.fromEntries(Object.entries(commands).map(([name, run]) => [name, within(run as Command)])) as Commands
+}
+
+const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
+  ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
+  ...rangeDeletes(calls, options.destroyRange),
+  SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
+    const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
+    if (keys.length === 0) refuse('there is no key to split at: set split_keys')
+    const regions = (await calls.ask('SplitRegion', { context: calls.contextOf(context), keys }, caller)).regions.map(regionOut)
+    return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
+  }),
+  /** Nobody counts how slow a store is. */
+  GetHealthFeedback: () => Promise.resolve({
+    healthFeedback: { storeId: BigInt(options.storeId()), feedbackSeqNo: BigInt(Math.floor(options.env.clock.wallMs())), slowScore: 1 },
+  }),
+  GetStoreSafeTS: async ({ keyRange }, caller) => {
+    const [start, end] = [boundOf(keyRange?.startKey ?? emptyBytes), boundOf(keyRange?.endKey ?? emptyBytes)]
+    try {
+      return await calls.ask('GetSafeTs', { start, end }, caller)
+    } catch (error) {
+      if (error instanceof Refused) return { safeTs: 0n }
+      throw error
+    }
+  },
+})

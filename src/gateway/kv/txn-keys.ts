@@ -1,0 +1,66 @@
+import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import type { KeyError } from '../../common/key-error.js'
+import { limits } from '../../common/limits.js'
+import { encodeBytes } from '../../common/memcomparable.js'
+import { APIVersion } from '../generated/kvrpcpb.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { refuse, Refused } from './region-errors.js'
+
+const txnMode = 0x78
+const prefixBytes = 4
+/** TiDB's meta data and tables: the only keys that clients without keyspaces may have beside those of others. */
+const oldPrefixes: readonly number[] = [0x6d, 0x74]
+
+/** A rollback writes each key up to three times, and has to fit one Raft entry. */
+const batchBytesMax = limits.entryBytesMax / 8
+
+/** Transactional keys are `x`, a keyspace of 3 bytes, and the client's key. @throws Refused */
+export function checkTxnKeys(context: kvrpcpb.Context | undefined, keys: readonly Uint8Array[]): void {
+  const isNew = context?.apiVersion === APIVersion.V2
+  for (const key of keys) {
+    const [first = 0] = key
+    if (isNew ? first === txnMode && key.length >= prefixBytes : oldPrefixes.includes(first)) continue
+    throw new Refused({
+      kind: 'InvalidArgument', reason: isNew ? 'a transactional key starts with `x` and a keyspace of 3 bytes'
+        : 'this cluster has keyspaces: connect with API version V2 (keyspace DEFAULT); without it keys start with `m` or `t`',
+    })
+  }
+}
+
+/**
+ * The end of a range that is deleted. It stays among the keys of the client's kind, so that it cannot reach raw keys or those of
+ * another API version. An empty end means the end of the keyspace.
+ * @param start  has passed checkTxnKeys
+ * @throws Refused
+ */
+export function deleteEndOf(start: Uint8Array, end: Uint8Array): Uint8Array {
+  const modeEnd = Uint8Array.of(start[0]! + 1)
+  if (compareBytes(end, modeEnd) > 0) {
+    refuse(`a range that starts with \`${String.fromCharCode(start[0]!)}\` must end at or before \`${String.fromCharCode(modeEnd[0]!)}\``)
+  }
+  if (end.length > 0) return end
+  if (start[0] !== txnMode) return modeEnd
+  const next = Buffer.from(start.subarray(0, prefixBytes))
+  next.writeUInt32BE(next.readUInt32BE() + 1)
+  return next
+}
+
+/**
+ * Releases locks in batches that the store accepts: client-rust sends all keys of a region in one request. Each key is released on
+ * its own, so the request need not be atomic. Without keys `run` is called once.
+ * @returns the errors of the first batch that has any
+ */
+export async function inBatches(
+  keys: readonly Uint8Array[], run: (keys: readonly Uint8Array[]) => Promise<{ readonly errors: readonly KeyError[] }>,
+): Promise<readonly KeyError[]> {
+  for (let from = 0; ;) {
+    let [to, bytes] = [from, 0]
+    while (to < keys.length && to - from < limits.batchKeysMax && bytes < batchBytesMax) bytes += keys[to++]!.length
+    const { errors } = await run(keys.slice(from, to))
+    if (errors.length > 0 || to === keys.length) return errors
+    from = to
+  }
+}
+
+/** Of a range; none stays none. */
+export const boundOf = (key: Uint8Array): Uint8Array => key.length === 0 ? emptyBytes : encodeBytes(key)

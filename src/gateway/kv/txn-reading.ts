@@ -1,0 +1,204 @@
+import { compareBytes, emptyBytes, equalBytes } from '../../common/bytes.js'
+import type { Ts } from '../../common/ids.js'
+import type { KeyError, LockInfo } from '../../common/key-error.js'
+import { limits } from '../../common/limits.js'
+import { encodeBytes } from '../../common/memcomparable.js'
+import { rowHeaderBytes } from '../../common/rows.js'
+import type { Isolation, ReadAt } from '../../mvcc/read.js'
+import { describeKeyError } from '../../mvcc/text.js'
+import type { Responses } from '../../wire/messages.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import type { TikvService } from '../generated/tikvpb.js'
+import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { keyErrorOut, lockOut } from './key-errors.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { checkTimestamp } from './region-errors.js'
+import { knownValue } from './request-checks.js'
+import { answered, checkAnswerBytes, inKeyError, inRegionError } from './store-calls.js'
+import type { StoreCalls } from './store-calls.js'
+import { boundOf, checkTxnKeys } from './txn-keys.js'
+
+type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'>
+type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
+
+/** By kvrpcpb.IsolationLevel. */
+const isolations: readonly Isolation[] = ['SI', 'RC', 'RcCheckTs']
+
+const readAt = (context: kvrpcpb.Context | undefined, version: bigint, needCommitTs = false): ReadAt => ({
+  ts: version as Ts, isolation: knownValue('isolation_level', isolations, context?.isolationLevel ?? 0),
+  resolvedLocks: (context?.resolvedLocks ?? []) as readonly Ts[], committedLocks: (context?.committedLocks ?? []) as readonly Ts[],
+  isReplicaRead: context?.replicaRead === true, needCommitTs,
+})
+
+const keyOf = (error: KeyError): Uint8Array => error.kind === 'Locked' ? error.lock.key : 'key' in error ? error.key : emptyBytes
+
+/**
+ * Our own requests answer pages, a client of TiKV knows none: fewer rows than it asked for mean that the region is done, and a
+ * key that is not answered is absent. So all pages are read here before anything is said.
+ */
+export const readCommands = (calls: StoreCalls): Reads => ({
+  KvGet: answered(inKeyError, async ({ context, key, version, needCommitTs }, caller) => {
+    checkTxnKeys(context, [key])
+    const request = { context: calls.contextOf(context), at: readAt(context, version, needCommitTs), keys: [key] }
+    const { rows, commitTs, errors: [error] } = await calls.ask('KvGet', request, caller)
+    if (error !== undefined) return { error: keyErrorOut(error) }
+    checkAnswerBytes(rows.bytes.length, caller)
+    const [row] = rows.unpack()
+    return row === undefined ? { notFound: true } : { value: row.value, commitTs: commitTs[0] }
+  }),
+  KvBatchGet: answered(inPairs, (request, caller) => batchGet(calls, request, caller)),
+  KvScan: answered(inPairs, (request, caller) => scan(calls, request, caller)),
+  KvScanLock: answered(inKeyError, (request, caller) => scanLock(calls, request, caller)),
+  KvBufferBatchGet: answered(inKeyError, (request, caller) => bufferGet(calls, request, caller)),
+  ReadIndex: answered(inRegionError, (request, caller) => readIndex(calls, request, caller)),
+})
+
+/** Each is looked for among the locks in memory, in one turn. */
+const readIndexRangesMax = 1_024
+
+/** What a follower asks its leader, so only a leader answers, whatever the context says of replicas. */
+async function readIndex(
+  calls: StoreCalls, { context, startTs, ranges }: kvrpcpb.ReadIndexRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.ReadIndexResponse>> {
+  if (ranges.length > readIndexRangesMax) return inRegionError(`a read index is for at most ${readIndexRangesMax} ranges`)
+  const at = readAt(context, startTs)
+  const inRanges = ranges.map(({ startKey, endKey }) => ({ at, keys: [boundOf(startKey), boundOf(endKey)], isRange: true }))
+  // Without ranges the timestamp still counts as read.
+  const reads = startTs === 0n ? [] : [{ at, keys: [], isRange: false }, ...inRanges]
+  const { index, blocked } = await calls.ask('KvReadIndex', { context: { ...calls.contextOf(context), extras: undefined }, reads }, caller)
+  const error = blocked[0]?.errors[0]
+  if (error === undefined) return { readIndex: BigInt(index) }
+  checkTimestamp(error)
+  return error.kind === 'Locked' ? { locked: lockOut(error.lock) } : inRegionError(describeKeyError(error))
+}
+
+async function bufferGet(
+  calls: StoreCalls, { context: asked, keys, version }: kvrpcpb.BufferBatchGetRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.BufferBatchGetResponse>> {
+  checkTxnKeys(asked, keys)
+  const context = calls.contextOf(asked)
+  const pairs: Pair[] = []
+  let bytes = 0
+  for (let from = 0; from < keys.length;) {
+    calls.checkTime(context, caller)
+    const some = keys.slice(from, from + limits.batchKeysMax)
+    const { rows, keysRead } = await calls.ask('KvBufferGet', { context, keys: some, startTs: version as Ts }, caller)
+    pairs.push(...rows.unpack())
+    checkAnswerBytes(bytes += rows.bytes.length, caller)
+    from += Math.max(1, keysRead)
+  }
+  return { pairs }
+}
+
+/** An error of the whole request. As in TiKV it is repeated in a pair, because some clients (Java) look only there. */
+const failed = (error: Sent<kvrpcpb.KeyError>): Sent<kvrpcpb.ScanResponse> => ({ error, pairs: [{ error }] })
+const inPairs = (reason: string): Sent<kvrpcpb.ScanResponse> => failed({ abort: reason })
+
+const errorPair = (error: KeyError): Pair => ({ key: keyOf(error), error: keyErrorOut(error) })
+const errorBytes = (errors: readonly KeyError[]): number =>
+  errors.reduce((sum, error) => sum + (error.kind === 'Locked' ? lockBytes(error.lock) : lockOverheadBytes), 0)
+
+/** Pairs are in the order of the keys. A locked key is a pair with an error. */
+async function batchGet(calls: StoreCalls, request: kvrpcpb.BatchGetRequest, caller: Caller): Promise<Sent<kvrpcpb.BatchGetResponse>> {
+  checkTxnKeys(request.context, request.keys)
+  const context = calls.contextOf(request.context)
+  const at = readAt(request.context, request.version, request.needCommitTs)
+  const pairs: Pair[] = []
+  let bytes = 0
+  for (let from = 0; from < request.keys.length;) {
+    calls.checkTime(context, caller)
+    const keys = request.keys.slice(from, from + limits.batchKeysMax)
+    const { rows, commitTs, errors, keysRead } = await calls.ask('KvGet', { context, at, keys }, caller)
+    const found = rows.unpack()
+    let [row, error] = [0, 0]
+    for (const key of keys.slice(0, keysRead)) {
+      if (row < found.length && equalBytes(found[row]!.key, key)) pairs.push({ key, value: found[row]!.value, commitTs: commitTs[row++] })
+      else if (error < errors.length && equalBytes(keyOf(errors[error]!), key)) pairs.push(errorPair(errors[error++]!))
+    }
+    // An error that belongs to none of the keys that were read has stopped the read.
+    if (error < errors.length) return failed(keyErrorOut(errors[error]!))
+    checkAnswerBytes(bytes += rows.bytes.length + errorBytes(errors), caller)
+    from += Math.max(1, keysRead)
+  }
+  return { pairs }
+}
+
+/** A lock in the leader's memory lasts until its write is applied. A scan retries this often, at this interval. */
+const memoryLockRetriesMax = 100
+const memoryLockPauseMs = 2
+
+/** A locked key is a pair with an error, and counts towards the limit. */
+async function scan(calls: StoreCalls, request: kvrpcpb.ScanRequest, caller: Caller): Promise<Sent<kvrpcpb.ScanResponse>> {
+  const { limit, reverse: isReverse, keyOnly: keysOnly } = request
+  // Sampling happens here, because the store would restart its count with each page.
+  const step = Math.max(1, request.sampleStep)
+  const context = calls.contextOf(request.context)
+  const at = readAt(request.context, request.version)
+  let [start, end] = [boundOf(request.startKey), boundOf(request.endKey)]
+  if (isReverse) [start, end] = [laterOf(end, (await calls.region(context, caller)).startKey), start]
+  const pairs: Pair[] = []
+  let [bytes, seen, retries] = [0, 0, 0]
+  while (pairs.length < limit) {
+    calls.checkTime(context, caller)
+    const rowsMax = Math.min((limit - pairs.length) * step, limits.scanRowsMax)
+    const page = { context, at, start, end, isReverse, rowsMax, keysOnly, sampleStep: 0 }
+    const { rows, errors, resume } = await calls.ask('KvScan', page, caller)
+    const [error] = errors
+    if (error !== undefined && error.kind !== 'Locked') return failed(keyErrorOut(error))
+    if (error !== undefined && resume !== undefined && isAhead(encodeBytes(error.lock.key), resume, isReverse)) {
+      // The store read nothing. Clients that look only at pairs would take the short response for the end of the region.
+      if (++retries > memoryLockRetriesMax) return failed(keyErrorOut(error))
+      await calls.pause(memoryLockPauseMs)
+      continue
+    }
+    const taken = step === 1 ? rows.unpack() : rows.unpack().filter((_row, index) => (seen + index) % step === 0)
+    seen += rows.length
+    pairs.push(...merged(taken, errors, isReverse).slice(0, limit - pairs.length))
+    for (const { key, value } of taken) bytes += key.length + value.length + rowHeaderBytes
+    checkAnswerBytes(bytes += errorBytes(errors), caller)
+    if (resume === undefined) break
+    if (isReverse) end = resume
+    else start = resume
+  }
+  return { pairs }
+}
+
+/** Whether a scan that continues at `resume` has yet to reach the key. Both are engine keys. */
+const isAhead = (key: Uint8Array, resume: Uint8Array, isReverse: boolean): boolean =>
+  isReverse ? resume.length === 0 || compareBytes(key, resume) < 0 : compareBytes(key, resume) >= 0
+
+const laterOf = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
+
+/** A client goes on behind the last pair. */
+function merged(rows: readonly Pair[], errors: readonly KeyError[], isReverse: boolean): readonly Pair[] {
+  if (errors.length === 0) return rows
+  const order = isReverse ? -1 : 1
+  return [...rows, ...errors.map(errorPair)].sort((left, right) => order * compareBytes(left.key, right.key))
+}
+
+const lockOverheadBytes = 128
+const lockBytes = ({ key, primaryLock, secondaries }: LockInfo): number =>
+  secondaries.reduce((sum, secondary) => sum + secondary.length, lockOverheadBytes + key.length + primaryLock.length)
+
+async function scanLock(calls: StoreCalls, request: kvrpcpb.ScanLockRequest, caller: Caller): Promise<Sent<kvrpcpb.ScanLockResponse>> {
+  const context = calls.contextOf(request.context)
+  const locksMax = request.limit === 0 ? Infinity : request.limit
+  const end = boundOf(request.endKey)
+  const locks: Sent<kvrpcpb.LockInfo>[] = []
+  // An empty start key means the start of the region.
+  let start: Uint8Array | undefined = laterOf(boundOf(request.startKey), (await calls.region(context, caller)).startKey)
+  let bytes = 0
+  while (start !== undefined && locks.length < locksMax) {
+    calls.checkTime(context, caller)
+    const page: Responses['KvScanLock'] = await calls.ask('KvScanLock', {
+      context, start, end, maxTs: request.maxVersion as Ts, locksMax: Math.min(locksMax - locks.length, limits.scanRowsMax),
+    }, caller)
+    const [error] = page.errors
+    if (error !== undefined) return { error: keyErrorOut(error) }
+    locks.push(...page.locks.map(lockOut))
+    for (const lock of page.locks) bytes += lockBytes(lock)
+    checkAnswerBytes(bytes, caller)
+    start = page.resume
+  }
+  return { locks }
+}

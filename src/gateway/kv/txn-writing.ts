@@ -1,0 +1,136 @@
+import type { Ts } from '../../common/ids.js'
+import type { Assertion } from '../../common/key-error.js'
+import type { Mutation } from '../../mvcc/commands.js'
+import { LockResult, Op } from '../generated/kvrpcpb.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import type { TikvService } from '../generated/tikvpb.js'
+import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { keyErrorOut } from './key-errors.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { refuse } from './region-errors.js'
+import { knownValue } from './request-checks.js'
+import { answered, inKeyError, inKeyErrors } from './store-calls.js'
+import type { StoreCalls } from './store-calls.js'
+import { checkTxnKeys, inBatches } from './txn-keys.js'
+
+type Writes = Pick<UnaryCalls<TikvService>,
+  'KvPrewrite' | 'KvFlush' | 'KvCommit' | 'KvBatchRollback' | 'KvCleanup' | 'KvPessimisticLock' | 'KVPessimisticRollback'>
+
+const ops = new Map<number, Mutation['op']>([
+  [Op.Put, 'Put'], [Op.Del, 'Del'], [Op.Lock, 'Lock'], [Op.Insert, 'Insert'], [Op.CheckNotExists, 'CheckNotExists'],
+])
+const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
+const assertionLevels = ['Off', 'Fast', 'Strict'] as const
+const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck'] as const
+
+type PessimisticChecks = Pick<kvrpcpb.PrewriteRequest, 'pessimisticActions' | 'forUpdateTsConstraints'>
+const noChecks: PessimisticChecks = { pessimisticActions: [], forUpdateTsConstraints: [] }
+
+function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: PessimisticChecks): readonly Mutation[] {
+  const { pessimisticActions: actions, forUpdateTsConstraints: constraints } = checks
+  // There may be more: client-rust sends the actions of the whole transaction with each region's mutations.
+  if (actions.length > 0 && actions.length < mutations.length) {
+    refuse(`${actions.length} pessimistic_actions for ${mutations.length} mutations: send one for each`)
+  }
+  const stray = constraints.find(({ index }) => index >= mutations.length)
+  if (stray !== undefined) refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
+  const expected = new Map(constraints.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
+  return mutations.map(({ op, key, value, assertion }, at) => ({
+    op: ops.get(op) ?? refuse(`no mutation of kind ${op} can be prewritten`), key, value,
+    assertion: knownValue('assertion', assertions, assertion),
+    pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0), expectedForUpdateTs: expected.get(at),
+  }))
+}
+
+const keysOf = (mutations: readonly kvrpcpb.Mutation[]): readonly Uint8Array[] => mutations.map(({ key }) => key)
+
+async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, caller: Caller): Promise<Sent<kvrpcpb.PrewriteResponse>> {
+  const { context, lockTtl, txnSize, tryOnePc, skipConstraintCheck } = request
+  checkTxnKeys(context, [request.primaryLock, ...keysOf(request.mutations)])
+  const { errors, minCommitTs, onePcCommitTs } = await calls.ask('KvPrewrite', {
+    context: calls.contextOf(context), primary: request.primaryLock,
+    // Without a for_update_ts the transaction is optimistic, and has no pessimistic locks to check.
+    mutations: mutationsOf(request.mutations, request.forUpdateTs === 0n ? noChecks : request),
+    startTs: request.startVersion as Ts, forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts,
+    maxCommitTs: request.maxCommitTs as Ts, lockTtl, txnSize, tryOnePc, skipConstraintCheck,
+    secondaries: request.useAsyncCommit ? request.secondaries : undefined, isRetryRequest: context?.isRetryRequest === true,
+    assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel), generation: 0n,
+    txnSource: context?.txnSource ?? 0n,
+  }, caller)
+  return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
+}
+
+/** A wait is cut short, so that the client can look after the lock in between. */
+const waitMsMax = 1_000
+const waitMsOf = (asked: bigint): number => asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
+
+async function lock(
+  calls: StoreCalls, request: kvrpcpb.PessimisticLockRequest, caller: Caller,
+): Promise<Sent<kvrpcpb.PessimisticLockResponse>> {
+  const { context, mutations, lockTtl, returnValues, checkExistence, lockOnlyIfExists } = request
+  checkTxnKeys(context, [request.primaryLock, ...keysOf(mutations)])
+  const allowLockWithConflict = knownValue('wake_up_mode', ['Normal', 'ForceLock'], request.wakeUpMode) === 'ForceLock'
+  const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
+  if (other !== undefined) refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
+  const { errors, locked } = await calls.ask('KvPessimisticLock', {
+    context: calls.contextOf(context), primary: request.primaryLock, startTs: request.startVersion as Ts,
+    keys: mutations.map(({ key, assertion }) => ({ key, shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist' })),
+    forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts, lockTtl, returnValues, checkExistence,
+    lockOnlyIfExists, allowLockWithConflict, waitMs: waitMsOf(request.waitTimeout),
+  }, caller)
+  if (errors.length > 0) {
+    const isFailed = allowLockWithConflict && errors[0]?.kind === 'Locked'
+    return { errors: errors.map(keyErrorOut), ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }) }
+  }
+  if (allowLockWithConflict) {
+    return {
+      results: locked.map(({ value, exists, lockedWithConflictTs }) => ({
+        type: lockedWithConflictTs === 0n ? LockResult.LockResultNormal : LockResult.LockResultLockedWithConflict,
+        value, existence: exists, lockedWithConflictTs,
+      })),
+    }
+  }
+  return {
+    ...(returnValues && { values: locked.map(({ value }) => value ?? new Uint8Array()) }),
+    ...((returnValues || checkExistence) && { notFounds: locked.map(({ exists }) => !exists) }),
+  }
+}
+
+export const writeCommands = (calls: StoreCalls): Writes => ({
+  KvPrewrite: answered(inKeyErrors, (request, caller) => prewrite(calls, request, caller)),
+  KvFlush: answered(inKeyErrors, async ({ context, mutations, primaryKey, startTs, generation, lockTtl, assertionLevel }, caller) => {
+    checkTxnKeys(context, [primaryKey, ...keysOf(mutations)])
+    const { errors } = await calls.ask('KvFlush', {
+      context: calls.contextOf(context), mutations: mutationsOf(mutations, noChecks), primary: primaryKey, startTs: startTs as Ts,
+      generation, lockTtl, assertionLevel: knownValue('assertion_level', assertionLevels, assertionLevel),
+      txnSource: context?.txnSource ?? 0n,
+    }, caller)
+    return { errors: errors.map(keyErrorOut) }
+  }),
+  KvCommit: answered(inKeyError, async ({ context, keys, startVersion, commitVersion }, caller) => {
+    checkTxnKeys(context, keys)
+    const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts, commitTs: commitVersion as Ts }
+    const { errors: [error] } = await calls.ask('KvCommit', request, caller)
+    return error === undefined ? { commitVersion } : { error: keyErrorOut(error) }
+  }),
+  KvBatchRollback: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
+    checkTxnKeys(context, keys)
+    const request = { context: calls.contextOf(context), startTs: startVersion as Ts }
+    const [error] = await inBatches(keys, some => calls.ask('KvBatchRollback', { ...request, keys: some }, caller))
+    return error === undefined ? {} : { error: keyErrorOut(error) }
+  }),
+  KvCleanup: answered(inKeyError, async ({ context, key, startVersion, currentTs }, caller) => {
+    checkTxnKeys(context, [key])
+    const request = { context: calls.contextOf(context), key, startTs: startVersion as Ts, currentTs: currentTs as Ts }
+    const { errors: [error] } = await calls.ask('KvCleanup', request, caller)
+    if (error?.kind === 'Committed') return { commitVersion: error.commitTs }
+    return error === undefined ? {} : { error: keyErrorOut(error) }
+  }),
+  KvPessimisticLock: answered(inKeyErrors, (request, caller) => lock(calls, request, caller)),
+  KVPessimisticRollback: answered(inKeyErrors, async ({ context, keys, startVersion, forUpdateTs }, caller) => {
+    checkTxnKeys(context, keys)
+    const request = { context: calls.contextOf(context), startTs: startVersion as Ts, forUpdateTs: forUpdateTs as Ts }
+    const errors = await inBatches(keys, some => calls.ask('KvPessimisticRollback', { ...request, keys: some }, caller))
+    return { errors: errors.map(keyErrorOut) }
+  }),
+})

@@ -1,0 +1,57 @@
+import type { RawClient } from '../../client/raw-client.js'
+import { keyspaceMax } from '../../rawkv/codec.js'
+
+/**
+ * What PD's side of the door has to remember for its clients stands in the cluster itself, in the last keyspace: every member's
+ * door finds the same, and it outlives them.
+ */
+export const metadataKeyspace = keyspaceMax
+
+const doorPrefix = 'doors/'
+const etcdPrefix = 'etcd/'
+const externalTsKey = 'external-ts'
+
+const tsOf = (text: Uint8Array | undefined): bigint => text === undefined ? 0n : BigInt(new TextDecoder().decode(text))
+
+export class MetadataStore {
+  readonly #raw: RawClient
+
+  constructor(raw: RawClient) { this.#raw = raw }
+
+  // —— where the members of PD speak gRPC
+
+  async announce(member: string, url: string): Promise<void> { await this.#raw.put(doorPrefix + member, url) }
+
+  async doors(): Promise<ReadonlyMap<string, string>> {
+    const rows = await this.#raw.scan({ prefix: doorPrefix }).toArray()
+    const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
+    return new Map(rows.map(({ key, value }) => [text(key).substring(doorPrefix.length), text(value)]))
+  }
+
+  // —— a time at which clients agree to read
+
+  /** 0: nobody has set one. */
+  async externalTs(): Promise<bigint> { return tsOf(await this.#raw.get(externalTsKey)) }
+
+  /** @returns false: it is not above the last one */
+  async raiseExternalTs(ts: bigint): Promise<boolean> {
+    for (;;) {
+      const before = await this.#raw.get(externalTsKey)
+      if (ts <= tsOf(before)) return false
+      if ((await this.#raw.compareAndSwap(externalTsKey, before, String(ts))).swapped) return true
+    }
+  }
+
+  // —— single keys of etcd
+
+  getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> { return this.#raw.get(etcdKey(key)) }
+  async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> { await this.#raw.put(etcdKey(key), value) }
+}
+
+function etcdKey(key: Uint8Array): Uint8Array {
+  const prefix = new TextEncoder().encode(etcdPrefix)
+  const whole = new Uint8Array(prefix.length + key.length)
+  whole.set(prefix)
+  whole.set(key, prefix.length)
+  return whole
+}

@@ -1,0 +1,46 @@
+import { status } from '@grpc/grpc-js'
+import { InvalidArgumentError, KarstError } from '../../client/errors.js'
+import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import { ErrorType } from '../generated/pdpb.js'
+import type * as pdpb from '../generated/pdpb.js'
+import { CallError } from '../grpc/grpc-server.js'
+import type { Caller } from '../grpc/grpc-server.js'
+import type { Sent } from '../grpc/proto-codec.js'
+
+export type Header = Sent<pdpb.ResponseHeader>
+
+/** Errors in the header are answers; clients do not look for another member after them. */
+export const refusedHeader = (clusterId: bigint, type: keyof typeof ErrorType, message: string): Header =>
+  ({ clusterId, error: { type: ErrorType[type], message } })
+
+/** What PD or a store could not do now becomes a status on which clients come again. */
+export function callErrorOf(error: unknown): unknown {
+  if (error instanceof PdUnavailableError) return new CallError(status.UNAVAILABLE, error.message)
+  if (error instanceof PdRefusedError) return new CallError(status.FAILED_PRECONDITION, error.message)
+  if (error instanceof InvalidArgumentError) return new CallError(status.INVALID_ARGUMENT, error.message)
+  if (error instanceof KarstError) return new CallError(error.isUndetermined ? status.UNKNOWN : status.UNAVAILABLE, error.message)
+  return error
+}
+
+/** @throws CallError when the client means another cluster */
+export function checkCluster(pd: PdClient, header: { readonly clusterId: bigint } | undefined): void {
+  const { clusterId = 0n } = header ?? {}
+  if (clusterId === pd.clusterId || clusterId === 0n) return
+  throw new CallError(status.FAILED_PRECONDITION, `mismatch cluster id, need ${pd.clusterId} but got ${clusterId}`)
+}
+
+/** Runs a call of PD's side. The cluster's id is known once PD has answered anything. */
+export function pdCall<Request extends { readonly header?: { readonly clusterId: bigint } | undefined }, Response>(
+  pd: PdClient, run: (request: Request, header: Header, caller: Caller) => Promise<Response>,
+): (request: Request, caller: Caller) => Promise<Response> {
+  return async (request, caller) => {
+    try {
+      if (pd.clusterId === 0n) await pd.getMembers()
+      checkCluster(pd, request.header)
+      return await run(request, { clusterId: pd.clusterId }, caller)
+    } catch (error) {
+      throw callErrorOf(error)
+    }
+  }
+}

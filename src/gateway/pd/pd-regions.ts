@@ -1,0 +1,136 @@
+import { status } from '@grpc/grpc-js'
+import { ignore } from '../../common/assert.js'
+import { compareBytes } from '../../common/bytes.js'
+import type { RegionId } from '../../common/ids.js'
+import type { PdClient } from '../../pd/api.js'
+import type { RegionRoute, StoreMeta } from '../../wire/messages.js'
+import { apiLabel, grpcAddressLabel } from '../store-labels.js'
+import { NodeState, StoreState } from '../generated/metapb.js'
+import type * as metapb from '../generated/metapb.js'
+import type * as pdpb from '../generated/pdpb.js'
+import type { PDService } from '../generated/pdpb.js'
+import { CallError } from '../grpc/grpc-server.js'
+import type { UnaryCalls } from '../grpc/grpc-server.js'
+import { pdCall, refusedHeader } from './pd-calls.js'
+import type { Header } from './pd-calls.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { peerOut, regionOut } from '../regions.js'
+
+type Queries = Pick<UnaryCalls<PDService>,
+  'GetStore' | 'GetAllStores' | 'GetRegion' | 'GetPrevRegion' | 'GetRegionByID' | 'ScanRegions' | 'BatchScanRegions'>
+
+/** The version whose behaviour a client finds. */
+const tikvVersion = '8.5.0'
+
+const states: Readonly<Record<StoreMeta['state'], readonly [state: number, node: number]>> = {
+  up: [StoreState.Up, NodeState.Serving], offline: [StoreState.Offline, NodeState.Removing],
+  tombstone: [StoreState.Tombstone, NodeState.Removed], other: [StoreState.Offline, NodeState.Removing],
+}
+
+/** A store without a door keeps its own address: nobody is sent to another one by mistake. */
+function storeOut({ storeId, address, statusAddress, labels, state, startedAtWallMs }: StoreMeta): Sent<metapb.Store> {
+  const [storeState, nodeState] = states[state]
+  return {
+    id: BigInt(storeId), address: labels[grpcAddressLabel] ?? address, statusAddress, state: storeState, nodeState, version: tikvVersion,
+    labels: Object.entries(labels).filter(([key]) => key !== grpcAddressLabel && key !== apiLabel).map(([key, value]) => ({ key, value })),
+    startTimestamp: BigInt(Math.floor(startedAtWallMs / 1_000)),
+  }
+}
+
+/** That a store is still being filled is known to the schedulers alone. */
+async function storesOut(pd: PdClient): Promise<readonly Sent<metapb.Store>[]> {
+  const [stores, scheduling] = await Promise.all([pd.getStores(), pd.getScheduling().catch((error: unknown) => {
+    ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
+  })])
+  const preparing = new Set(scheduling?.stores.filter(({ state }) => state === 'preparing').map(({ storeId }) => storeId))
+  return stores.map(store => ({ ...storeOut(store), ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }) }))
+}
+
+const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({ region: regionOut(region), leader: leader && peerOut(leader) })
+
+/** In the result of a scan, PD gives a region without a leader an empty peer. */
+const scannedOut = (route: RegionRoute): Sent<pdpb.Region> => ({ ...routeOut(route), ...(route.leader === undefined && { leader: {} }) })
+
+const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetRegionResponse> =>
+  ({ header, ...(route && routeOut(route)) })
+
+export const regionQueries = (pd: PdClient): Queries => ({
+  GetStore: pdCall(pd, async ({ storeId }, header) => {
+    const store = (await storesOut(pd)).find(one => one.id === storeId)
+    // Clients look for these words to learn that a store is gone for good.
+    if (store === undefined) throw new CallError(status.UNKNOWN, `invalid store ID ${storeId}, not found`)
+    return { header, store }
+  }),
+  GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) =>
+    ({ header, stores: (await storesOut(pd)).filter(({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone) })),
+  GetRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await pd.getRegion(regionKey))),
+  GetPrevRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await previousRegion(pd, regionKey))),
+  GetRegionByID: pdCall(pd, async ({ regionId }, header) =>
+    found(header, regionId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getRegionById(Number(regionId) as RegionId))),
+  ScanRegions: pdCall(pd, async ({ startKey, endKey, limit }, header) => {
+    const routes = await scanRegions(pd, { startKey, endKey }, limit > 0 ? limit : Infinity)
+    const regions = routes.map(scannedOut)
+    const regionMetas = routes.map(({ region }) => regionOut(region))
+    return { header, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
+  }),
+  BatchScanRegions: pdCall(pd, async ({ ranges, limit, containAllKeyRange }, header) => {
+    const mistake = rangesMistake(ranges)
+    if (mistake !== undefined) return { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) }
+    const routes = new Map<RegionId, RegionRoute>()
+    const regionsMax = limit > 0 ? limit : Infinity
+    for (const range of ranges) {
+      if (routes.size >= regionsMax) break
+      const taken: RegionRoute[] = []
+      // One more, because the first may also be the last region of the previous range.
+      for (const route of await scanRegions(pd, range, regionsMax - routes.size + 1)) {
+        if (routes.size >= regionsMax) break
+        routes.set(route.region.regionId, route)
+        taken.push(route)
+      }
+      if (containAllKeyRange && hasHole(range, taken, routes.size >= regionsMax)) {
+        return { header: refusedHeader(pd.clusterId, 'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE', 'no region is known for a part of the keys') }
+      }
+    }
+    return { header, regions: [...routes.values()].map(scannedOut) }
+  }),
+})
+
+function rangesMistake(ranges: readonly Range[]): string | undefined {
+  for (const [at, { startKey, endKey }] of ranges.entries()) {
+    if (at > 0 && compareBytes(startKey, ranges[at - 1]!.endKey) < 0) return `ranges overlapped at range ${at}: sort and merge them`
+    if (endKey.length > 0 && compareBytes(startKey, endKey) > 0) return `start key > end key in range ${at}`
+  }
+  return undefined
+}
+
+/** The one before the region of `key`. */
+async function previousRegion(pd: PdClient, key: Uint8Array): Promise<RegionRoute | undefined> {
+  const route = await pd.getRegion(key)
+  return route === undefined || route.region.startKey.length === 0 ? undefined : await pd.getPreviousRegion(route.region.startKey)
+}
+
+type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
+
+/** PD answers pages. */
+async function scanRegions(pd: PdClient, { startKey, endKey }: Range, regionsMax: number): Promise<readonly RegionRoute[]> {
+  const routes: RegionRoute[] = []
+  for (let start = startKey; routes.length < regionsMax;) {
+    const page = await pd.scanRegions(start, endKey, Number.isFinite(regionsMax) ? regionsMax - routes.length : 0)
+    routes.push(...page)
+    const last = page.at(-1)?.region.endKey
+    if (last === undefined || last.length === 0 || (endKey.length > 0 && compareBytes(last, endKey) >= 0)) break
+    start = last
+  }
+  return routes
+}
+
+/** @param isCut  the limit ended the scan, so the rest of the range need not be covered */
+function hasHole({ startKey, endKey }: Range, routes: readonly RegionRoute[], isCut: boolean): boolean {
+  let next = startKey
+  for (const { region } of routes) {
+    if (compareBytes(region.startKey, next) > 0) return true
+    next = region.endKey
+    if (next.length === 0) return false
+  }
+  return !isCut && (endKey.length === 0 || compareBytes(next, endKey) < 0)
+}

@@ -1,0 +1,65 @@
+import { ts as toTs } from '../../common/ids.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import type { GcStatus } from '../../wire/messages.js'
+import type { PDService } from '../generated/pdpb.js'
+import type { UnaryCalls } from '../grpc/grpc-server.js'
+import { pdCall } from './pd-calls.js'
+
+type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafePoint'
+
+/** As TiDB's collector calls itself. PD's own gives way to it. */
+const collector = 'gc_worker'
+/** The TTL of a hold without a time limit. */
+const unlimited = 2n ** 63n - 1n
+const msMax = BigInt(Number.MAX_SAFE_INTEGER)
+
+/** Service safe points are barriers of PD, under the service's name. */
+export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
+  GetGCSafePoint: pdCall(pd, async (_request, header) => ({ header, safePoint: (await pd.getGcStatus()).safePoint })),
+  UpdateGCSafePoint: pdCall(pd, async ({ safePoint }, header) => {
+    // client-go polls for the first time 10 s after its start, and can collect before that.
+    await pd.getGcStatus(true)
+    return { header, newSafePoint: (await pd.raiseSafePoint(toTs(safePoint))).safePoint }
+  }),
+  UpdateServiceGCSafePoint: pdCall(pd, async ({ serviceId, TTL, safePoint }, header) => {
+    const owner = new TextDecoder().decode(serviceId)
+    const ttlMs = TTL <= 0n ? 0 : Number(TTL * 1_000n < msMax ? TTL * 1_000n : msMax)
+    const lowest = lowestOf(await set(pd, owner, safePoint, ttlMs))
+    return { header, ...lowest, serviceId: new TextEncoder().encode(lowest.service) }
+  }),
+})
+
+/** Who asks for what may be gone gets no place, and is told of the lowest need: that is how he learns it. */
+async function set(pd: PdClient, owner: string, safePoint: bigint, ttlMs: number): Promise<GcStatus> {
+  if (ttlMs === 0) return await pd.dropGcBarrier(owner)
+  try {
+    return await pd.setGcBarrier({ owner, ts: toTs(safePoint), ttlMs, reason: 'a service safe point' })
+  } catch (error) {
+    if (error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint') return await pd.getGcStatus()
+    throw error
+  }
+}
+
+interface Lowest {
+  readonly service: string
+  readonly minSafePoint: bigint
+  readonly TTL: bigint
+}
+
+function lowestOf({ barriers: [lowest], safePoint }: GcStatus): Lowest {
+  if (lowest === undefined) return { service: collector, minSafePoint: safePoint, TTL: unlimited }
+  const TTL = lowest.unmovedMs === undefined ? BigInt(Math.ceil(lowest.leftMs / 1_000)) : unlimited
+  return { service: lowest.owner, minSafePoint: lowest.ts, TTL }
+}
+
+/** Where client-go looks before it reads: what is below is refused there already. */
+export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
+
+/** @param saved  what an external collector wrote to that key @returns the higher of that and PD's safe point; undefined: none yet */
+export async function savedSafePoint(pd: PdClient, saved: Uint8Array | undefined): Promise<Uint8Array | undefined> {
+  const { safePoint } = await pd.getGcStatus(true)
+  const text = saved === undefined ? '' : new TextDecoder().decode(saved)
+  const told = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n
+  return told >= safePoint ? saved : new TextEncoder().encode(String(safePoint))
+}

@@ -1,0 +1,42 @@
+import { encodeBytes } from '../../src/common/memcomparable.js'
+import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
+import type { Store } from '../../src/gateway/generated/metapb.js'
+import type { GetMembersResponse, PDService, TsoRequest, TsoResponse } from '../../src/gateway/generated/pdpb.js'
+import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
+import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { answersOf, GrpcClient } from './grpc-client.js'
+
+/** A key of a transaction, as clients of TiKV send it. */
+export const key = (name: string): Buffer => Buffer.from(`x\0\0\0${name}`)
+
+/** PD and the only store of a cluster, by their doors. */
+export class OpenDoor {
+  private constructor(
+    readonly pd: GrpcClient<PDService>, readonly tikv: GrpcClient<TikvService>, readonly members: GetMembersResponse, readonly store: Store,
+  ) {}
+
+  static async at(pdAddress: string): Promise<OpenDoor> {
+    const pd = new GrpcClient<PDService>(pdAddress, 'pdpb.PD')
+    const members = await pd.call('GetMembers', {})
+    const [store] = (await pd.call('GetAllStores', { header: members.header })).stores
+    return new OpenDoor(pd, new GrpcClient<TikvService>(store!.address, 'tikvpb.Tikv'), members, store!)
+  }
+
+  readonly timestamp = async (): Promise<bigint> => {
+    const stream = this.pd.stream('Tso')
+    stream.write(codecOf<TsoRequest>('pdpb.TsoRequest').encode({ header: this.members.header, count: 1 }))
+    const [answer] = await answersOf<TsoResponse>(stream, 'pdpb.TsoResponse', 1)
+    return (answer!.timestamp!.physical << 18n) + answer!.timestamp!.logical
+  }
+
+  readonly contextOf = async (regionKey: Uint8Array): Promise<Sent<Context>> => {
+    const { region, leader: peer } = await this.pd.call('GetRegion', { header: this.members.header, regionKey: encodeBytes(regionKey) })
+    return { regionId: region!.id, regionEpoch: region!.regionEpoch, peer, apiVersion: 2 }
+  }
+
+  close(): void {
+    this.pd.close()
+    this.tikv.close()
+  }
+}
