@@ -7,9 +7,9 @@
 #include <malloc.h>
 #endif
 
-#include "env_state.h"
-#include "errors.h"
-#include "modules.h"
+#include "common/env_state.h"
+#include "common/errors.h"
+#include "common/modules.h"
 
 namespace karst {
 

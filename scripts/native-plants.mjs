@@ -9,7 +9,7 @@ import { plantedFiles } from './plants.mjs'
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const run = promisify(execFile)
 
-export const isInNativeReader = ({ changes }) => changes.every(({ file }) => file.startsWith('native/mvcc_'))
+export const isInNativeReader = ({ changes }) => changes.every(({ file }) => file.startsWith('native/mvcc/'))
 
 /** A copy of the build, in which only what the plant touches is compiled again. @returns the addon */
 async function buildAddon(plant, folder) {

@@ -5,7 +5,7 @@
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
 //   [[change]]                                      one or more, made in this order
-//   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc_* by its differential test
+//   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc/* by its differential test
 //   find = '''exact text that is there once'''
 //   put = '''what stands there instead'''           absent: nothing
 import { build } from 'esbuild'

@@ -30,7 +30,7 @@ export interface ScanOptions {
   readonly reverse?: boolean
   /** Of each value only the last so many bytes are answered (and weighed); 0: keys only. Default: all. */
   readonly valueTailBytes?: number
-  /** Of scanLater alone: nobody reads this again soon, so it is not cached; but see native/checked_iterator.h. */
+  /** Of scanLater alone: nobody reads this again soon, so it is not cached; but see native/engine/checked_iterator.h. */
   readonly isOnce?: boolean
   /** Of tryScan alone: the rows may lie where the next call into the engine writes. For who passes them on at once. */
   readonly isBorrowed?: boolean

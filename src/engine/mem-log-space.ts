@@ -29,14 +29,14 @@ interface SegmentUse {
   live: number
 }
 
-/** As in native/raft_log_gc.cc. */
+/** As in native/raft_log/raft_log_gc.cc. */
 const youngSegments = 2
 const aliveShare = 4
 const movableBytesMax = 256 << 10
 
 /**
  * The room that the records of a log would take on disk: segments, what is alive in them, and the moving of stragglers, as
- * native/raft_log_index.cc and raft_log_gc.cc keep it. What dies is given back at once; group headers and marks weigh nothing.
+ * native/raft_log/raft_log_index.cc and raft_log_gc.cc keep it. What dies is given back at once; group headers and marks weigh nothing.
  */
 export class MemLogSpace {
   readonly #segmentBytes: number

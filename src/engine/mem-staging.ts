@@ -12,7 +12,7 @@ export interface StagingPort {
   readonly onGone: () => void
 }
 
-/** Staged rows of a MemEngine; the twin is native/stager.cc. */
+/** Staged rows of a MemEngine; the twin is native/engine/stager.cc. */
 export class MemStagedRows implements StagedRows {
   readonly #port: StagingPort
   readonly #start: Uint8Array

@@ -18,7 +18,7 @@ const now = 0
 const bytesUnlimited = Number.MAX_SAFE_INTEGER
 const rowsUnlimited = 0x7fffffff
 const wholeValueNative = -1
-/** Where a read looks (native/reads.h Tier). */
+/** Where a read looks (native/engine/reads.h Tier). */
 const everywhere = 0
 const persisted = 1
 const cached = 2

@@ -3,7 +3,7 @@ import type { StorageError } from '../common/errors.js'
 import type { StagedRows, StageDone } from './api.js'
 import { addon, storageError } from './native.js'
 
-/** native/stager.h, Job::Kind. */
+/** native/engine/stager.h, Job::Kind. */
 const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4 } as const
 
 /** The staged rows of one opener of a RocksDB. One thread does their jobs, and answers in their order. */

@@ -23,7 +23,7 @@ const versionsBytesMax = 1 << 20
 
 /**
  * The reference: what a read of MVCC data must answer, told as plainly as it can be. A scan is the gets of the keys it
- * meets. The simulator's engine reads with it, and the native reader (native/mvcc_reader.cc, mvcc_scan.cc) is held equal to it.
+ * meets. The simulator's engine reads with it, and the native reader (native/mvcc/mvcc_reader.cc, mvcc_scan.cc) is held equal to it.
  *
  * Locks that are in memory alone are not seen here: who serves the read asks ConcurrencyManager first.
  */

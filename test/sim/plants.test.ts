@@ -50,7 +50,7 @@ t.test('plants from elsewhere: one that is found, and what each other file has w
   plant('found', change('src/raft/raft-log.ts', 'return term > ours || (term === ours && index >= this.lastIndex())'))
   plant('moved', change('src/raft/raft-log.ts', 'what nobody wrote'))
   plant('nowhere', change('src/raft/no-such-file.ts', 'x'))
-  plant('native', change('native/modules.h', '#pragma once'))
+  plant('native', change('native/common/modules.h', '#pragma once'))
   plant('broken', 'what = ')
   plant('empty', 'what = "nothing"')
   const all = new Map(hunt('--dir', folder, '--level', 'raft', '--seeds', '40').map(one => [one.name, one]))

@@ -20,7 +20,7 @@ export interface TurnCpu {
   readonly maxMs: number
 }
 
-/** CPU time per event-loop iteration of this thread, counted from the first call (native/turn_clock.cc). */
+/** CPU time per event-loop iteration of this thread, counted from the first call (native/common/turn_clock.cc). */
 export function turnCpu(): TurnCpu {
   const [turns, over5Ms, over50Ms, maxMs] = addon().turnCpu() as [number, number, number, number]
   return { turns, over5Ms, over50Ms, maxMs }

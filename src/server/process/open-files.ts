@@ -3,7 +3,7 @@ import type { Env } from '../../common/env.js'
 import type { ListenerLimits } from '../../transport/admission.js'
 import { StartupError } from './startup-error.js'
 
-/** Table files hold at most this share of the limit (native/table_files.h). The others are opened for each read. */
+/** Table files hold at most this share of the limit (native/engine/table_files.h). The others are opened for each read. */
 const tablesShare = 1 / 4
 /** For the runtime, the raft log's newest segments, files being written, outgoing connections and the status server. */
 const otherFiles = 96

@@ -1,0 +1,143 @@
+// Removes damaged table files that an open RocksDB cannot: DeleteFilesInRange skips level 0, and no compaction can read them.
+// Such a file is covered by a range tombstone and marked in one batch. The next start takes it out of the MANIFEST.
+#pragma once
+#include <rocksdb/convenience.h>
+#include <rocksdb/db.h>
+#include <rocksdb/env.h>
+#include <rocksdb/version.h>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "../common/bytes.h"
+#include "../common/crc32c.h"
+#include "engine.h"
+
+namespace karst::discard {
+
+using rocksdb::LiveFileMetaData;
+using rocksdb::Status;
+
+/** A key of CF raft, above all that the store uses. File numbers are never reused, so a mark can stay after its file is gone. */
+inline std::string MarkOf(const LiveFileMetaData& file) { return "\xff\xff" "discard" + file.name; }
+
+inline bool IsMarked(const Engine& engine, const LiveFileMetaData& file) {
+  std::string value;
+  return engine.db()->Get(rocksdb::ReadOptions(), engine.Family(kFamilyRaft), MarkOf(file), &value).ok();
+}
+
+inline std::vector<LiveFileMetaData> LiveFiles(const Engine& engine) {
+  std::vector<LiveFileMetaData> files;
+  engine.db()->GetLiveFilesMetaData(&files);
+  return files;
+}
+
+/**
+ * Deletes the files of `family` that lie within [first, last]. The caller needs no row of that range.
+ * @returns Incomplete while a damaged one remains
+ */
+inline Status DropFiles(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
+  rocksdb::DB* db = engine.db();
+  const auto within = [&] {
+    std::vector<LiveFileMetaData> files = LiveFiles(engine);
+    files.erase(std::remove_if(files.begin(), files.end(), [&](const LiveFileMetaData& file) {
+      return file.column_family_name != family->GetName() || file.smallestkey < first || file.largestkey > last;
+    }), files.end());
+    return files;
+  };
+  const rocksdb::Slice low(first);
+  const rocksdb::Slice high(last);
+  if (Status status = rocksdb::DeleteFilesInRange(db, family, &low, &high); !status.ok()) return status;
+#if ROCKSDB_MAJOR < 10
+  // RocksDB accepts this for the oldest file of level 0, if all lower levels are empty. Files are listed newest first.
+  const std::vector<LiveFileMetaData> left = within();
+  for (auto file = left.rbegin(); file != left.rend(); ++file) {
+    if (file->level == 0 && !db->DeleteFile(file->name).ok()) break;
+  }
+#endif
+  Status result;
+  for (const LiveFileMetaData& file : within()) {
+    if (!engine.damage().IsDamaged(file.name)) continue;
+    if (!IsMarked(engine, file)) {
+      // The tombstone is newer than the file and cannot be compacted past it. So the file's removal changes no read, whenever it happens.
+      rocksdb::WriteBatch batch;
+      batch.DeleteRange(family, file.smallestkey, file.largestkey + '\0');
+      batch.Put(engine.Family(kFamilyRaft), MarkOf(file), "");
+      rocksdb::WriteOptions options;
+      options.disableWAL = true;
+      options.no_slowdown = true;
+      if (Status status = db->Write(options, &batch); !status.ok()) return status;
+      engine.StartFlush().PermitUncheckedError();
+    }
+    result = Status::Incomplete("RocksDB cannot delete the damaged file " + file.name.substr(1) + " (level " + std::to_string(file.level) +
+                                ") while it is open. No replica needs it. Restart the store to remove it");
+  }
+  return result;
+}
+
+inline void AppendVarint(std::string* out, uint64_t value) {
+  for (; value >= 0x80; value >>= 7) out->push_back(static_cast<char>(value | 0x80));
+  out->push_back(static_cast<char>(value));
+}
+
+/** MANIFEST records (VersionEdit) that delete the marked files. If there are any, compactions are stopped and the engine must be closed. */
+inline std::vector<std::string> PendingEdits(const Engine& engine) {
+  constexpr uint64_t kTagDeletedFile = 6;
+  constexpr uint64_t kTagColumnFamily = 200;
+  const auto isMarked = [&](const LiveFileMetaData& file) { return IsMarked(engine, file); };
+  std::vector<std::string> edits;
+  if (const auto files = LiveFiles(engine); std::none_of(files.begin(), files.end(), isMarked)) return edits;
+  // An edit names the level, which a compaction could still change.
+  rocksdb::CancelAllBackgroundWork(engine.db(), true);
+  for (const LiveFileMetaData& file : LiveFiles(engine)) {
+    for (rocksdb::ColumnFamilyHandle* family : engine.families()) {
+      if (family->GetName() != file.column_family_name || !isMarked(file)) continue;
+      std::string& edit = edits.emplace_back();
+      for (const uint64_t field : {kTagDeletedFile, uint64_t(file.level), file.file_number, kTagColumnFamily, uint64_t(family->GetID())}) {
+        AppendVarint(&edit, field);
+      }
+    }
+  }
+  return edits;
+}
+
+/** Appends `record` in RocksDB's log format: blocks of 32 KiB, and fragments with a masked CRC-32C, a length and a type. */
+inline void AppendRecord(std::string* log, const std::string& record) {
+  constexpr size_t kBlockBytes = 32768;
+  constexpr size_t kHeaderBytes = 7;
+  enum : char { kFull = 1, kFirst, kMiddle, kLast };
+  size_t at = 0;
+  for (bool isFirst = true; isFirst || at < record.size(); isFirst = false) {
+    if (const size_t rest = kBlockBytes - log->size() % kBlockBytes; rest < kHeaderBytes) log->append(rest, '\0');
+    const size_t bytes = std::min(record.size() - at, kBlockBytes - log->size() % kBlockBytes - kHeaderBytes);
+    const bool isLast = at + bytes == record.size();
+    const std::string typed = static_cast<char>(isFirst ? (isLast ? kFull : kFirst) : (isLast ? kLast : kMiddle)) + record.substr(at, bytes);
+    const uint32_t crc = Crc32c(typed.data(), typed.size());
+    char header[kHeaderBytes - 1];
+    Store<uint32_t>(header, ((crc >> 15) | (crc << 17)) + 0xa282ead8u);
+    Store<uint16_t>(header + 4, static_cast<uint16_t>(bytes));
+    log->append(header, sizeof header).append(typed);
+    at += bytes;
+  }
+}
+
+/** Atomically replaces the MANIFEST of a cleanly closed database with one that ends in `edits`, as `ldb unsafe_remove_sst_file` would. */
+inline Status ApplyEdits(const std::string& folder, const std::vector<std::string>& edits) {
+  rocksdb::Env* env = rocksdb::Env::Default();
+  std::string name;
+  if (Status status = rocksdb::ReadFileToString(env, folder + "/CURRENT", &name); !status.ok()) return status;
+  const std::string path = folder + "/" + name.substr(0, name.find('\n'));
+  std::string log;
+  if (Status status = rocksdb::ReadFileToString(env, path, &log); !status.ok()) return status;
+  for (const std::string& edit : edits) AppendRecord(&log, edit);
+  // RocksDB deletes a leftover of this name.
+  const std::string temporary = folder + "/000000.dbtmp";
+  if (Status status = rocksdb::WriteStringToFile(env, log, temporary, true); !status.ok()) return status;
+  if (Status status = env->RenameFile(temporary, path); !status.ok()) return status;
+  std::unique_ptr<rocksdb::Directory> directory;
+  if (Status status = env->NewDirectory(folder, &directory); !status.ok()) return status;
+  return directory->Fsync();
+}
+
+}  // namespace karst::discard

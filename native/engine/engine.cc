@@ -1,0 +1,263 @@
+#include "engine.h"
+
+#include <rocksdb/cache.h>
+#include <rocksdb/env.h>
+#include <rocksdb/filter_policy.h>
+#include <rocksdb/options.h>
+#include <rocksdb/slice_transform.h>
+#include <rocksdb/snapshot.h>
+#include <rocksdb/table.h>
+#include <rocksdb/utilities/table_properties_collectors.h>
+#include <rocksdb/write_buffer_manager.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "checked_iterator.h"
+#include "discard.h"
+#include "expiry.h"
+#include "memtable.h"
+#include "stager.h"
+#include "table_files.h"
+#include "../mvcc/versions.h"
+#include "write_batch.h"
+
+namespace karst {
+namespace {
+
+/** Keys of the write CF end in an 8-byte timestamp; the filter knows the key without it. */
+class WithoutTimestamp : public rocksdb::SliceTransform {
+ public:
+  const char* Name() const override { return "karst.WithoutTimestamp"; }
+  rocksdb::Slice Transform(const rocksdb::Slice& key) const override { return {key.data(), key.size() - kTimestampBytes}; }
+  bool InDomain(const rocksdb::Slice& key) const override { return key.size() >= kTimestampBytes; }
+};
+
+/**
+ * Compactions get the processor after all that a client waits for, the read pool included. On a machine that is never idle they keep a
+ * share, and writes are held back before they are far behind.
+ */
+class CompactionsGiveWay : public rocksdb::EventListener {
+ public:
+  void OnSubcompactionBegin(const rocksdb::SubcompactionJobInfo&) override { setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice); }
+
+ private:
+  static constexpr int kNice = 12;
+};
+
+/**
+ * Range tombstones in a memtable are sorted anew for the first read behind each write: 20 ms a read after some ten thousand.
+ * With this many the memtable is flushed.
+ */
+constexpr uint32_t kRangeTombstonesMax = 512;
+
+/** So many deletions among so many neighbours ask for a compaction: the head of a queue does not stay a field of them. */
+constexpr size_t kDeletionWindow = 32768;
+constexpr size_t kDeletionsInWindow = 16384;
+
+/** Of the memory for caches, one part in so many is for single rows. */
+constexpr uint64_t kRowsPart = 4;
+
+const char* const kNever = "1000000000";
+
+const char* const kFamilyNames[kFamilies] = {"default", "lock", "write", "raft"};
+
+rocksdb::DBOptions DbOptions(const EngineOptions& options) {
+  rocksdb::DBOptions db;
+  db.create_if_missing = true;
+  db.create_missing_column_families = true;
+  db.atomic_flush = true;  // without WAL, families that flush apart would disagree after a crash
+  db.avoid_flush_during_shutdown = true;  // close flushes by itself, and says so when it fails
+  db.env = TableFiles::Env();
+  db.max_background_jobs = options.backgroundJobs;
+  if (kRocksVersion < 807) {
+    // Two concurrent atomic flushes can wait for each other for ever after one has failed.
+    db.max_background_flushes = 1;
+    db.max_background_compactions = std::max(1, options.backgroundJobs - 1);
+  }
+  if (kRocksVersion < 710) {
+    // A second compaction may run within level 0, which can misorder ingested files. One compaction is split across the threads instead.
+    db.max_subcompactions = static_cast<uint32_t>(std::exchange(db.max_background_compactions, 1));
+  }
+  db.allow_concurrent_memtable_write = false;  // the tables take one writer at a time
+  db.write_buffer_manager = std::make_shared<rocksdb::WriteBufferManager>(options.memtableBytes);
+  db.bytes_per_sync = 1 << 20;
+  db.info_log_level = rocksdb::WARN_LEVEL;
+  db.keep_log_file_num = 2;
+  db.max_log_file_size = 4 << 20;
+  db.statistics = NewUnreadCounter();
+  db.stats_dump_period_sec = 0;
+  db.stats_persist_period_sec = 0;
+  db.skip_stats_update_on_db_open = true;
+  return db;
+}
+
+rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t family, const std::shared_ptr<rocksdb::Cache>& cache,
+                                           const std::shared_ptr<Versions>& versions) {
+  rocksdb::ColumnFamilyOptions cf;
+  cf.write_buffer_size = options.memtableBytes;  // the manager's total acts first; this is the ceiling for one family
+  cf.max_write_buffer_number = kMemtablesMax;
+  cf.arena_block_size = 256 << 10;
+  cf.memtable_factory = NewTreeMemtables();
+  cf.level_compaction_dynamic_level_bytes = true;
+  cf.target_file_size_base = 16 << 20;
+  cf.max_bytes_for_level_base = 128 << 20;
+  if (family == kFamilyDefault || family == kFamilyWrite) {
+    // Each replica that comes or goes leaves a tiny file over all keys, and compacting those rewrites a whole level. Full memtables
+    // reach max_bytes_for_level_base first, which starts a compaction as well.
+    cf.level0_file_num_compaction_trigger = 12;
+    cf.level0_slowdown_writes_trigger = 28;
+  }
+  cf.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
+                              rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kLZ4Compression};
+  rocksdb::BlockBasedTableOptions table;
+  table.block_cache = cache;
+  table.block_size = 16 << 10;
+  table.cache_index_and_filter_blocks = true;
+  table.pin_l0_filter_and_index_blocks_in_cache = true;
+  // What was just written is read soon: a flush must not turn it cold.
+  table.prepopulate_block_cache = rocksdb::BlockBasedTableOptions::PrepopulateBlockCache::kFlushOnly;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
+  table.format_version = 5;
+  // With exact index keys, the approximate size of a single key is that of the block it ends: store/reclaimer.ts finds large values so.
+  if (family == kFamilyDefault) table.index_shortening = rocksdb::BlockBasedTableOptions::IndexShorteningMode::kNoShortening;
+  if (family == kFamilyWrite) {
+    cf.prefix_extractor = std::make_shared<WithoutTimestamp>();
+    cf.memtable_prefix_bloom_size_ratio = 0.05;
+    table.whole_key_filtering = false;
+    table.block_restart_interval = 4;  // values ride in these rows: each step from a restart point misses the processor's cache
+    cf.compaction_filter_factory = NewVersionFilterFactory(versions);
+  }
+  cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};
+  if (family == kFamilyDefault) cf.table_properties_collector_factories.push_back(NewExpiryCollectorFactory());
+  if (family == kFamilyDefault || family == kFamilyWrite) cf.table_properties_collector_factories.push_back(NewVersionNotesFactory(family));
+  cf.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  return cf;
+}
+
+/** RocksDB takes a folder without CURRENT for an empty one, makes a new DB there and deletes what it finds. */
+bool HasLostCurrent(const std::string& path) {
+  std::vector<std::string> names;
+  rocksdb::Env* env = rocksdb::Env::Default();
+  if (!env->GetChildren(path, &names).ok() || env->FileExists(path + "/CURRENT").ok()) return false;
+  return std::any_of(names.begin(), names.end(), [](const std::string& name) { return name.size() > 4 && name.rfind(".sst") == name.size() - 4; });
+}
+
+}  // namespace
+
+Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* result) {
+  if (Failure failure = OpenOnce(options, result); !failure.ok()) return failure;
+  const std::vector<std::string> edits = discard::PendingEdits(**result);
+  if (edits.empty()) return {};
+  result->reset();
+  // After a failure the files are still there, and are reported as damaged again.
+  discard::ApplyEdits(options.path, edits).PermitUncheckedError();
+  return OpenOnce(options, result);
+}
+
+Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* result) {
+  if (HasLostCurrent(options.path)) return Failure::Of(Code::corruption, options.path + " holds data, and its file CURRENT is gone");
+  const uint64_t rowBytes = options.blockCacheBytes / kRowsPart;
+  const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes, 4);
+  std::unique_ptr<Engine> engine(new Engine());
+  engine->versions_ = std::make_shared<Versions>();
+  std::vector<rocksdb::ColumnFamilyDescriptor> families;
+  for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
+  engine->rows_ = std::make_unique<RowCache>(rowBytes);
+  rocksdb::DB* db = nullptr;
+  rocksdb::DBOptions dbOptions = DbOptions(options);
+  dbOptions.listeners = {engine->damage_, std::make_shared<CompactionsGiveWay>()};
+  engine->healer_ = std::make_unique<Healer>(options);
+  engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
+  rocksdb::Status status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);
+  const bool isDamaged = status.IsCorruption();
+  if (isDamaged) {
+    // One table that cannot be opened: without the strict mode only reads of that table fail.
+    dbOptions.paranoid_checks = false;
+    status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);
+  }
+  if (!status.ok()) return Failure::Of(status);
+  engine->db_.reset(db);
+  engine->readsFromCache_ = !isDamaged;
+  SweepStaged(options.path);
+  engine->healer_->Start(db, &engine->families_, engine->damage_.get());
+  if (engine->damage_->owesFlush()) engine->healer_->Wake();
+  if (isDamaged) engine->damage_->LookThroughAll(db);
+  engine->FillLocks();
+  *result = std::move(engine);
+  return {};
+}
+
+Engine::~Engine() {
+  if (db_ == nullptr) return;
+  healer_->Stop();
+  snapshots_.clear();
+  for (auto* family : families_) db_->DestroyColumnFamilyHandle(family);
+  db_->Close();
+}
+
+std::vector<Damage> Engine::TakeDamages() {
+  std::vector<Damage> found = damage_->Take();
+  if (found.empty() || isUnbound_) return found;
+  isUnbound_ = true;
+  for (auto* family : families_) {
+    const rocksdb::Status status = db_->SetOptions(family, {{"level0_slowdown_writes_trigger", kNever}, {"level0_stop_writes_trigger", kNever},
+                                                            {"soft_pending_compaction_bytes_limit", "0"},
+                                                            {"hard_pending_compaction_bytes_limit", "0"}});
+    // As before, then: writes stand still after some more flushes.
+    if (!status.ok()) isUnbound_ = false;
+  }
+  return found;
+}
+
+rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end) {
+  RowCache::Writing rows(*rows_);
+  rows.ForgetRange(start, end);
+  std::optional<LiveLocks::Writing> locks;
+  for (const auto& one : files) {
+    if (one.column_family == families_[kFamilyLock]) locks.emplace(locks_).Anything();
+  }
+  // Before 9.10, a compaction drops keys of sequence number 0 if a snapshot has that number. This snapshot makes the files get a higher one.
+  std::optional<rocksdb::ManagedSnapshot> beforeFirstWrite;
+  if (kRocksVersion < 910 && db_->GetLatestSequenceNumber() == 0) beforeFirstWrite.emplace(db_.get());
+  ingests_++;
+  const rocksdb::Status status = db_->IngestExternalFiles(files);
+  ingests_--;
+  locks.reset();
+  FillLocks();
+  return status;
+}
+
+rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
+  // An ingest holds all writers while it syncs the manifest, whatever `no_slowdown` says.
+  if (!mayStall && ingests_ > 0) return rocksdb::Status::Incomplete();
+  rocksdb::WriteBatch batch(size + size / 8 + 64);
+  uint32_t tombstones = 0;
+  RowCache::Writing rows(*rows_);
+  LiveLocks::Writing locks(locks_);
+  rocksdb::Status status = ParseBatch(*this, data, size, &batch, &rows, &locks, &tombstones);
+  if (!status.ok()) return status;
+  rocksdb::WriteOptions options;
+  options.disableWAL = true;
+  options.no_slowdown = !mayStall;
+  status = db_->Write(options, &batch);
+  if (status.ok()) locks.Done(db_->GetLatestSequenceNumber());
+  if (!status.ok() || tombstones == 0) return status;
+  if (damage_->rangeTombstones.fetch_add(tombstones, std::memory_order_relaxed) + tombstones < kRangeTombstonesMax) return status;
+  // The batch is written, whatever becomes of the flush. If it cannot start, the next range tombstone tries again; if the disk has failed,
+  // the next write says so.
+  if (StartFlush().ok()) damage_->rangeTombstones.store(0, std::memory_order_relaxed);
+  return status;
+}
+
+rocksdb::Status Engine::StartFlush() {
+  rocksdb::FlushOptions options;
+  options.wait = false;
+  options.allow_write_stall = true;
+  return db_->Flush(options, families_);
+}
+
+}  // namespace karst

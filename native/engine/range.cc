@@ -1,0 +1,294 @@
+// About ranges: how big, where is the middle; and dropping files.
+#include <rocksdb/options.h>
+
+#include <algorithm>
+
+#include "../common/args.h"
+#include "../common/bytes.h"
+#include "checked_iterator.h"
+#include "compactor.h"
+#include "discard.h"
+#include "expiry.h"
+#include "../common/modules.h"
+#include "reader.h"
+#include "../mvcc/versions.h"
+
+namespace karst {
+namespace {
+
+/** A range of up to this much is walked exactly when its middle is asked for; a bigger one is bisected. */
+constexpr uint64_t kExactBytesMax = 2u << 20;
+constexpr uint64_t kExactRowsMax = 8192;
+constexpr int kBisectSteps = 48;
+
+uint64_t ApproximateBytes(const Reader& reader, const std::string& start, const std::string& end) {
+  rocksdb::SizeApproximationOptions options;
+  // Memtables know only their average row size, which says nothing about a single key.
+  options.include_memtables = end != start + '\0';
+  options.include_files = true;
+  const rocksdb::Range range(start, end);
+  uint64_t bytes = 0;
+  if (end <= start) return 0;
+  reader.engine->db()->GetApproximateSizes(options, reader.family, &range, 1, &bytes);
+  return bytes;
+}
+
+/** By the files that touch the range: as many rows a byte as all of them have. */
+uint64_t ApproximateRows(const Reader& reader, const std::string& start, const std::string& end) {
+  if (end <= start) return 0;
+  rocksdb::DB* db = reader.engine->db();
+  const rocksdb::Range range(start, end);
+  uint64_t fresh = 0;
+  uint64_t freshBytes = 0;
+  db->GetApproximateMemTableStats(reader.family, range, &fresh, &freshBytes);
+  rocksdb::TablePropertiesCollection files;
+  if (!db->GetPropertiesOfTablesInRange(reader.family, &range, 1, &files).ok()) return fresh;
+  uint64_t rows = 0;
+  uint64_t bytes = 0;
+  for (const auto& [name, properties] : files) {
+    rows += properties->num_entries;
+    bytes += properties->data_size;
+  }
+  if (bytes == 0) return fresh;
+  rocksdb::SizeApproximationOptions options;
+  options.include_files = true;
+  uint64_t inRange = 0;
+  db->GetApproximateSizes(options, reader.family, &range, 1, &inRange);
+  return fresh + static_cast<uint64_t>(static_cast<double>(std::min(inRange, bytes)) * static_cast<double>(rows) / static_cast<double>(bytes));
+}
+
+struct RangeEnds {
+  std::string first;  // first key at or after start
+  std::string last;   // last key before end
+  bool empty = true;
+};
+
+/** @param status of the iterator: one that failed looks like the end of the range */
+RangeEnds EndsOf(Reader& reader, const std::string& start, const std::string& end, rocksdb::Status* status) {
+  RangeEnds ends;
+  const rocksdb::Slice lower(start);
+  const rocksdb::Slice upper(end);
+  rocksdb::ReadOptions options = reader.options;
+  options.total_order_seek = true;
+  options.iterate_lower_bound = &lower;
+  if (!end.empty()) options.iterate_upper_bound = &upper;
+  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
+  it->SeekToFirst();
+  *status = it->status();
+  if (!it->Valid()) return ends;
+  ends.first = it->key().ToString();
+  it->SeekToLast();
+  *status = it->status();
+  if (!it->Valid()) return ends;
+  ends.last = it->key().ToString();
+  ends.empty = false;
+  return ends;
+}
+
+/** Walks the range. @returns false when it is too big for that; `middle` stays empty when there are under two keys. */
+bool ExactMiddle(Reader& reader, const RangeEnds& ends, std::string* middle, rocksdb::Status* status) {
+  rocksdb::ReadOptions options = reader.options;
+  options.total_order_seek = true;
+  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
+  std::vector<std::pair<std::string, uint64_t>> rows;
+  uint64_t bytes = 0;
+  for (it->Seek(ends.first); it->Valid() && it->key().compare(ends.last) <= 0; it->Next()) {
+    bytes += it->key().size() + it->value().size();
+    rows.emplace_back(it->key().ToString(), bytes);
+    if (bytes > kExactBytesMax || rows.size() > kExactRowsMax) return false;
+  }
+  *status = it->status();
+  if (!status->ok()) return true;
+  for (size_t i = 1; i < rows.size(); i++) {
+    if (rows[i - 1].second * 2 < bytes && i + 1 < rows.size()) continue;
+    *middle = rows[i].first;
+    break;
+  }
+  return true;
+}
+
+/** The point half way between two keys, read as fractions behind their common prefix. */
+std::string Halfway(const std::string& low, const std::string& high) {
+  size_t common = 0;
+  while (common < low.size() && common < high.size() && low[common] == high[common]) common++;
+  const auto digit = [](const std::string& key, size_t at) { return at < key.size() ? static_cast<uint8_t>(key[at]) : 0u; };
+  unsigned __int128 left = 0;
+  unsigned __int128 right = 0;
+  constexpr size_t kDigits = 12;
+  for (size_t i = 0; i < kDigits; i++) {
+    left = (left << 8) | digit(low, common + i);
+    right = (right << 8) | digit(high, common + i);
+  }
+  const unsigned __int128 middle = left + (right > left ? (right - left) / 2 : 0);
+  std::string key = low.substr(0, common);
+  for (size_t i = 0; i < kDigits; i++) key.push_back(static_cast<char>(static_cast<uint8_t>(middle >> (8 * (kDigits - 1 - i)))));
+  return key;
+}
+
+/** Bisects the key space; each probe is moved to a real key and weighed by RocksDB's estimate. */
+std::string BisectedMiddle(Reader& reader, const RangeEnds& ends, rocksdb::Status* status) {
+  rocksdb::ReadOptions options = reader.options;
+  options.total_order_seek = true;
+  const auto it = NewCheckedIterator(reader.engine->db(), options, reader.family);
+  const uint64_t total = ApproximateBytes(reader, ends.first, ends.last);
+  std::string low = ends.first;
+  std::string high = ends.last;
+  std::string best = ends.last;
+  uint64_t bestDistance = UINT64_MAX;
+  for (int step = 0; step < kBisectSteps && low < high; step++) {
+    const std::string probe = Halfway(low, high);
+    it->Seek(probe);
+    *status = it->status();
+    if (!it->Valid()) break;
+    const std::string key = it->key().ToString();
+    const uint64_t left = ApproximateBytes(reader, ends.first, key);
+    const uint64_t distance = left * 2 > total ? left * 2 - total : total - left * 2;
+    if (key > ends.first && key <= ends.last && distance < bestDistance) {
+      best = key;
+      bestDistance = distance;
+    }
+    if (distance * 16 <= total) break;
+    if (left * 2 < total) low = key > low ? key : probe;
+    else high = probe;
+    if (low == high || Halfway(low, high) == low) break;
+  }
+  return best;
+}
+
+template <size_t N>
+Failure RangeOf(napi_env env, const Args<N>& args, Reader* reader, std::string* start, std::string* end) {
+  if (Failure failure = ReaderOf(env, args.Int(0), 0, args.Int(1), reader); !failure.ok()) return failure;
+  const Span low = args.Bytes(2);
+  const Span high = args.Bytes(3);
+  start->assign(reinterpret_cast<const char*>(low.data), low.size);
+  end->assign(reinterpret_cast<const char*>(high.data), high.size);
+  return {};
+}
+
+/** approximateBytes, approximateRows(handle, cf, start, end): rough. May read index blocks and properties of files. */
+template <uint64_t (*Estimate)(const Reader&, const std::string&, const std::string&)>
+napi_value Approximate(napi_env env, napi_callback_info info) {
+  const Args<4> args(env, info);
+  Reader reader;
+  std::string start;
+  std::string end;
+  if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
+  const OnLoop timer(reader.session);
+  // Behind every key that anybody writes: to find the last one would read the disk.
+  if (end.empty()) end.assign(64, '\xff');
+  return Number(env, static_cast<double>(Estimate(reader, start, end)));
+}
+
+/** middleKey(handle, cf, start, end): Uint8Array or undefined. Reads up to 2 MiB of rows; disk. About a millisecond. */
+napi_value Middle(napi_env env, napi_callback_info info) {
+  const Args<4> args(env, info);
+  Reader reader;
+  std::string start;
+  std::string end;
+  if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
+  const OnLoop timer(reader.session);
+  if (!end.empty() && end <= start) return nullptr;
+  rocksdb::Status status;
+  const RangeEnds ends = EndsOf(reader, start, end, &status);
+  if (!status.ok()) return Throw(env, Failure::Of(status));
+  if (ends.empty) return nullptr;
+  std::string middle;
+  if (!ExactMiddle(reader, ends, &middle, &status)) middle = BisectedMiddle(reader, ends, &status);
+  if (!status.ok()) return Throw(env, Failure::Of(status));
+  return middle.empty() ? nullptr : Bytes(env, middle.data(), middle.size());
+}
+
+/**
+ * estimateExpired(handle, cf, start, end, since, until): [rows, bytes, deletions, expiredRows, expiredBytes, freshBytes] of the
+ * files that touch the range. Seconds since 1970. No disk.
+ */
+napi_value Expired(napi_env env, napi_callback_info info) {
+  const Args<6> args(env, info);
+  Reader reader;
+  std::string start;
+  std::string end;
+  if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
+  const OnLoop timer(reader.session);
+  if (end.empty()) end.assign(64, '\xff');
+  const ExpiryEstimate sum = EstimateExpired(*reader.engine, start, end, args.U64(4), args.U64(5));
+  const uint64_t values[] = {sum.rows, sum.bytes, sum.deletions, sum.expiredRows, sum.expiredBytes, sum.freshBytes};
+  napi_value result = nullptr;
+  napi_create_array_with_length(env, 6, &result);
+  for (uint32_t i = 0; i < 6; i++) napi_set_element(env, result, i, Number(env, static_cast<double>(values[i])));
+  return result;
+}
+
+/** compact(handle, cf, start, end): 1, or 0 when enough ranges wait. Never waits. */
+napi_value Compact(napi_env env, napi_callback_info info) {
+  const Args<4> args(env, info);
+  Reader reader;
+  std::string start;
+  std::string end;
+  if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
+  return Int(env, reader.session->compactor->Add(args.Int(1), std::move(start), std::move(end)) ? 1 : 0);
+}
+
+/** versionsHorizon(handle, ts): versions below go from now on. The eight bytes of a timestamp in records (src/mvcc/LAYOUT.md). */
+napi_value Horizon(napi_env env, napi_callback_info info) {
+  const Args<2> args(env, info);
+  Reader reader;
+  if (Failure failure = ReaderOf(env, args.Int(0), 0, 0, &reader); !failure.ok()) return Throw(env, failure);
+  const Span ts = args.Bytes(1);
+  if (ts.size != kTimestampBytes) return Throw(env, Failure::Of(Code::invalid, "not a timestamp"));
+  reader.engine->versions().SetHorizon(__builtin_bswap64(Load<uint64_t>(ts.data)));
+  return nullptr;
+}
+
+/** versionsGarbage(handle): [deletes, ended], see Garbage; undefined: there is none. */
+napi_value TakeGarbage(napi_env env, napi_callback_info info) {
+  const Args<1> args(env, info);
+  Reader reader;
+  if (Failure failure = ReaderOf(env, args.Int(0), 0, 0, &reader); !failure.ok()) return Throw(env, failure);
+  const Garbage garbage = reader.engine->versions().Take();
+  if (garbage.deletes.empty() && garbage.ended.empty()) return nullptr;
+  napi_value result = nullptr;
+  napi_create_array_with_length(env, 2, &result);
+  napi_set_element(env, result, 0, Bytes(env, garbage.deletes.data(), garbage.deletes.size()));
+  napi_set_element(env, result, 1, Bytes(env, garbage.ended.data(), garbage.ended.size()));
+  return result;
+}
+
+/** tidy(handle, horizonMs, restSeconds): 1, or 0 when it is under way. Never waits. */
+napi_value Tidy(napi_env env, napi_callback_info info) {
+  const Args<3> args(env, info);
+  Reader reader;
+  if (Failure failure = ReaderOf(env, args.Int(0), 0, 0, &reader); !failure.ok()) return Throw(env, failure);
+  return Int(env, reader.session->compactor->Tidy(args.U64(1), args.U64(2)) ? 1 : 0);
+}
+
+/** dropFiles(handle, cf, start, end): deletes the files within [start, end]; throws while a damaged one remains. Writes the manifest. */
+napi_value DropFiles(napi_env env, napi_callback_info info) {
+  const Args<4> args(env, info);
+  Reader reader;
+  std::string start;
+  std::string end;
+  if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
+  RowCache::Writing rows(reader.engine->rows());
+  rows.ForgetAll();
+  LiveLocks::Writing locks(reader.engine->locks());
+  locks.Anything();
+  const rocksdb::Status status = discard::DropFiles(*reader.engine, reader.family, start, end);
+  if (!status.ok()) return Throw(env, Failure::Of(status));
+  return nullptr;
+}
+
+}  // namespace
+
+void InitRange(napi_env env, napi_value exports) {
+  Export<Approximate<ApproximateBytes>>(env, exports, "approximateBytes");
+  Export<Approximate<ApproximateRows>>(env, exports, "approximateRows");
+  Export<Middle>(env, exports, "middleKey");
+  Export<Expired>(env, exports, "estimateExpired");
+  Export<Compact>(env, exports, "compact");
+  Export<Horizon>(env, exports, "versionsHorizon");
+  Export<TakeGarbage>(env, exports, "versionsGarbage");
+  Export<Tidy>(env, exports, "tidy");
+  Export<DropFiles>(env, exports, "dropFiles");
+}
+
+}  // namespace karst

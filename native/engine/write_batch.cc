@@ -1,0 +1,119 @@
+#include "write_batch.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "../common/bytes.h"
+#include "checked_iterator.h"
+
+namespace karst {
+namespace {
+
+/** A range of up to this many rows is deleted row by row: range tombstones slow down every later read of the memtable. */
+constexpr size_t kPointDeletesMax = 32;
+
+/** No key is so long that it could begin like this (raw keys: 8 KiB of user key, encoded in groups that end below 0xff). */
+const std::string kBehindEveryKey(64, '\xff');
+
+/**
+ * RocksDB has no open end of a range. The exact one is just behind the last key, which is either in the DB or earlier
+ * in this batch. Batches are applied one after another, so nobody adds a later key between this look and the write.
+ */
+rocksdb::Status EndOfFamily(const Engine& engine, int32_t cf, const rocksdb::Slice& lastInBatch, std::string* end) {
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  const auto it = NewCheckedIterator(engine.db(), options, engine.Family(cf));
+  it->SeekToLast();
+  // An iterator that failed looks like one at the end: rows would stay here that are gone on other replicas. A damaged last
+  // block must not keep its rows from being deleted.
+  if (it->status().IsCorruption()) {
+    *end = std::max(lastInBatch.ToString(), kBehindEveryKey) + '\0';
+    return rocksdb::Status::OK();
+  }
+  if (!it->status().ok()) return it->status();
+  *end = lastInBatch.ToString();
+  if (it->Valid() && it->key().compare(*end) > 0) *end = it->key().ToString();
+  end->push_back('\0');
+  return rocksdb::Status::OK();
+}
+
+/** The rows of [start, end) when they are few and all in caches. @returns false: use a range tombstone */
+bool FewKeys(const Engine& engine, int32_t cf, const rocksdb::Slice& start, const rocksdb::Slice& end, std::vector<std::string>* keys) {
+  if (!engine.readsFromCache()) return false;
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  options.iterate_upper_bound = &end;
+  options.read_tier = rocksdb::kBlockCacheTier;
+  options.max_skippable_internal_keys = 256;
+  const auto it = NewCheckedIterator(engine.db(), options, engine.Family(cf));
+  for (it->Seek(start); it->Valid(); it->Next()) {
+    if (keys->size() == kPointDeletesMax) return false;
+    keys->push_back(it->key().ToString());
+  }
+  return it->status().ok();
+}
+
+}  // namespace
+
+rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch, RowCache::Writing* rowCache,
+                           LiveLocks::Writing* locks, uint32_t* tombstones) {
+  // Of the puts so far: views of `data`.
+  rocksdb::Slice first[kFamilies];
+  rocksdb::Slice last[kFamilies];
+  bool hasPut[kFamilies] = {};
+  *tombstones = 0;
+  size_t at = 0;
+  while (at < size) {
+    if (size - at < kBatchHeaderBytes) return rocksdb::Status::InvalidArgument("batch: cut record header");
+    const uint8_t op = data[at];
+    const int32_t cf = data[at + 1];
+    const uint64_t keyBytes = Load<uint32_t>(data + at + 4);
+    const uint64_t valueBytes = Load<uint32_t>(data + at + 8);
+    at += kBatchHeaderBytes;
+    if (keyBytes + valueBytes > size - at) return rocksdb::Status::InvalidArgument("batch: record longer than the batch");
+    rocksdb::ColumnFamilyHandle* family = engine.Family(cf);
+    if (family == nullptr) return rocksdb::Status::InvalidArgument("batch: unknown column family");
+    const rocksdb::Slice key(reinterpret_cast<const char*>(data + at), keyBytes);
+    const rocksdb::Slice value(reinterpret_cast<const char*>(data + at + keyBytes), valueBytes);
+    at += keyBytes + valueBytes;
+    rocksdb::Status status;
+    const bool isCached = cf == kFamilyDefault;
+    if (isCached && op != kDeleteRange) rowCache->Forget(key);
+    const bool isLock = cf == kFamilyLock;
+    if (op == kPut) {
+      if (isLock) locks->Put(key);
+      status = batch->Put(family, key, value);
+      if (!hasPut[cf] || key.compare(last[cf]) > 0) last[cf] = key;
+      if (!hasPut[cf] || key.compare(first[cf]) < 0) first[cf] = key;
+      hasPut[cf] = true;
+    } else if (op == kDelete) {
+      if (isLock) locks->Delete(key);
+      status = batch->Delete(family, key);
+    } else if (op == kDeleteRange) {
+      std::string end = value.ToString();
+      if (value.empty()) status = EndOfFamily(engine, cf, last[cf], &end);
+      if (!status.ok()) return status;
+      if (key.compare(end) >= 0) continue;
+      if (isLock) locks->DeleteRange(key, end);
+      // What this batch puts is in no memtable yet: a range that it has touched goes as a range.
+      const bool isTouched = hasPut[cf] && key.compare(last[cf]) <= 0 && first[cf].compare(end) < 0;
+      std::vector<std::string> rows;
+      if (!isTouched && FewKeys(engine, cf, key, end, &rows)) {
+        for (const std::string& row : rows) {
+          if (isCached) rowCache->Forget(row);
+          if (status.ok()) status = batch->Delete(family, row);
+        }
+      } else {
+        if (isCached) rowCache->ForgetRange(key, end);
+        status = batch->DeleteRange(family, key, end);
+        ++*tombstones;
+      }
+    } else {
+      return rocksdb::Status::InvalidArgument("batch: unknown op");
+    }
+    if (!status.ok()) return status;
+  }
+  return rocksdb::Status::OK();
+}
+
+}  // namespace karst

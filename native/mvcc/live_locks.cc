@@ -1,0 +1,159 @@
+#include "live_locks.h"
+
+#include <rocksdb/iterator.h>
+#include <rocksdb/options.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "../engine/checked_iterator.h"
+
+namespace karst {
+namespace {
+
+/** In memory, what belongs to a key included: a transaction of a million keys is not worth a hundred megabytes. */
+constexpr uint64_t kBytesMax = 8u << 20;
+constexpr uint64_t kBytesBesideKey = 128;
+/** Keys without a lock that are kept for readers of earlier states: some hundredths of a second of commits. */
+constexpr size_t kGoneMax = 1024;
+/** What was too much is not looked at again before so many have gone. */
+constexpr uint64_t kDeletesBeforeFill = kBytesMax / kBytesBesideKey / 2;
+constexpr uint64_t kLives = UINT64_MAX;
+
+uint64_t BytesOf(const std::string& key) { return key.size() + kBytesBesideKey; }
+
+}  // namespace
+
+LiveLocks::Writing::Writing(LiveLocks& locks) : locks_(locks) {
+  const std::lock_guard<std::mutex> lock(locks_.mutex_);
+  locks_.writes_++;
+  number_ = locks_.writers_++ == 0 ? locks_.writes_ : 0;
+  puts_ = locks_.puts_;
+}
+
+LiveLocks::Writing::~Writing() {
+  const std::lock_guard<std::mutex> lock(locks_.mutex_);
+  locks_.writers_--;
+}
+
+void LiveLocks::Writing::Put(const rocksdb::Slice& key) {
+  const std::lock_guard<std::mutex> lock(locks_.mutex_);
+  puts_ = ++locks_.puts_;
+  if (locks_.state_ == State::kUnknown) return;
+  if (const auto at = locks_.KeyOf(key.ToString()); at != locks_.keys_.end()) at->second = {puts_, kLives};
+}
+
+void LiveLocks::Writing::Anything() {
+  const std::lock_guard<std::mutex> lock(locks_.mutex_);
+  locks_.Lose(0);
+}
+
+void LiveLocks::Writing::Done(uint64_t sequence) {
+  if (deletes_.empty()) return;
+  const std::lock_guard<std::mutex> lock(locks_.mutex_);
+  locks_.deletesBeforeFill_ -= std::min<uint64_t>(locks_.deletesBeforeFill_, deletes_.size());
+  // Of two writes at a time nobody here knows which one came first: what they delete counts on.
+  if (locks_.state_ == State::kUnknown || locks_.writes_ != number_) return;
+  for (const Deleted& deleted : deletes_) {
+    if (deleted.end.empty()) {
+      locks_.Go(deleted.key, deleted.puts, sequence);
+      continue;
+    }
+    std::vector<std::string> keys;
+    for (auto at = locks_.keys_.lower_bound(deleted.key); at != locks_.keys_.end() && at->first < deleted.end; ++at) keys.push_back(at->first);
+    for (const std::string& key : keys) locks_.Go(key, deleted.puts, sequence);
+  }
+  if (locks_.state_ == State::kKnown) locks_.ForgetOldest(kGoneMax);
+}
+
+/** @returns the end: that was one too many */
+LiveLocks::Keys::iterator LiveLocks::KeyOf(std::string key) {
+  const auto [at, isNew] = keys_.try_emplace(std::move(key), Key{0, kLives});
+  if (isNew) bytes_ += BytesOf(at->first);
+  if (bytes_ <= kBytesMax) return at;
+  Lose(kDeletesBeforeFill);
+  return keys_.end();
+}
+
+void LiveLocks::Go(const std::string& key, uint64_t puts, uint64_t sequence) {
+  // While the family is looked through in an earlier state, it must be known what has gone since.
+  const auto at = state_ == State::kFilling ? KeyOf(key) : keys_.find(key);
+  if (at == keys_.end() || at->second.put > puts || at->second.goneAt != kLives) return;
+  at->second.goneAt = sequence;
+  gone_.emplace_back(at, sequence);
+}
+
+void LiveLocks::ForgetOldest(size_t max) {
+  for (; gone_.size() > max; gone_.pop_front()) {
+    const auto& [at, goneAt] = gone_.front();
+    since_ = std::max(since_, goneAt);
+    if (at->second.goneAt != goneAt) continue;
+    bytes_ -= BytesOf(at->first);
+    keys_.erase(at);
+  }
+}
+
+void LiveLocks::Lose(uint64_t deletesBeforeFill) {
+  state_ = State::kUnknown;
+  keys_.clear();
+  gone_.clear();
+  bytes_ = 0;
+  deletesBeforeFill_ = deletesBeforeFill;
+}
+
+LiveLocks::Answer LiveLocks::Find(const rocksdb::Slice& low, const rocksdb::Slice& high, bool isDownwards, uint64_t sequence, size_t max,
+                                  std::vector<std::string>* keys) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (state_ != State::kKnown || sequence < since_) return Answer::kUnknown;
+  auto begin = keys_.lower_bound(low.ToStringView());
+  auto end = high.empty() ? keys_.end() : keys_.lower_bound(high.ToStringView());
+  while (begin != end) {
+    const auto at = isDownwards ? --end : begin++;
+    if (at->second.goneAt <= sequence) continue;
+    if (keys->size() == max) return Answer::kMore;
+    keys->push_back(at->first);
+  }
+  return Answer::kAll;
+}
+
+bool LiveLocks::MayHave(const rocksdb::Slice& key, uint64_t sequence) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (state_ != State::kKnown || sequence < since_) return true;
+  const auto at = keys_.find(key.ToStringView());
+  return at != keys_.end() && at->second.goneAt > sequence;
+}
+
+void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (state_ != State::kUnknown || writers_ > 0 || deletesBeforeFill_ > 0) return;
+    state_ = State::kFilling;
+  }
+  // From now on each write is told here, and all that came before are in this state.
+  const rocksdb::Snapshot* snapshot = db->GetSnapshot();
+  rocksdb::ReadOptions options;
+  options.snapshot = snapshot;
+  options.total_order_seek = true;
+  options.fill_cache = false;
+  {
+    const auto it = NewCheckedIterator(db, options, family);
+    bool isFilling = true;
+    for (it->SeekToFirst(); it->Valid() && isFilling; it->Next()) {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      isFilling = state_ == State::kFilling && KeyOf(it->key().ToString()) != keys_.end();
+    }
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (isFilling && state_ == State::kFilling) {
+      if (it->status().ok()) {
+        state_ = State::kKnown;
+        since_ = std::max(since_, snapshot->GetSequenceNumber());
+        ForgetOldest(kGoneMax);
+      } else {
+        Lose(kDeletesBeforeFill);
+      }
+    }
+  }
+  db->ReleaseSnapshot(snapshot);
+}
+
+}  // namespace karst

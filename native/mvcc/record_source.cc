@@ -1,0 +1,135 @@
+#include "record_source.h"
+
+#include "../engine/checked_iterator.h"
+
+namespace karst {
+namespace {
+
+/** Of a read on the JS thread: some 240 keys one by one, or thousands of neighbours; about a millisecond at most. */
+constexpr uint64_t kHotSteps = 4096;
+constexpr uint32_t kCancelPollSteps = 1024;
+/** Deleted rows that one walk passes before it says where it is: some 10 ms of a read thread. */
+constexpr uint64_t kHiddenMax = 64u << 10;
+
+}  // namespace
+
+bool RecordSource::Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value) {
+  if (!Spend(kSeekSteps)) return false;
+  value->Reset();
+  const rocksdb::Status status = engine_.db()->Get(options_, engine_.families()[family], key, value);
+  if (status.ok()) return true;
+  if (!status.IsNotFound()) Fail(status);
+  return false;
+}
+
+bool RecordSource::GetLock(const rocksdb::Slice& engineKey, rocksdb::PinnableSlice* record) {
+  if (options_.snapshot == nullptr || engine_.locks().MayHave(engineKey, options_.snapshot->GetSequenceNumber())) {
+    return Get(kFamilyLock, engineKey, record);
+  }
+  Spend(1);
+  return false;
+}
+
+LiveLocks::Answer RecordSource::FindLocks(const std::string& low, const std::string& high, bool isDownwards, size_t max,
+                                          std::vector<std::string>* keys) {
+  if (options_.snapshot == nullptr) return LiveLocks::Answer::kUnknown;
+  const LiveLocks::Answer answer = engine_.locks().Find(low, high, isDownwards, options_.snapshot->GetSequenceNumber(), max, keys);
+  if (answer == LiveLocks::Answer::kUnknown && !isHot_) engine_.FillLocks();
+  return answer;
+}
+
+bool RecordSource::Spend(uint32_t steps) {
+  const uint64_t before = steps_;
+  steps_ += steps;
+  if (isHot_ && steps_ > kHotSteps) Fail(rocksdb::Status::Incomplete());
+  if (before / kCancelPollSteps != steps_ / kCancelPollSteps && cancelled_ != nullptr && cancelled_->load(std::memory_order_relaxed)) {
+    Fail(rocksdb::Status::Aborted("the read was cancelled"));
+  }
+  return !isOver();
+}
+
+Failure RecordSource::Outcome(int32_t* answer) const {
+  if (!status_.IsIncomplete()) return Failure::Of(status_);
+  *answer = kCold;
+  return {};
+}
+
+Rows::Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high)
+    : source_(source), isBounded_(true), low_(low), high_(high), lowSlice_(low_), highSlice_(high_) {
+  rocksdb::ReadOptions options = source.options_;
+  options.total_order_seek = true;
+  options.max_skippable_internal_keys = kHiddenStep;
+  if (!low_.empty()) options.iterate_lower_bound = &lowSlice_;
+  if (!high_.empty()) options.iterate_upper_bound = &highSlice_;
+  it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[family]);
+}
+
+Rows::Rows(RecordSource& source) : source_(source), isBounded_(false) {
+  rocksdb::ReadOptions options = source.options_;
+  options.prefix_same_as_start = true;
+  options.max_skippable_internal_keys = kHiddenStep;
+  it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[kFamilyWrite]);
+}
+
+void Rows::Seek(const rocksdb::Slice& at) {
+  if (!source_.Spend(kSeekSteps)) return;
+  it_->Seek(at);
+  Settle(true);
+}
+
+void Rows::SeekBelow(const rocksdb::Slice& end) {
+  if (!source_.Spend(kSeekSteps)) return;
+  if (end.empty()) {
+    it_->SeekToLast();
+  } else {
+    it_->SeekForPrev(end);
+    if (it_->Valid() && it_->key() == end) it_->Prev();
+  }
+  Settle(false);
+}
+
+void Rows::Next() {
+  if (!source_.Spend(1)) return;
+  it_->Next();
+  Settle(true);
+}
+
+void Rows::Previous() {
+  if (!source_.Spend(1)) return;
+  it_->Prev();
+  Settle(false);
+}
+
+void Rows::GoOn() {
+  const std::string at = stoppedAt_;
+  if (isUpwards_) it_->Seek(at);
+  else it_->SeekForPrev(at);
+  Settle(isUpwards_);
+}
+
+/**
+ * An iterator stops after some thousand deleted rows, and is sent on from there. It never stops at the row that it came from:
+ * RocksDB leaves a key after eight of its overwritten values.
+ */
+void Rows::Settle(bool isUpwards) {
+  isUpwards_ = isUpwards;
+  stoppedAt_.clear();
+  while (!it_->Valid()) {
+    const rocksdb::Status status = it_->status();
+    if (status.ok()) return;
+    std::string at;
+    if (!status.IsIncomplete() || source_.isHot_ || !it_->GetProperty("rocksdb.iterator.internal-key", &at).ok()) {
+      return source_.Fail(status);
+    }
+    if (!source_.Spend(kHiddenStep)) return;
+    hidden_ += kHiddenStep;
+    if (isBounded_ && hidden_ >= kHiddenMax) {
+      stoppedAt_ = at;
+      return;
+    }
+    if (isUpwards) it_->Seek(at);
+    else it_->SeekForPrev(at);
+  }
+}
+
+}  // namespace karst

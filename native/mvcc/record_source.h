@@ -1,0 +1,95 @@
+// One read's way into the engine, whatever number of keys and column families it looks at.
+#pragma once
+#include <rocksdb/iterator.h>
+#include <rocksdb/options.h>
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "../engine/engine.h"
+#include "../engine/reads.h"
+
+namespace karst {
+
+/**
+ * The first thing that goes wrong ends the read: from then on nothing is found any more, so that loops come to their end, and
+ * what was found until then counts for nothing. Who is done asks `Outcome`.
+ */
+class RecordSource {
+ public:
+  /** @param options  with the snapshot; cache tier: only a bounded amount of work is done, too much of it is kCold */
+  RecordSource(const Engine& engine, const rocksdb::ReadOptions& options, const std::atomic<bool>* cancelled)
+      : engine_(engine), options_(options), cancelled_(cancelled), isHot_(options.read_tier == rocksdb::kBlockCacheTier) {}
+
+  /** @returns false: there is no such row, or the read is over */
+  bool Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value);
+  /** Of CF lock. Most keys have none, and that is known without a look. */
+  bool GetLock(const rocksdb::Slice& engineKey, rocksdb::PinnableSlice* record);
+  /** Keys in [low, high) that may be locked: LiveLocks. Where too little is known, reads off the JS thread see to it that the next one knows. */
+  LiveLocks::Answer FindLocks(const std::string& low, const std::string& high, bool isDownwards, size_t max, std::vector<std::string>* keys);
+  /** One step is about what it takes to go from row to row. @returns false: the read is over */
+  bool Spend(uint32_t steps);
+  void Fail(const rocksdb::Status& status) {
+    if (status_.ok()) status_ = status;
+  }
+  bool isOver() const { return !status_.ok(); }
+  /** On the JS thread, where only a bounded amount of work is done. */
+  bool isHot() const { return isHot_; }
+  /** @param answer  kCold in place of what is in there, when something was in no cache */
+  Failure Outcome(int32_t* answer) const;
+
+ private:
+  friend class Rows;
+  const Engine& engine_;
+  const rocksdb::ReadOptions options_;
+  const std::atomic<bool>* cancelled_;
+  const bool isHot_;
+  uint64_t steps_ = 0;
+  rocksdb::Status status_;
+};
+
+constexpr uint32_t kSeekSteps = 8;
+
+/** Rows of one column family, in any order. */
+class Rows {
+ public:
+  /** [low, high); empty: no bound. */
+  Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high);
+  /** Of CF write, one key's versions at a time: files and memtables that do not have the key are not looked into. */
+  explicit Rows(RecordSource& source);
+  Rows(const Rows&) = delete;
+
+  /** To the first row at or above. */
+  void Seek(const rocksdb::Slice& at);
+  /** To the last row below; empty: to the very last. */
+  void SeekBelow(const rocksdb::Slice& end);
+  void Next();
+  void Previous();
+  /** From where it stopped. */
+  void GoOn();
+  /** A new walk begins. */
+  void ForgetHidden() { hidden_ = 0; }
+
+  bool valid() const { return it_->Valid() && !source_.isOver(); }
+  rocksdb::Slice key() const { return it_->key(); }
+  rocksdb::Slice value() const { return it_->value(); }
+  /** So many deleted rows lay in the way that it stopped among them, at this key; empty otherwise. */
+  const std::string& stoppedAt() const { return stoppedAt_; }
+
+ private:
+  void Settle(bool isUpwards);
+  RecordSource& source_;
+  const bool isBounded_;
+  const std::string low_;
+  const std::string high_;
+  rocksdb::Slice lowSlice_;
+  rocksdb::Slice highSlice_;
+  std::unique_ptr<rocksdb::Iterator> it_;
+  bool isUpwards_ = true;
+  std::string stoppedAt_;
+  uint64_t hidden_ = 0;
+};
+
+}  // namespace karst

@@ -1,0 +1,64 @@
+// Old versions of transactional keys: which of them compactions leave out, and which files are worth one.
+#pragma once
+#include <rocksdb/compaction_filter.h>
+#include <rocksdb/table_properties.h>
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "../engine/engine.h"
+
+namespace karst {
+
+/** What the event loop has to see to, because a filter neither writes nor knows what other files hold. */
+struct Garbage {
+  /** A packed batch: long values in CF default and the commit records that name them. */
+  std::string deletes;
+  /** u32 length and engine key each: the newest change below the horizon is a Delete. */
+  std::string ended;
+};
+
+/**
+ * What filters and loop have between them. A timestamp is the number that its eight bytes are (src/mvcc/LAYOUT.md), so that newer is less.
+ */
+class Versions {
+ public:
+  static constexpr uint64_t kNone = UINT64_MAX;
+
+  /** Any thread. Only ever newer. */
+  void SetHorizon(uint64_t horizon);
+  uint64_t horizon() const { return horizon_.load(std::memory_order_acquire); }
+  /** @returns false: enough is waiting, and what was found is found again by the next compaction */
+  bool Add(const Garbage& garbage);
+  /** All that is waiting. */
+  Garbage Take();
+
+ private:
+  std::atomic<uint64_t> horizon_{kNone};
+  std::mutex mutex_;
+  Garbage waiting_;
+};
+
+/** For CF write: leaves out what src/mvcc/gc.ts calls `drop`, as far as the records that meet in a compaction tell. */
+std::shared_ptr<rocksdb::CompactionFilterFactory> NewVersionFilterFactory(std::shared_ptr<Versions> versions);
+
+/** Notes in each new file how many versions are hidden by newer ones, since when, and how much is deleted. */
+std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewVersionNotesFactory(size_t family);
+
+struct KeyRange {
+  std::string start;
+  std::string end;
+};
+
+/**
+ * Finds a range that is worth a compaction for the sake of old versions. Reads notes of files, no rows; the compactor's thread.
+ *
+ * @param horizonMs   versions that were hidden by then may go
+ * @param bornBefore  seconds since 1970; younger files rest
+ */
+bool FindUntidy(const Engine& engine, size_t family, uint64_t horizonMs, uint64_t bornBefore, KeyRange* range);
+
+}  // namespace karst
