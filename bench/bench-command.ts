@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import { BenchError } from './figures.js'
-import { parse, type BenchOptions } from './options.js'
-import type { RunContext } from './run-context.js'
-import { families, findWorkload, isOf, workloads, type Workload } from './workloads.js'
+import { BenchError } from './harness/figures.js'
+import { parse, type BenchOptions } from './harness/options.js'
+import type { RunContext } from './harness/run-context.js'
+import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
 interface Special {
   readonly name: string
@@ -16,47 +16,47 @@ const interrupted = 130
 const leaveMs = 5_000
 
 const specials: readonly Special[] = [
-  { name: 'failover', about: 'a leader is killed: time to the next write', run: async (...of) => await (await import('./failover.js')).runFailover(...of) },
-  { name: 'freeze', about: 'a leader is stopped and goes on later: the same', run: async (...of) => await (await import('./failover.js')).runFreeze(...of) },
+  { name: 'failover', about: 'a leader is killed: time to the next write', run: async (...of) => await (await import('./scenarios/failover.js')).runFailover(...of) },
+  { name: 'freeze', about: 'a leader is stopped and goes on later: the same', run: async (...of) => await (await import('./scenarios/failover.js')).runFreeze(...of) },
   { name: 'startup', about: 'PD and 3 stores from nothing to the first write; idle memory and CPU',
-    run: async (...of) => await (await import('./startup.js')).runStartup(...of) },
+    run: async (...of) => await (await import('./scenarios/startup.js')).runStartup(...of) },
   { name: 'idle', about: '1,000 regions in which nothing happens, with safe timestamps and without: CPU',
-    run: async (...of) => await (await import('./idle.js')).runIdle(...of) },
+    run: async (...of) => await (await import('./scenarios/idle.js')).runIdle(...of) },
   { name: 'regions', about: 'what --regions cost: memory, idle CPU, the first write, the death of a store, a start of all',
-    run: async (...of) => await (await import('./region-cost.js')).runRegionCost(...of) },
+    run: async (...of) => await (await import('./scenarios/region-cost.js')).runRegionCost(...of) },
   { name: 'mass-start', about: 'all stores with 5,000 regions are killed and started, one of them 20 s later: time until the regions are led',
-    run: async (...of) => await (await import('./mass-start.js')).runMassStart(...of) },
+    run: async (...of) => await (await import('./scenarios/mass-start.js')).runMassStart(...of) },
   { name: 'pd', about: 'three members of PD hear of a million regions: heartbeats a second, memory, the death of their leader',
-    run: async (...of) => await (await import('./pd-scale.js')).runPdScale(...of) },
-  { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes', run: async (...of) => await (await import('./loop.js')).runLoop(...of) },
+    run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of) },
+  { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes', run: async (...of) => await (await import('./scenarios/loop.js')).runLoop(...of) },
   { name: 'cold', about: '5 GiB, the page cache emptied: how long calls into the engine keep the event loops, also under 50 MB/s of writes',
-    run: async (...of) => await (await import('./cold.js')).runCold(...of) },
+    run: async (...of) => await (await import('./scenarios/cold.js')).runCold(...of) },
   { name: 'strangers', about: 'a healthy client beside greedy ones, then beside 10,000 strangers: its latency, memory of the nodes',
-    run: async (...of) => await (await import('./strangers.js')).runStrangers(...of) },
+    run: async (...of) => await (await import('./scenarios/unauthenticated.js')).runUnauthenticated(...of) },
   { name: 'rebalance', about: 'a store is added and one removed under YCSB-B; the data is --records times --value-bytes',
-    run: async (...of) => await (await import('./scheduling.js')).runRebalance(...of) },
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runRebalance(...of) },
   { name: 'shrink', about: '90 % of the data is deleted and written again, under a load that is judged: regions merge, and split',
-    run: async (...of) => await (await import('./shrink.js')).runShrink(...of) },
+    run: async (...of) => await (await import('./scenarios/shrink.js')).runShrink(...of) },
   { name: 'rolling', about: 'each store and each of three members of PD is restarted under load',
-    run: async (...of) => await (await import('./scheduling.js')).runRolling(...of) },
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runRolling(...of) },
   { name: 'hot-spot', about: 'a Zipf load on neighbouring keys of one store, at first and two minutes later',
-    run: async (...of) => await (await import('./scheduling.js')).runHotSpot(...of) },
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runHotSpot(...of) },
   { name: 'slow-store', about: 'the syncs of one store take 50 ms more: time until it leads nothing, latency for --seconds afterwards',
-    run: async (...of) => await (await import('./scheduling.js')).runSlowStore(...of) },
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runSlowStore(...of) },
   { name: 'tso', about: 'timestamps: 1,000 callers of one client, 64 clients, one alone',
-    run: async (...of) => await (await import('./tso.js')).runTso(...of) },
+    run: async (...of) => await (await import('./scenarios/tso.js')).runTso(...of) },
   { name: 'locks', about: 'a scan where 100,000 locks have just come and gone, beside a clean one',
-    run: async (...of) => await (await import('./locks.js')).runLocks(...of) },
+    run: async (...of) => await (await import('./scenarios/locks.js')).runLocks(...of) },
   { name: 'crowd', about: 'ten times the transactions that a cluster can serve: what it still does, and what it answers',
-    run: async (...of) => await (await import('./crowd.js')).runCrowd(...of) },
+    run: async (...of) => await (await import('./scenarios/overload.js')).runOverload(...of) },
   { name: 'deadlock', about: 'five transactions wait in a circle; then the store that finds it dies',
-    run: async (...of) => await (await import('./deadlock.js')).runDeadlock(...of) },
+    run: async (...of) => await (await import('./scenarios/deadlock.js')).runDeadlock(...of) },
   { name: 'large', about: 'a transaction of 2 GiB: memory of its client and of the stores',
-    run: async (...of) => await (await import('./large.js')).runLarge(...of) },
+    run: async (...of) => await (await import('./scenarios/large.js')).runLarge(...of) },
   { name: 'watch', about: '1, 100 and 1,000 watchers of a prefix: from the answer of a write to their hands; events a second',
-    run: async (...of) => await (await import('./watchers.js')).runWatch(...of) },
+    run: async (...of) => await (await import('./scenarios/watchers.js')).runWatch(...of) },
   { name: 'readers', about: 'reads at the leader, at any replica, and of 5 seconds ago; writes beside 1,000 watchers',
-    run: async (...of) => await (await import('./readers.js')).runReaders(...of) },
+    run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of) },
 ]
 
 const wordList = (): string => [...workloads, ...specials].map(({ name, about }) => `  ${name.padEnd(10)} ${about}`).join('\n')
@@ -126,7 +126,7 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
     isGiven: option => command.getOptionValueSource(option) !== 'default',
   }
   try {
-    const work = special ? special.run(options, context) : (await import('./run.js')).runWorkloads(chosen, options, context)
+    const work = special ? special.run(options, context) : (await import('./harness/run.js')).runWorkloads(chosen, options, context)
     await Promise.race([work, leaveAfterAbort(stop.signal)])
     if (stop.signal.aborted) process.exitCode = interrupted
   } catch (error) {

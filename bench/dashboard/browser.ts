@@ -9,8 +9,8 @@ import { openConnection } from '../../src/server/connection.js'
 import type { Connection } from '../../src/server/connection.js'
 import { noLog } from '../../src/server/process/logging.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
-import { folder, serve } from '../../bench/cli-service.js'
-import type { Owner } from '../../bench/cli-service.js'
+import { folder, serve } from '../harness/cli-service.js'
+import type { Owner } from '../harness/cli-service.js'
 
 export async function launch(owner: Owner): Promise<Browser> {
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim()

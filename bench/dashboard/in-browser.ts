@@ -1,9 +1,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { launch, playground, repeat, splitAt, Viewer } from './browser.js'
-import { KarstCluster } from '../karst-cluster.js'
-import { cpuSeconds, pause } from '../processes.js'
-import { keyOf } from '../workloads.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
+import { cpuSeconds, pause } from '../harness/processes.js'
+import { keyOf } from '../workloads/workloads.js'
 import type { Trial } from './trial.js'
 
 const noMerge = ['--set', 'schedule.enable-region-merge=false']

@@ -1,5 +1,5 @@
 import { rounded } from '../../src/dashboard/format.js'
-import type { Owner } from '../cli-service.js'
+import type { Owner } from '../harness/cli-service.js'
 
 /** Prints figures beside their bounds, and ends what was started for them. */
 export class Trial implements Owner {

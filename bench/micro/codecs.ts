@@ -5,8 +5,8 @@ import { engineKeyOf, wireKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
 import { RegionCache } from '../../src/client/region-cache.js'
-import { ScrambledZipf, Dice } from '../zipf.js'
-import { keyOf } from '../workloads.js'
+import { ScrambledZipf, Dice } from '../workloads/zipf.js'
+import { keyOf } from '../workloads/workloads.js'
 import { sink, type MicroSuite } from './micro-case.js'
 
 const nothingToClose = (): Promise<void> => Promise.resolve()

@@ -2,7 +2,7 @@ import { logIndex, peerId } from '../../src/common/ids.js'
 import { MemoryStorage } from '../../src/raft/memory-storage.js'
 import { RawNode } from '../../src/raft/raw-node.js'
 import type { Message, NodeId } from '../../src/raft/types.js'
-import { Dice } from '../zipf.js'
+import { Dice } from '../workloads/zipf.js'
 import type { MicroSuite } from './micro-case.js'
 
 const ids = [1, 2, 3].map(peerId)

@@ -18,7 +18,7 @@ import { getRead } from '../../src/mvcc/read.js'
 import type { GetRead, ReadAt, ScanRead } from '../../src/mvcc/read.js'
 import type { RecordSource } from '../../src/mvcc/source.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
-import { keyOf } from '../workloads.js'
+import { keyOf } from '../workloads/workloads.js'
 import { sink, type MicroCase, type MicroSuite } from './micro-case.js'
 
 const rows = 100_000

@@ -20,7 +20,7 @@ import { commit } from '../../src/txn/actions/commit.js'
 import { decide } from '../../src/txn/actions/decide.js'
 import type { Action } from '../../src/txn/actions/decide.js'
 import { prewrite } from '../../src/txn/actions/prewrite.js'
-import { keyOf } from '../workloads.js'
+import { keyOf } from '../workloads/workloads.js'
 import { sink, type MicroCase, type MicroSuite } from './micro-case.js'
 
 const at = (ms: number): Ts => ts(BigInt(ms) << 18n)

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Command, CommanderError } from 'commander'
 import { register } from '../../bench/bench-command.js'
-import { parse } from '../../bench/options.js'
+import { parse } from '../../bench/harness/options.js'
 
 /** @returns what the command says against it */
 async function refusal(...args: string[]): Promise<{ code: number; said: string }> {

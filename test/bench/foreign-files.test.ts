@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { machineFacts } from '../../bench/machine.js'
+import { machineFacts } from '../../bench/harness/machine.js'
 import { folder } from '../cli/kit.js'
 
 t.test('a benchmark does not start where it would delete an existing folder', t => {

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { runLoad, type LoadTarget } from '../../bench/load.js'
-import { figuresOf } from '../../bench/figures.js'
-import type { Operation } from '../../bench/workloads.js'
+import { runLoad, type LoadTarget } from '../../bench/workloads/load.js'
+import { figuresOf } from '../../bench/harness/figures.js'
+import type { Operation } from '../../bench/workloads/workloads.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()

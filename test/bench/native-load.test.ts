@@ -12,10 +12,10 @@ import { FrameDecoder, encodeHello, encodeResponse, type AnyRequest } from '../.
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { FrameKind, protocolVersion } from '../../src/wire/messages.js'
-import { BenchError } from '../../bench/figures.js'
-import { runNative, type NativePlan } from '../../bench/native-load.js'
-import { etcdTemplates, helloFrame, karstTemplates, stampOf, type RequestSettings } from '../../bench/templates.js'
-import { findWorkload, keyOf, type RequestMix } from '../../bench/workloads.js'
+import { BenchError } from '../../bench/harness/figures.js'
+import { runNative, type NativePlan } from '../../bench/systems/native-load.js'
+import { etcdTemplates, helloFrame, karstTemplates, stampOf, type RequestSettings } from '../../bench/workloads/templates.js'
+import { findWorkload, keyOf, type RequestMix } from '../../bench/workloads/workloads.js'
 
 const settings: RequestSettings = { records: 2_000, theta: 0.99, seed: 1, batchKeys: 10, scanRows: 50, valueBytes: 64, stamp: stampOf(1) }
 const keyspace = 5

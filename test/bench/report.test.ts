@@ -1,6 +1,6 @@
 import t from 'tap'
-import { pairRounds, ratioOf } from '../../bench/paired.js'
-import { remarks, summarize, summaryMarkdown, summaryTable, type Measurement } from '../../bench/report.js'
+import { pairRounds, ratioOf } from '../../bench/harness/paired.js'
+import { remarks, summarize, summaryMarkdown, summaryTable, type Measurement } from '../../bench/harness/report.js'
 
 function one(system: string, client: string, round: number, perSecond: number, more: Partial<Measurement> = {}): Measurement {
   return {

@@ -3,10 +3,10 @@ import { peerId, regionId } from '../../src/common/ids.js'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
 import { FrameDecoder } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
-import { BenchError } from '../../bench/figures.js'
-import type { NativeTemplate } from '../../bench/native-load.js'
-import { etcdTemplates, karstTemplates, locateDigits, stampOf, type RequestSettings } from '../../bench/templates.js'
-import { findWorkload, keyOf, type RequestMix } from '../../bench/workloads.js'
+import { BenchError } from '../../bench/harness/figures.js'
+import type { NativeTemplate } from '../../bench/systems/native-load.js'
+import { etcdTemplates, karstTemplates, locateDigits, stampOf, type RequestSettings } from '../../bench/workloads/templates.js'
+import { findWorkload, keyOf, type RequestMix } from '../../bench/workloads/workloads.js'
 
 const settings: RequestSettings = { records: 5_000, theta: 0.99, seed: 1, batchKeys: 100, scanRows: 50, valueBytes: 64, stamp: stampOf(3) }
 const keyspace = 1_000

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { keyOf, workloads, findWorkload, type Operation, type WorkloadSettings } from '../../bench/workloads.js'
-import { Dice, ScrambledZipf } from '../../bench/zipf.js'
+import { keyOf, workloads, findWorkload, type Operation, type WorkloadSettings } from '../../bench/workloads/workloads.js'
+import { Dice, ScrambledZipf } from '../../bench/workloads/zipf.js'
 
 const settings: WorkloadSettings = { records: 1_000, theta: 0.99, seed: 7, batchKeys: 100, scanRows: 100 }
 

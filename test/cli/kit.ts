@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process'
 import { programPath as program } from '#package'
 import { sleep } from '../../src/verify/waiting.js'
 
-export { folder, serve } from '../../bench/cli-service.js'
-export type { Owner, Service } from '../../bench/cli-service.js'
+export { folder, serve } from '../../bench/harness/cli-service.js'
+export type { Owner, Service } from '../../bench/harness/cli-service.js'
 export { program }
 
 const runMsMax = 120_000

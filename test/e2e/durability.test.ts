@@ -12,7 +12,7 @@ import { exitOf, ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
-import { buildShim } from '../../bench/fault-io.js'
+import { buildShim } from '../../bench/harness/fault-io.js'
 import { median, operationMsMax, pauseLeaderSchedulers, readyMsMax, startLoad, untilWhole } from './kit.js'
 
 interface Audited {

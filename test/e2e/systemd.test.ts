@@ -8,7 +8,7 @@ import { connectTo, leaderNode, waitCaughtUp } from '../../src/verify/cluster-ac
 import { freePorts } from '../../src/verify/free-ports.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { folder, patientElections, serve } from '../cli/kit.js'
-import { buildShim } from '../../bench/fault-io.js'
+import { buildShim } from '../../bench/harness/fault-io.js'
 import { listenNotify } from '../server/process/notify-socket.js'
 import type { NotifySocket } from '../server/process/notify-socket.js'
 import { operationMsMax, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'

@@ -7,7 +7,7 @@ import t from 'tap'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { temporaryFolder } from './helpers.js'
 import { lastOf } from './log-child.js'
-import { buildShim } from '../../bench/fault-io.js'
+import { buildShim } from '../../bench/harness/fault-io.js'
 
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 const exitCode = 70

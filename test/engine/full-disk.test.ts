@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import type { Test } from 'tap'
 import { temporaryFolder } from './helpers.js'
-import { buildShim } from '../../bench/fault-io.js'
+import { buildShim } from '../../bench/harness/fault-io.js'
 
 const child = fileURLToPath(new URL('./full-child.js', import.meta.url))
 const folder = temporaryFolder()

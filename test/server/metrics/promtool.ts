@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, wr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { hasCommand } from '../../../bench/tools.js'
+import { hasCommand } from '../../../bench/harness/tools.js'
 
 const toolsFolder = fileURLToPath(new URL('../../../tools/', import.meta.url))
 export const opsFile = (name: string): string => fileURLToPath(new URL(`../../../../ops/${name}`, import.meta.url))

@@ -1,0 +1,75 @@
+/** What many regions cost on three stores, each of which has all of them: one row of a table a run. */
+import { join, resolve } from 'node:path'
+import { karstOutage, writeEach } from './failover.js'
+import { median } from '../harness/figures.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
+import { describe, machineFacts } from '../harness/machine.js'
+import type { BenchOptions } from '../harness/options.js'
+import { asTable, markdownTable } from '../harness/report.js'
+import type { RunContext } from '../harness/run-context.js'
+import { idleOf, type Idle } from './startup.js'
+import { keyOf } from '../workloads/workloads.js'
+
+/** Longer than a region stays awake. */
+const asleepMs = 10_000
+const wakeSamples = 200
+const unmeetableRule = { group_id: 'pd', id: 'fourth', start_key: '', end_key: '', role: 'voter', count: 1 }
+
+type Note = (head: string, value: string) => void
+
+export async function runRegionCost(options: BenchOptions, context: RunContext): Promise<void> {
+  const folder = resolve(options.dir)
+  const machine = describe(machineFacts(folder))
+  const cells = new Map([['regions', String(options.regions)]])
+  const cluster = await KarstCluster.open({ pd: [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace })
+  try {
+    await measure(cluster, Array.from({ length: options.regions }, (_, at) => keyOf(at)), context.signal, (head, value) => {
+      cells.set(head, value)
+      process.stderr.write(`${head}: ${value}\n`)
+    })
+  } finally {
+    await cluster.stop()
+  }
+  const [heads, rows] = [[...cells.keys()], [[...cells.values()]]]
+  context.print(`${asTable(heads, rows)}\n${machine}`)
+  if (options.markdown) context.print(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
+}
+
+async function measure(cluster: KarstCluster, keys: readonly string[], signal: AbortSignal, note: Note): Promise<void> {
+  await cluster.replicated(keyOf(0))
+  await cluster.split(keys.slice(1))
+  await cluster.leadersSpread()
+  const idle = await idleOf(cluster.named(), signal)
+  note('RSS MiB: PD, stores', memoryOf(idle))
+  note('idle CPU %: PD + stores', cpuOf(idle))
+  note('put ms: asleep, awake', await firstWrites(cluster, keys))
+  const outage = await karstOutage('SIGKILL', cluster, keys.length, asleepMs)
+  note('kill: leaders, s until all wrote', `${outage.regions}, ${(outage.allMs / 1_000).toFixed(1)}`)
+  const startMs = performance.now()
+  await cluster.restart()
+  await writeEach(cluster, keys)
+  note('start of all: s until all wrote', ((performance.now() - startMs) / 1_000).toFixed(1))
+  await cluster.leadersSpread()
+  const again = await idleOf(cluster.named(), signal)
+  note('RSS after it', memoryOf(again))
+  note('idle CPU after it', cpuOf(again))
+  await cluster.connection.pd.setPlacement(JSON.stringify(unmeetableRule))
+  note('with a rule that nobody meets', cpuOf(await idleOf(cluster.named(), signal, 5_000)))
+}
+
+const memoryOf = (idle: readonly Idle[]): string => idle.map(one => one.residentMib.toFixed(0)).join(', ')
+const cpuOf = ([pd, ...stores]: readonly Idle[]): string =>
+  `${pd?.cpuPercent.toFixed(1)} + ${stores.reduce((sum, one) => sum + one.cpuPercent, 0).toFixed(1)}`
+
+/** Medians of the first and the second put into sleeping regions. The first includes asking PD for the way. */
+async function firstWrites(cluster: KarstCluster, keys: readonly string[]): Promise<string> {
+  const times: number[][] = [[], []]
+  for (const key of keys.slice(0, wakeSamples)) {
+    for (const list of times) {
+      const startMs = performance.now()
+      await writeEach(cluster, [key])
+      list.push(performance.now() - startMs)
+    }
+  }
+  return times.map(list => median(list).toFixed(2)).join(', ')
+}

@@ -1,0 +1,74 @@
+/** Data goes and comes back, and the number of regions follows it. Registers between the records are judged all the while. */
+import { HistoryRecorder } from '../../src/verify/history.js'
+import { checkRegister } from '../../src/verify/linearizability/register.js'
+import { seededRandom } from '../../src/verify/random.js'
+import { registerClient } from '../../src/verify/register-run.js'
+import { runRegister } from '../../src/verify/register-workload.js'
+import { classify } from '../../src/verify/waiting.js'
+import { BenchError } from '../harness/figures.js'
+import { MovingCluster } from '../systems/moving-cluster.js'
+import type { BenchOptions } from '../harness/options.js'
+import type { RunContext } from '../harness/run-context.js'
+import { ycsbB } from './scheduling.js'
+import { keyOf } from '../workloads/workloads.js'
+
+/** What goes is cut into so many stretches, with a register before each. */
+const stretches = 32
+const deleteBatchKeys = 1_000
+/** The count of regions has come to rest when it stays for so long. */
+const restMs = 20_000
+
+export async function runShrink(options: BenchOptions, context: RunContext): Promise<void> {
+  const kept = Math.ceil(options.records / 10)
+  const borders = Array.from({ length: stretches + 1 }, (_, at) => kept + Math.floor(at * (options.records - kept) / stretches))
+  const plan = {
+    ...ycsbB(options), nextRecord: ycsbB({ ...options, records: kept }).nextRecord, pdFlags: ['--set', 'schedule.split-merge-interval=30s'],
+  }
+  await MovingCluster.run(options, context, plan, async cluster => {
+    const judged = await withRegisters(cluster, borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`), async () => {
+      const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
+      await cluster.phase('90 % are deleted', () => deleteStretches(cluster, borders))
+      await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
+      await cluster.phase('written again', () => cluster.fill(kept))
+      await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
+    })
+    return [judged, await cluster.audit()]
+  })
+}
+
+/** Every other one as a range, the others key by key. */
+async function deleteStretches({ connection: { client: { raw } } }: MovingCluster, borders: readonly number[]): Promise<void> {
+  for (let at = 0; at < stretches; at++) {
+    const [from, to] = [borders[at]!, borders[at + 1]!]
+    if (at % 2 === 0) {
+      await raw.deleteRange({ start: keyOf(from), end: `${keyOf(to - 1)}/` })
+      continue
+    }
+    for (let first = from; first < to; first += deleteBatchKeys) {
+      await raw.batchDelete(Array.from({ length: Math.min(deleteBatchKeys, to - first) }, (_, next) => keyOf(first + next)))
+    }
+  }
+}
+
+async function regionsAtRest(cluster: MovingCluster, isFarEnough: (count: number) => boolean): Promise<number> {
+  let last = { count: 0, sinceMs: 0 }
+  await cluster.until('the count of regions follows the data', stores => {
+    const count = Math.max(...stores.map(store => store.regions))
+    if (count !== last.count) last = { count, sinceMs: performance.now() }
+    return isFarEnough(count) && performance.now() - last.sinceMs >= restMs
+  })
+  return last.count
+}
+
+/** @returns the verdict in words @throws BenchError */
+async function withRegisters({ connection, options }: MovingCluster, keys: readonly string[], work: () => Promise<void>): Promise<string> {
+  const [recorder, stop] = [new HistoryRecorder(undefined), new AbortController()]
+  const clients = Array.from({ length: 8 }, () => registerClient(connection))
+  const workload = runRegister({ clients, keys, recorder, classify, random: seededRandom(options.seed), signal: stop.signal, thinkMs: 10 })
+  await work().finally(() => { stop.abort() })
+  const { ok, info } = await workload
+  const check = checkRegister(recorder.lines)
+  if (check.verdict !== 'linearizable') throw new BenchError(`the registers: ${JSON.stringify(check)}`)
+  await connection.client.raw.batchDelete(keys)
+  return `${ok} operations on ${keys.length} registers are linearizable; ${info} had no known outcome`
+}

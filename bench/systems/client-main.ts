@@ -1,0 +1,54 @@
+/** A process of its own for a TypeScript client, ours or etcd's: what it costs is counted apart from the servers and from the benchmark. */
+import { noLog } from '../../src/server/process/logging.js'
+import { clientTarget, valueMaker } from './client-target.js'
+import type { ClientAnswer, ClientJob } from './client-process.js'
+import { openConnection } from '../../src/server/connection.js'
+import { EtcdTarget } from './etcd-target.js'
+import { runLoad } from '../workloads/load.js'
+import type { LoadTarget } from '../workloads/load.js'
+import { findWorkload } from '../workloads/workloads.js'
+
+const [system, address = '', keyspace = '0'] = process.argv.slice(2)
+const { target, close } = system === 'etcd' ? etcd() : karst()
+let stop = new AbortController()
+
+function karst(): { target: (makeValue: () => Uint8Array) => LoadTarget; close: () => void } {
+  const { client, close } = openConnection({ name: 'bench', log: noLog, pdAddresses: address.split(','), keyspace: Number(keyspace) })
+  return { target: makeValue => clientTarget(client, makeValue), close }
+}
+
+function etcd(): ReturnType<typeof karst> {
+  let open: EtcdTarget | undefined
+  const close = (): void => { open?.close() }
+  return {
+    target: makeValue => {
+      close()
+      return open = new EtcdTarget(address, makeValue)
+    },
+    close,
+  }
+}
+
+const say = (answer: ClientAnswer): void => { process.send?.(answer) }
+
+async function work(job: ClientJob): Promise<void> {
+  const workload = findWorkload(job.work)
+  if (workload === undefined) throw new Error(`no workload ${job.work}`)
+  stop = new AbortController()
+  const figures = await runLoad({
+    next: workload.make(job), target: target(valueMaker(job.valueBytes, job.stamp, job.seed)), seconds: job.seconds,
+    inFlight: job.inFlight, rate: job.rate, signal: stop.signal,
+  })
+  say({ kind: 'done', figures })
+}
+
+process.on('SIGINT', () => {}) // The benchmark decides when we stop; Ctrl-C reaches the whole group.
+process.on('disconnect', () => { process.exit(0) })
+process.on('message', (message: ClientJob | 'stop' | 'close') => {
+  if (message === 'stop') stop.abort()
+  else if (message === 'close') {
+    close()
+    process.disconnect()
+  } else work(message).catch((error: unknown) => { say({ kind: 'failed', reason: String(error) }) })
+})
+say({ kind: 'ready' })
