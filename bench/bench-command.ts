@@ -16,8 +16,10 @@ const interrupted = 130
 const leaveMs = 5_000
 
 const specials: readonly Special[] = [
-  { name: 'failover', about: 'a leader is killed: time to the next write', run: async (...of) => await (await import('./scenarios/failover.js')).runFailover(...of) },
-  { name: 'freeze', about: 'a leader is stopped and goes on later: the same', run: async (...of) => await (await import('./scenarios/failover.js')).runFreeze(...of) },
+  { name: 'failover', about: 'a leader is killed: time to the next write',
+    run: async (...of) => await (await import('./scenarios/failover.js')).runFailover(...of) },
+  { name: 'freeze', about: 'a leader is stopped and goes on later: the same',
+    run: async (...of) => await (await import('./scenarios/failover.js')).runFreeze(...of) },
   { name: 'startup', about: 'PD and 3 stores from nothing to the first write; idle memory and CPU',
     run: async (...of) => await (await import('./scenarios/startup.js')).runStartup(...of) },
   { name: 'idle', about: '1,000 regions in which nothing happens, with safe timestamps and without: CPU',
@@ -28,7 +30,8 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./scenarios/mass-start.js')).runMassStart(...of) },
   { name: 'pd', about: 'three members of PD hear of a million regions: heartbeats a second, memory, the death of their leader',
     run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of) },
-  { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes', run: async (...of) => await (await import('./scenarios/loop.js')).runLoop(...of) },
+  { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes',
+    run: async (...of) => await (await import('./scenarios/loop.js')).runLoop(...of) },
   { name: 'cold', about: '5 GiB, the page cache emptied: how long calls into the engine keep the event loops, also under 50 MB/s of writes',
     run: async (...of) => await (await import('./scenarios/cold.js')).runCold(...of) },
   { name: 'strangers', about: 'a healthy client beside greedy ones, then beside 10,000 strangers: its latency, memory of the nodes',

@@ -7,7 +7,8 @@ import { reportFailure } from './failures.js'
 interface CommandModule { readonly register: (program: Command) => void }
 
 const commands: readonly { readonly name: string; readonly about: string; readonly load: () => Promise<CommandModule> }[] = [
-  { name: 'playground', about: 'a whole cluster on this machine: PD and 3 stores', load: () => import('./playground/playground-command.js') },
+  { name: 'playground', about: 'a whole cluster on this machine: PD and 3 stores',
+    load: () => import('./playground/playground-command.js') },
   { name: 'kv', about: 'get, put, delete, scan and swap keys', load: () => import('./kv/kv-command.js') },
   { name: 'ctl', about: 'look at and steer a cluster: stores, regions, members', load: () => import('./ctl/ctl-command.js') },
   { name: 'top', about: 'stores, hot ranges, slow requests and lock waits, refreshed', load: () => import('./top/top-command.js') },

@@ -51,7 +51,8 @@ export class UwsListener implements Listener {
   #look: NodeJS.Timeout | undefined
 
   constructor(
-    env: Env, uws: Uws, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
+    env: Env, uws: Uws, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler,
+    onGone: () => void,
   ) {
     this.#admission = new Admission(limits)
     this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)

@@ -22,7 +22,9 @@ export interface WsNetworkHandle extends Network {
  * Received bytes are lent: uWebSockets takes its buffer back when the callback returns, so whoever keeps them copies
  * once (the RPC classes do). After close() nothing of it keeps the process alive.
  */
-export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits): WsNetworkHandle { return new WsNetwork(env, limits) }
+export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits): WsNetworkHandle {
+  return new WsNetwork(env, limits)
+}
 
 class WsNetwork implements WsNetworkHandle {
   readonly #env: Env

@@ -34,7 +34,8 @@ export function register(program: Command): void {
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
-    import('../../server/process/run-node.js'), import('../../server/pd/pd-member.js'), import('../../server/process/logging.js'), import('../../server/data/storage.js'),
+    import('../../server/process/run-node.js'), import('../../server/pd/pd-member.js'),
+    import('../../server/process/logging.js'), import('../../server/data/storage.js'),
     import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js')])
   const settings = pdSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)

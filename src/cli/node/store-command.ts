@@ -41,7 +41,8 @@ export function register(program: Command): void {
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
-    import('../../server/process/run-node.js'), import('../../server/store/store-node.js'), import('../../server/process/logging.js'), import('../../server/data/storage.js'),
+    import('../../server/process/run-node.js'), import('../../server/store/store-node.js'),
+    import('../../server/process/logging.js'), import('../../server/data/storage.js'),
     // Loaded while the rest is: the store needs them at once.
     import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js'), import('../../engine/rocks-engine.js')])
   const settings = storeSettings(values)

@@ -43,7 +43,8 @@ type OwnOptions = Omit<StoreGrpcOptions, 'destroyRange' | 'bareKeys'> & Pick<Con
   { readonly bareApi: BareApi | undefined }
 
 export async function openStoreGrpc(place: Place, { name, log, pdAddresses, bareApi, ...options }: OwnOptions): Promise<GrpcEndpoint> {
-  const [{ storeServices }, { BareKeys }] = await Promise.all([import('../../gateway/kv/store-services.js'), import('../../gateway/bare-keys.js')])
+  const [{ storeServices }, { BareKeys }] =
+    await Promise.all([import('../../gateway/kv/store-services.js'), import('../../gateway/bare-keys.js')])
   const bareKeys = bareApi && new BareKeys(bareApi)
   // To the other stores, for the few who ask for it.
   let connection: Connection | undefined
@@ -70,7 +71,8 @@ export interface PdGrpcOptions {
 
 /** It asks the whole of PD, as any client does: whichever member leads. */
 export async function openPdGrpc(place: Place, { pdAddresses, log, ...options }: PdGrpcOptions): Promise<GrpcEndpoint> {
-  const [{ pdServices }, { metadataKeyspace }] = await Promise.all([import('../../gateway/pd/pd-services.js'), import('../../gateway/pd/metadata-store.js')])
+  const [{ pdServices }, { metadataKeyspace }] =
+    await Promise.all([import('../../gateway/pd/pd-services.js'), import('../../gateway/pd/metadata-store.js')])
   const { client, channel, close } = openConnection({ name: options.name, log, pdAddresses, keyspace: metadataKeyspace })
   const told = { address: '' }
   const { server, announce, urls } = pdServices({ ...options, client, channel, url: () => `http://${told.address}` })

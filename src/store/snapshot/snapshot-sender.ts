@@ -22,7 +22,9 @@ import { sizeOf } from '../split/region-size.js'
 import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { SnapshotPace } from './snapshot-pace.js'
-import { applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey } from '../apply/state-records.js'
+import {
+  applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey,
+} from '../apply/state-records.js'
 import type { ApplyState } from '../apply/state-records.js'
 
 interface Prepared {
