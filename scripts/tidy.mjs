@@ -17,7 +17,7 @@ const findings = []
 const find = (path, line, text) => findings.push(`${relative(root, path)}:${line}  ${text}`)
 
 /** Modules that are words rather than rooms: importable from everywhere. */
-const words = ['common/', 'engine/api', 'raft/types', 'wire/messages', 'pd/api', 'store/api', 'transport/api']
+const words = ['common/']
 /** Rooms that decide and never act: no clock, dice, timer, promise or node module. */
 const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/region-cache', 'store/']
 /** The only places that may touch the real world. Everything else gets it through Env. */
@@ -35,7 +35,7 @@ function importTable() {
   const table = new Map()
   for (const line of readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8').split('\n')) {
     const match = /^\| ([a-z, ]+) \| ([^|]+) \|$/.exec(line)
-    if (!match || match[1].trim() === 'room') continue
+    if (!match || match[1].trim() === 'module') continue
     for (const room of match[1].split(',').map(text => text.trim())) table.set(room, rule(match[2].trim()))
   }
   if (table.size < 8) throw new Error('no import table found in ARCHITECTURE.md')
@@ -89,6 +89,12 @@ function checkImports(path, inRoom, source, table) {
     else if (!allowed(targetRoom, target)) find(path, line, `${room} may not import ${target}`)
   }
   return imported
+}
+
+function benchImports(path, text) {
+  const targets = [...text.matchAll(/(?:from |import\()'(\.[^']+)\.js'/g)].map(([, target]) => join(dirname(path), `${target}.ts`))
+  for (const target of targets) if (target.startsWith(join(root, 'test/'))) find(path, 1, `bench may not import ${relative(root, target)}`)
+  return targets
 }
 
 function checkPackage(path, inRoom, specifier, line) {
@@ -168,11 +174,11 @@ function checkReadmes() {
 
 function checkNative() {
   if (!existsSync(join(root, 'native'))) return
-  for (const name of readdirSync(join(root, 'native'))) {
+  for (const name of readdirSync(join(root, 'native'), { recursive: true })) {
     if (!/\.(cc|h)$/.test(name)) continue
     const text = readFileSync(join(root, 'native', name), 'utf8').split('\n')
     const lines = text.length
-    const unchecked = name === 'checked_iterator.cc' ? -1 : text.findIndex(line => line.includes('->NewIterator('))
+    const unchecked = name === 'engine/checked_iterator.cc' ? -1 : text.findIndex(line => line.includes('->NewIterator('))
     if (unchecked >= 0) find(join(root, 'native', name), unchecked + 1, 'iterators of the DB come from NewCheckedIterator')
     if (lines - 1 > fileLinesMax) find(join(root, 'native', name), 1, `${lines - 1} lines, at most ${fileLinesMax}`)
   }
@@ -186,6 +192,7 @@ for (const folder of ['src', 'test', 'bench']) {
     const source = ts.createSourceFile(path, text, ts.ScriptTarget.ES2022, true)
     const inRoom = relative(join(root, 'src'), path)
     checkSizes(path, text, source, folder === 'src')
+    if (folder === 'bench') imports.set(path, benchImports(path, text))
     if (folder !== 'src') continue
     text.split('\n').forEach((line, at) => {
       if (inRoom !== 'sim/injected-bugs.ts' && /plant(s|ed)?\b/i.test(line)) find(path, at + 1, 'bugs on purpose stay outside: test/plants')
@@ -200,5 +207,5 @@ checkNative()
 // Whoever changes a line that a plant replaces gives the plant its new text.
 for (const { path, mistakes } of readPlants(ownPlants)) for (const text of mistakes) find(path, 1, text)
 for (const text of findings) console.log(text)
-console.log(findings.length === 0 ? 'tidy: all rooms in order' : `tidy: ${findings.length} findings`)
+console.log(findings.length === 0 ? 'tidy: no findings' : `tidy: ${findings.length} findings`)
 process.exit(findings.length === 0 ? 0 : 1)
