@@ -71,9 +71,11 @@ async function nodePackages() {
   if (hasPackages()) return
   // `npm ci` starts by deleting node_modules, which a playground in another shell may be running from.
   const command = stampIs(stamps.packages, runtimeStamp()) ? ['install', '--no-save'] : ['ci']
-  const flags = [isRuntimeOnly ? '--omit=dev' : '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
+  // A checkout that already has the development packages keeps them.
+  const omitsDev = isRuntimeOnly && !existsSync(join(root, 'node_modules/tap'))
+  const flags = [omitsDev ? '--omit=dev' : '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
   await withProgress('installing node packages from the lock file', () => run('npm', 'npm', [...command, ...flags], root))
-  writeFileSync(join(root, stamps.packages), isRuntimeOnly ? runtimeStamp() : packagesHash())
+  writeFileSync(join(root, stamps.packages), omitsDev ? runtimeStamp() : packagesHash())
 }
 
 /** What the addon was compiled against: another library of the same name may have other bytes in its structures. */
