@@ -893,6 +893,149 @@ type KeyError = {
     readonly detail: string;
 };
 
+/** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
+
+interface Mutation {
+    /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */
+    readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists';
+    readonly key: Uint8Array;
+    /** For Put and Insert. */
+    readonly value: Uint8Array;
+    readonly assertion: Assertion;
+    /**
+     * For pessimistic transactions. DoPessimisticCheck: the key is locked already. DoConstraintCheck: it is not, so check for conflicts
+     * now (lazy uniqueness check). SkipPessimisticCheck: it is not, and the lock of another key protects it.
+     */
+    readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck';
+    /** The pessimistic lock must have this timestamp; another one may come from a delayed duplicate request. undefined: any. */
+    readonly expectedForUpdateTs: Ts | undefined;
+}
+/** What all keys of a prewrite share. */
+interface PrewriteTxn {
+    readonly startTs: Ts;
+    readonly primary: Uint8Array;
+    /** 0 for an optimistic transaction. */
+    readonly forUpdateTs: Ts;
+    /** For optimistic transactions: the caller knows that no newer version exists. */
+    readonly skipConstraintCheck: boolean;
+    readonly isRetryRequest: boolean;
+    readonly assertionLevel: 'Off' | 'Fast' | 'Strict';
+    /** The generation of a flush; 0 for an ordinary prewrite. */
+    readonly generation: bigint;
+}
+interface PrewriteRequest extends PrewriteTxn {
+    readonly mutations: readonly Mutation[];
+    readonly lockTtl: bigint;
+    readonly txnSize: bigint;
+    readonly minCommitTs: Ts;
+    /** Async commit and 1PC may not choose a higher commit timestamp; 0: no bound. */
+    readonly maxCommitTs: Ts;
+    /** Set for async commit: all other keys of the transaction in the request that has the primary key, and empty in the others. */
+    readonly secondaries: readonly Uint8Array[] | undefined;
+    readonly tryOnePc: boolean;
+    readonly txnSource: bigint;
+}
+/** If both are 0, the transaction continues as a plain two-phase commit, whatever the request asked for. */
+interface PrewriteResult {
+    /** For async commit: once all keys are prewritten, the transaction is committed at the greatest of these. */
+    readonly minCommitTs: Ts;
+    /** The transaction is committed at this timestamp. */
+    readonly onePcCommitTs: Ts;
+}
+interface FlushRequest {
+    readonly mutations: readonly Mutation[];
+    readonly primary: Uint8Array;
+    readonly startTs: Ts;
+    /** Grows from 1 with each flush of the transaction. A later flush overwrites a key; a delayed earlier one does not. */
+    readonly generation: bigint;
+    readonly lockTtl: bigint;
+    readonly assertionLevel: PrewriteTxn['assertionLevel'];
+    readonly txnSource: bigint;
+}
+interface CommitRequest {
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+}
+interface AcquirePessimisticLockRequest {
+    readonly keys: readonly {
+        readonly key: Uint8Array;
+        readonly shouldNotExist: boolean;
+    }[];
+    readonly primary: Uint8Array;
+    readonly startTs: Ts;
+    /** The statement reads at this timestamp, so a later commit is a conflict. */
+    readonly forUpdateTs: Ts;
+    readonly lockTtl: bigint;
+    readonly minCommitTs: Ts;
+    readonly returnValues: boolean;
+    readonly checkExistence: boolean;
+    /** Absent keys are not locked. Requires returnValues. */
+    readonly lockOnlyIfExists: boolean;
+    /** Fair locking, one key per request: the key is locked despite a conflict, and the conflict is reported. Also for a woken waiter. */
+    readonly allowLockWithConflict: boolean;
+}
+interface PessimisticRollbackRequest {
+    /** The client's keys. If it names none, the keys that a LockScan with this startTs and forUpdateTsMax has found. */
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+    /** Locks of later statements are kept. */
+    readonly forUpdateTs: Ts;
+}
+interface BatchRollbackRequest {
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+}
+interface CleanupRequest {
+    readonly key: Uint8Array;
+    readonly startTs: Ts;
+    /** The lock is kept if it has not expired by then; 0: it is removed regardless of its TTL. */
+    readonly currentTs: Ts;
+}
+interface TxnHeartBeatRequest {
+    readonly primary: Uint8Array;
+    readonly startTs: Ts;
+    readonly adviseLockTtl: bigint;
+    /** Lets readers pass the locks of a transaction that flushes. 0: unchanged. */
+    readonly minCommitTs: Ts;
+}
+interface CheckTxnStatusRequest {
+    readonly primary: Uint8Array;
+    /** The start timestamp of the transaction to check. */
+    readonly lockTs: Ts;
+    /** The caller's read timestamp. tsMax: it reads the latest version; 0: it does not read. */
+    readonly callerStartTs: Ts;
+    /** The time against which the TTL is checked; tsMax: treat the lock as expired. */
+    readonly currentTs: Ts;
+    /** Roll back a transaction that has left no trace. Otherwise the result is TxnNotFound, because its prewrite may still arrive. */
+    readonly rollbackIfNotExist: boolean;
+    /** The transaction is known to have fallen back from async commit. */
+    readonly forceSyncCommit: boolean;
+    /** The caller met a pessimistic lock, so the transaction may be in any stage. */
+    readonly resolvingPessimisticLock: boolean;
+    readonly verifyIsPrimary: boolean;
+}
+type CheckTxnAction = 'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing';
+/** Alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
+interface TxnStatus {
+    readonly action: CheckTxnAction;
+    readonly lockTtl: bigint;
+    readonly commitTs: Ts;
+    readonly lock: LockInfo | undefined;
+}
+interface CheckSecondaryLocksRequest {
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+}
+/**
+ * If all keys are prewritten: their locks, and commitTs 0. Otherwise no locks, and the commit timestamp, which is 0 if the transaction
+ * is rolled back. The missing keys can then no longer be prewritten.
+ */
+interface SecondaryLocks {
+    readonly locks: readonly LockInfo[];
+    readonly commitTs: Ts;
+}
+
 /**
  * Reads as plain data: what the reference reader (reader.ts) and the native one are asked and answer. Both must agree
  * to the byte; read-text.ts has the text in which they are compared.
@@ -927,156 +1070,6 @@ interface ReadStatistics {
     readonly processedVersionsSize: number;
     /** Write records whose content was looked at. Newer ones than ts are passed by a seek and do not count. */
     readonly totalVersions: number;
-}
-
-interface AcquirePessimisticLockRequest {
-    readonly keys: readonly {
-        readonly key: Uint8Array;
-        readonly shouldNotExist: boolean;
-    }[];
-    readonly primary: Uint8Array;
-    readonly startTs: Ts;
-    /** The statement reads here: whoever committed later is a conflict. */
-    readonly forUpdateTs: Ts;
-    readonly lockTtl: bigint;
-    readonly minCommitTs: Ts;
-    readonly returnValues: boolean;
-    readonly checkExistence: boolean;
-    /** Absent keys are not locked. Needs returnValues. */
-    readonly lockOnlyIfExists: boolean;
-    /** Fair locking, one key a request: a conflict is told, not refused. Also for a waiter whose turn has come. */
-    readonly allowLockWithConflict: boolean;
-}
-
-interface CheckSecondaryLocksRequest {
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-}
-/**
- * All prewritten: their locks, and commitTs 0. Else no locks, and the commit ts; 0: it is rolled back, and what was
- * missing cannot be prewritten any more.
- */
-interface SecondaryLocks {
-    readonly locks: readonly LockInfo[];
-    readonly commitTs: Ts;
-}
-
-interface CheckTxnStatusRequest {
-    readonly primary: Uint8Array;
-    /** start_ts of the transaction that is asked about. */
-    readonly lockTs: Ts;
-    /** Who asks reads here; tsMax: "the latest", 0: it does not read. */
-    readonly callerStartTs: Ts;
-    /** For the ttl; tsMax: it has expired. */
-    readonly currentTs: Ts;
-    /** If nothing is known, roll it back; else TxnNotFound, as its prewrite may be on its way. */
-    readonly rollbackIfNotExist: boolean;
-    /** It is known to have fallen back from async commit. */
-    readonly forceSyncCommit: boolean;
-    /** Who asks has met a pessimistic lock: the transaction may still be anywhere. */
-    readonly resolvingPessimisticLock: boolean;
-    readonly verifyIsPrimary: boolean;
-}
-type CheckTxnAction = 'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing';
-/** lockTtl > 0: it lives. Else commitTs > 0: it is committed. Else it is rolled back, or `LockNotExistDoNothing`. */
-interface TxnStatus {
-    readonly action: CheckTxnAction;
-    readonly lockTtl: bigint;
-    readonly commitTs: Ts;
-    readonly lock: LockInfo | undefined;
-}
-
-interface CleanupRequest {
-    readonly key: Uint8Array;
-    readonly startTs: Ts;
-    /** The lock stays if it has not expired by then; 0: whatever its ttl says. */
-    readonly currentTs: Ts;
-}
-interface BatchRollbackRequest {
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-}
-
-interface CommitRequest {
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-}
-
-interface Mutation {
-    /** Insert: a Put that requires absence. CheckNotExists: requires absence and writes nothing. */
-    readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists';
-    readonly key: Uint8Array;
-    /** Of Put and Insert. */
-    readonly value: Uint8Array;
-    readonly assertion: Assertion;
-    /**
-     * Of pessimistic transactions. Check: the key was locked before. Constraint: it was not, look for conflicts now (lazy
-     * uniqueness). Skip: it was not, and another key's lock protects it.
-     */
-    readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck';
-    /** The pessimistic lock must have this one: another may stem from a late copy of a request. undefined: any. */
-    readonly expectedForUpdateTs: Ts | undefined;
-}
-/** What all keys of a prewrite share. */
-interface PrewriteTxn {
-    readonly startTs: Ts;
-    readonly primary: Uint8Array;
-    /** 0: optimistic */
-    readonly forUpdateTs: Ts;
-    /** Of optimistic transactions: the caller knows that nothing newer is there. */
-    readonly skipConstraintCheck: boolean;
-    readonly isRetryRequest: boolean;
-    readonly assertionLevel: 'Off' | 'Fast' | 'Strict';
-    /** Of a flush; 0: an ordinary prewrite */
-    readonly generation: bigint;
-}
-
-interface FlushRequest {
-    readonly mutations: readonly Mutation[];
-    readonly primary: Uint8Array;
-    readonly startTs: Ts;
-    /** Grows with each flush of the transaction, from 1: a later one overwrites, an earlier one that comes late does not. */
-    readonly generation: bigint;
-    readonly lockTtl: bigint;
-    readonly assertionLevel: PrewriteTxn['assertionLevel'];
-    readonly txnSource: bigint;
-}
-
-interface PessimisticRollbackRequest {
-    /** From the client; without any, those that a LockScan with this startTs and forUpdateTsMax has found. */
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-    /** Locks of later statements stay. */
-    readonly forUpdateTs: Ts;
-}
-
-interface PrewriteRequest extends PrewriteTxn {
-    readonly mutations: readonly Mutation[];
-    readonly lockTtl: bigint;
-    readonly txnSize: bigint;
-    readonly minCommitTs: Ts;
-    /** Async commit and 1PC may not come out above it; 0: no bound. */
-    readonly maxCommitTs: Ts;
-    /** Async commit. With the primary key come all other keys of the transaction, else none. */
-    readonly secondaries: readonly Uint8Array[] | undefined;
-    readonly tryOnePc: boolean;
-    readonly txnSource: bigint;
-}
-/** Both 0: plain two-phase commit, also where more was asked for. */
-interface PrewriteResult {
-    /** Async commit: when all keys are prewritten, the transaction is committed at the greatest of these. */
-    readonly minCommitTs: Ts;
-    /** The transaction is committed. */
-    readonly onePcCommitTs: Ts;
-}
-
-interface TxnHeartBeatRequest {
-    readonly primary: Uint8Array;
-    readonly startTs: Ts;
-    readonly adviseLockTtl: bigint;
-    /** Of a transaction in flushes: keeps readers from being in its way. 0: leave it. */
-    readonly minCommitTs: Ts;
 }
 
 /**
@@ -1950,6 +1943,7 @@ interface Responses extends TxnResponses, MemberResponses, UpkeepResponses, Sche
     SurveyStore: StoreSurvey;
     Ping: {
         readonly sentAtMs: number;
+        readonly wallMs?: number | undefined;
     };
 }
 type RpcName = keyof Requests & keyof Responses;
@@ -2291,6 +2285,19 @@ declare class RouteFinder {
     isSucceeded(storeId: StoreId): Promise<boolean>;
 }
 
+/**
+ * Limits the requests in flight to one store. Further calls wait in order, each until its own deadline. If they retried with a
+ * back-off instead, the retries of a large burst would keep the event loop from reading the responses.
+ */
+declare class StoreWindow {
+    #private;
+    get isFull(): boolean;
+    /** @param resume  runs when there is room; it need not use it */
+    wait(resume: () => void): void;
+    enter(): void;
+    leave(): void;
+}
+
 interface StorePoolOptions {
     readonly env: Env;
     readonly pd: PdClient;
@@ -2312,6 +2319,7 @@ declare class StorePool {
     get isClosed(): boolean;
     /** The channel of a store that is connected and not known to fail; the way of nearly every request. */
     ready(storeId: StoreId): RpcChannel | undefined;
+    window(storeId: StoreId): StoreWindow;
     isSuspect(storeId: StoreId): boolean;
     /**
      * Dials unless connected. `done` runs later, with undefined when the store cannot be reached: nothing was sent to it
