@@ -10,9 +10,10 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { rounds } from '../long.js'
 import { crashRocks, dice, flushed, submitted, temporaryFolder } from './helpers.js'
 
-const operationsMin = 1_000_000
+const operationsMin = rounds(150_000, 1_000_000)
 const families = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft] as const
 type Dice = ReturnType<typeof dice>
 

@@ -9,10 +9,11 @@ import { Cf } from '../../src/engine/api.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
+import { rounds } from '../long.js'
 import { dice, temporaryFolder, text } from './helpers.js'
 import { dataOf, entriesOf, lastOf, regionCount } from './log-child.js'
 
-const rounds = 200
+const kills = rounds(30, 200)
 const lanes = 2
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 
@@ -63,7 +64,7 @@ async function lane(t: Test, seed: number): Promise<void> {
   const folder = temporaryFolder()
   let durable = 0
   let flushed = 0
-  for (let round = 0; round < rounds / lanes && t.passing(); round++) {
+  for (let round = 0; round < kills / lanes && t.passing(); round++) {
     // Every other life gets somewhere, however slow the disk is.
     const told = await killOne(folder.path, random.below(40), round % 2 * 3)
     const name = `seed ${seed} round ${round}`
@@ -89,10 +90,10 @@ async function lane(t: Test, seed: number): Promise<void> {
     }
     await engine.close()
   }
-  t.ok(durable > rounds / lanes, `seed ${seed}: ${durable} batches were durable, ${flushed} flushed`)
+  t.ok(durable > kills / lanes, `seed ${seed}: ${durable} batches were durable, ${flushed} flushed`)
   folder.remove()
 }
 
-void t.test(`${rounds} kills lose nothing that was durable`, async t => {
+void t.test(`${kills} kills lose nothing that was durable`, async t => {
   await Promise.all(Array.from({ length: lanes }, (_, i) => lane(t, 100 + i)))
 })

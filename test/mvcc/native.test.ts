@@ -17,6 +17,7 @@ import { describeRead } from '../../src/mvcc/read-text.js'
 import { bytesText, describeKeyError } from '../../src/mvcc/text.js'
 import type { Random } from '../../src/common/env.js'
 import { flushed, temporaryFolder } from '../engine/helpers.js'
+import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
 import { randomGet, randomHistories, randomKey, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
 import type { HistoryRecord, KeyHistory } from './random-mvcc.js'
@@ -28,7 +29,7 @@ const flagOf = (name: string): number | undefined => {
 }
 const firstSeed = flagOf('seed') ?? 1
 /** Each of one key; a seed draws up to twelve. */
-const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? 100_000 : 1)
+const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? rounds(20_000, 100_000) : 1)
 const seedsInEngine = 1_000
 let historiesDrawn = 0
 

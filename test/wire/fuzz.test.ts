@@ -5,10 +5,11 @@ import { FrameReader, frameErrorKinds } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { storeMetaLayout, storesResponseLayout } from '../../src/wire/generated/layouts.js'
 import { FrameKind } from '../../src/wire/messages.js'
+import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { Target, fuzz, validFrames } from './fuzz.js'
 
-const count = 1_000_000
+const count = rounds(200_000, 1_000_000)
 /** For inputs of some KB; work without bounds would take far longer. */
 const inputMsMax = 100
 
