@@ -1,16 +1,16 @@
-/** Limits that a request is checked against before raft sees it. Every one has a name, and errors carry the name. */
+/** The limits that a request is checked against before it reaches Raft. A LimitExceeded error names the limit. */
 export const limits = {
-  /** User key, before the API v2 prefix and encoding. */
+  /** The length of a user key, before the API v2 prefix and encoding. */
   keyBytesMax: 8 << 10,
-  /** One raft entry: all operations of one request, encoded. */
+  /** The size of one Raft entry: all operations of one request, encoded. */
   entryBytesMax: 8 << 20,
-  /** Keys in one batch request. */
+  /** The number of keys in one batch request. */
   batchKeysMax: 10_240,
-  /** Rows one scan answers at most; a client pages beyond it. */
+  /** The number of rows in one scan response. A client reads more rows page by page. */
   scanRowsMax: 10_240,
-  /** Bytes of rows one answer holds at most; the answer says where to resume. */
+  /** The size of the rows in one response. The response says where to resume. */
   responseBytesMax: 4 << 20,
-  /** One frame on the wire, header included. */
+  /** The size of one frame, including its header. */
   frameBytesMax: 16 << 20,
 } as const
 
