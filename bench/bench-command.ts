@@ -107,7 +107,7 @@ export function register(program: Command): void {
     .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), with all versions (keep), one region (one) '
       + 'or without latency histograms (untimed); or a checkout', parse.vs)
     .option('--json <file>', 'write every run, the medians and the machine\'s facts to a file')
-    .option('--markdown', 'also print the result as a section for bench/RESULTS.md')
+    .option('--markdown', 'also print the result as Markdown')
     .addHelpText('after', help())
     .action(async (names: readonly string[], options: BenchOptions, command: Command) => { await main(names, options, command) })
 }

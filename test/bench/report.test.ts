@@ -45,7 +45,7 @@ t.test('remarks name clients that are the limit, and failures', async t => {
   t.ok(remarks(summarize([one('karst', 'a', 1, 10_000, { serverCpuUs: 180 })], undefined), 2).some(text => /all 2 cores were busy/.test(text)))
 })
 
-t.test('tables carry every row, for eyes and for RESULTS.md', async t => {
+t.test('tables carry every row, as text and as Markdown', async t => {
   const rows = summarize([one('karst', 'ours', 1, 12_345), one('etcd', 'fast', 1, 10_000, { serverCpuUs: NaN })], 'etcd')
   const table = summaryTable(rows)
   t.match(table, /put +64 +karst +ours +12,345 .* 1\.23 +1\.00 +0/)

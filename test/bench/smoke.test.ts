@@ -47,7 +47,7 @@ t.test('karst bench: every client of both systems does what it counts', { timeou
   if (isWithEtcd) t.ok(ours.every(row => row.rateRatio !== undefined && row.p99Ratio !== undefined))
   t.notOk(out.notes.some(note => /carry their value|revision grew/.test(note)), out.notes.join('\n'))
   t.match(out.command, /^karst bench put ycsb-a/)
-  t.match(said, /\| put \|/, 'a section for RESULTS.md')
+  t.match(said, /\| put \|/, 'a Markdown section')
   t.same(readdirSync(join(folder, 'data')), [], 'no data is left behind')
 })
 
