@@ -79,7 +79,7 @@ const timed: ReadonlySet<string> = new Set(['RawPut', 'RawBatchPut', 'RawCompare
 function refusalOf(name: string, request: Message, api: BareApi): string | undefined {
   const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
   if (context?.apiVersion === APIVersion.V2) return 'this cluster has API version 1: connect without a keyspace'
-  if (api === '1ttl') return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), and so raw keys only' : undefined
+  if (api === '1ttl') return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
   const isTimed = name === 'RawGetKeyTTL' || (timed.has(name) && [ttl ?? 0n, ...ttls ?? []].some(one => one !== 0n))
   return isTimed ? 'TTL is not enabled in this cluster (storage.enable-ttl)' : undefined
 }

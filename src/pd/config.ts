@@ -91,7 +91,7 @@ export function checkPdConfig(config: PdConfig): readonly string[] {
   must(config.isolationLevel === '' || config.locationLabels.includes(config.isolationLevel),
     `isolation-level must be one of location-labels: ${config.locationLabels.join(', ')}`)
   must(config.maxStoreDownMs >= config.storeDisconnectMs, 'max-store-down-time must be at least 20s')
-  must(config.compactEntries > config.compactKeepEntries, 'the log must be cut behind the entries that it keeps')
+  must(config.compactEntries > config.compactKeepEntries, 'the log compaction threshold must exceed the number of entries that are kept')
   must(config.lowSpaceRatio > 0 && config.lowSpaceRatio <= 1, 'low-space-ratio must be above 0 and at most 1')
   must(config.maxPendingPeers >= 1, 'max-pending-peer-count must be at least 1')
   must(config.mergeScheduleLimit >= 0, 'merge-schedule-limit must not be negative')

@@ -30,7 +30,7 @@ export class FeatureSurvey {
   refusal(node: string, features: bigint, state: ClusterState): string | undefined {
     const lacking = (state.features | this.#asked) & ~features
     return lacking === 0n ? undefined : `${node} runs a version of karst that is too old for this cluster, which uses `
-      + `${describeFeatures(lacking)} since it was upgraded: start it with the version of the others`
+      + `${describeFeatures(lacking)} since it was upgraded: start it with the version of the other nodes`
   }
 
   /** @param members  features of the other members of PD; undefined: not heard @returns bits to turn on now */

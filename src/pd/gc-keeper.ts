@@ -37,7 +37,7 @@ const unmovedMsMax = 24 * 3_600_000
 /** A smaller lead of the TSO clock is normal after a restart, and is not reported. */
 const jumpMsMin = 60_000
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
-const off: ServerError = { kind: 'Unimplemented', what: 'safe points, while some node of the cluster does not know them' }
+const off: ServerError = { kind: 'Unimplemented', what: 'GC safe points, until every node is upgraded' }
 
 /** The PD leader's part of GC: computes the next safe point from the life time, and proposes safe points and barriers. */
 export class GcKeeper {
@@ -180,9 +180,9 @@ export class GcKeeper {
 
   #heldBy(barriers: readonly GcBarrier[]): string {
     const { config: { gcLifeTimeMs }, tsoMs } = this.#ports
-    if (!this.#isOn) return 'some node of the cluster does not know safe points yet'
+    if (!this.#isOn) return 'not every node supports GC safe points yet'
     if (barriers.some(({ owner }) => owner === foreignCollector)) {
-      return `${foreignCollector}: another collector than ours sets the safe point${this.obstacle && `; ${this.obstacle}`}`
+      return `${foreignCollector}: an external collector sets the safe point${this.obstacle && `; ${this.obstacle}`}`
     }
     if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected'
     const [[lowest], expiredMs] = [barriers, this.#expiredMs]

@@ -87,7 +87,7 @@ export class Health {
     const rules = rulesOf(this.#port.config, peers.length)
     return {
       votersWanted: rules.at(region.start).voters,
-      violations: leader === undefined ? ['nobody is known to lead it'] : regionViolations(region, stores.value, this.#port.config, rules),
+      violations: leader === undefined ? ['PD knows no leader for it'] : regionViolations(region, stores.value, this.#port.config, rules),
       hasLeader: leader !== undefined, voters: peers.filter(keepsVote).length,
       learners: peers.filter(peer => peer.role === 'learner').length, isPending: region.pending.length > 0,
       downStores: down.map(peer => peer.storeId),
@@ -149,8 +149,8 @@ export class Health {
       const meta = this.#port.state().stores.get(storeId)
       versions.set(meta?.version ?? '', [...versions.get(meta?.version ?? '') ?? [], storeId])
       if (meta?.state === 'offline') add('store-offline', 'is offline: its replicas are being moved away')
-      if (liveness === 'unheard') add('store-unheard', `has not been heard since PD's leader began, ${Math.round(silentMs / 1_000)} s ago`)
-      else if (liveness !== 'up') add(`store-${liveness}`, `is ${liveness}: silent for ${Math.round(silentMs / 1_000)} s`)
+      if (liveness === 'unheard') add('store-unheard', `has not reported since PD's election, ${Math.round(silentMs / 1_000)} s ago`)
+      else if (liveness !== 'up') add(`store-${liveness}`, `is ${liveness}: no heartbeat for ${Math.round(silentMs / 1_000)} s`)
       const freeText = `${Math.round(stats.availableBytes / 2 ** 20)} MiB of ${Math.round(stats.capacityBytes / 2 ** 20)} MiB are free`
       if (stats.isDiskFull) add('store-disk-full', `has a full disk: ${freeText}`)
       else if (isLow) add('store-low-space', `is short of space: ${freeText}`)

@@ -354,7 +354,7 @@ export class Leadership {
     if (known.state === 'tombstone') return invalid(`store ${stats.storeId} is a tombstone`)
     const bearer = this.#port.state().incarnations.get(stats.storeId) ?? 0
     if (bearer !== incarnation) {
-      return invalid(`store ${stats.storeId} is borne by another process, at ${known.address}, which was started from a copy `
+      return invalid(`store ${stats.storeId} is now run by another process, at ${known.address}, which was started from a copy `
         + 'of this folder')
     }
     const { wallMs, monotonicMs } = this.#now()
@@ -390,7 +390,7 @@ export class Leadership {
     const record = this.tree.byId(asked.regionId)
     if (record === undefined) {
       done(err(this.routes.tree.byId(asked.regionId) === undefined ? { kind: 'RegionNotFound', regionId: asked.regionId }
-        : { kind: 'ServerIsBusy', reason: `no store has confirmed region ${asked.regionId} to this leader of PD yet`, backoffMs: 100 }))
+        : { kind: 'ServerIsBusy', reason: `no store has confirmed region ${asked.regionId} to this PD leader yet`, backoffMs: 100 }))
       return
     }
     const epoch = { confVer: record.confVer, version: record.version }

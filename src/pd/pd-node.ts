@@ -175,7 +175,7 @@ export class PdNode implements MemberNode {
     this.#close()
     const { name } = this.#deps
     const address = this.#state.stores.get(storeId as StoreId)?.address ?? 'HOST:PORT'
-    this.#deps.onFatal(new OutdatedPdError(`store ${storeId} has heard of ${missing}: the data of ${name} is an older copy, and would `
+    this.#deps.onFatal(new OutdatedPdError(`store ${storeId} has seen ${missing}: the data of ${name} is an older copy, and would `
       + 'hand out ids and timestamps twice. Start PD on its newest data. If that is gone, stop all PD members, move their data '
       + `folders away and run \`karst ctl recover-pd --stores ${address}\`, which rebuilds PD from the stores`))
   }

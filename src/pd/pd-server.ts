@@ -30,7 +30,7 @@ export interface PdOrigin {
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 
 /** A wish of a later version is not guessed at. */
-const unknownState: RequestError = { kind: 'Unimplemented', what: 'this state of a store' }
+const unknownState: RequestError = { kind: 'Unimplemented', what: 'this store state' }
 const unknownOperator: RequestError = { kind: 'Unimplemented', what: 'this kind of operator' }
 
 const unverified: ServerError = {
@@ -325,6 +325,6 @@ export class PdServer {
 }
 
 function outside(count: number, limit: string, max: number): RequestError | undefined {
-  if (!Number.isSafeInteger(count) || count < 1) return invalid(`count must be a whole number from 1 on, not ${count}`)
+  if (!Number.isSafeInteger(count) || count < 1) return invalid(`count must be a whole number from 1 up, not ${count}`)
   return count > max ? { kind: 'LimitExceeded', limit, actual: count, max } : undefined
 }

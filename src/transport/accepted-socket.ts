@@ -81,7 +81,7 @@ export class AcceptedSocket implements Connection {
   /** It was answered with a pong. Nobody else counts those that are not read. */
   onPing(bytes: number): void {
     this.#unreadPongBytes = this.bufferedBytes() === 0 ? 0 : this.#unreadPongBytes + bytes + 2
-    if (this.#unreadPongBytes > unreadPongBytesMax) this.#end(1008, 'pongs are not read')
+    if (this.#unreadPongBytes > unreadPongBytesMax) this.#end(1008, 'pongs are not being read')
   }
 
   onDrain(): void { if (!this.#isEnded) this.handler?.onDrain?.() }

@@ -65,7 +65,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
     // An operator says what shall become of a store, and says nothing else of it.
     ...admins, refuses: ({ store, force }, nodeId, role) => {
       if (role === 'store') return isOtherButNew('PutStore', store.storeId, nodeId)
-      return store.state === 'up' && !force ? 'only a store can say of itself that it is up' : undefined
+      return store.state === 'up' && !force ? 'only a store can register itself as up' : undefined
     },
   },
   StoreHeartbeat: { ...stores, refuses: ({ stats }, nodeId) => hasNoId(nodeId) ?? isOther('StoreHeartbeat', stats.storeId, nodeId) },
@@ -93,11 +93,11 @@ export function accessRefusal<N extends RpcName>(
   if (rule === anybody) return undefined
   const { role, nodeId } = from
   if (!rule.roles.includes(role)) {
-    return { kind: 'PermissionDenied', reason: `${name} is for ${rule.roles.join(' and ')} connections, this one is a ${role}'s` }
+    return { kind: 'PermissionDenied', reason: `${name} is for ${rule.roles.join(' and ')} connections, and this is a ${role} connection` }
   }
   if (rule.isAdmin && role === 'client' && connection.isLocal !== true) {
     const reason = `${name} changes the cluster, and needs a connection over loopback or the cluster secret: run karst ctl with `
-      + '--cluster-secret-file FILE (that of the nodes, by default ~/.karst/cluster-secret on their machines)'
+      + '--cluster-secret-file FILE (the nodes\' secret, by default ~/.karst/cluster-secret on their machines)'
     return { kind: 'PermissionDenied', reason }
   }
   const reason = rule.refuses?.(request, nodeId, role)

@@ -9,7 +9,7 @@ export function probeIdentity(parts: Omit<LinkParts, 'log'>): Promise<Hello | un
     const link = new Link({ ...parts, log: new LinkLog(parts.env, parts.address) }, {
       refuses: () => undefined,
       onReady: theirs => {
-        link.close('it was only asked who is there')
+        link.close('the identity probe is complete')
         resolve(theirs)
       },
       onFrame: () => undefined,

@@ -178,7 +178,7 @@ export class Link implements ConnectionHandler {
     const isDraining = this.#isDraining()
     this.#silentBeats = this.#wasHeard || !this.#isPinged || isDraining ? 0 : this.#silentBeats + 1
     this.#wasHeard = this.#isPingLate = false
-    if (this.#silentBeats >= transportLimits.silentBeatsMax) return this.#fail('silent: pings are not answered')
+    if (this.#silentBeats >= transportLimits.silentBeatsMax) return this.#fail('no response to pings')
     this.#isPinged = this.#owner.expectsAnswers()
     if (this.#isPinged) this.#ping()
     if (this.#silentBeats > 0) this.#owner.onSilent?.()

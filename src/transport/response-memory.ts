@@ -35,11 +35,11 @@ export function reservedBytes(name: RpcName, request: Requests[RpcName]): number
  */
 export function withoutValues(name: RpcName, result: RpcResult<RpcName>): RpcResult<RpcName> {
   if (!result.ok) return result
-  const reason = 'answers are not read'
+  const reason = 'responses are not being read'
   // Who asks for a lock again is told the same.
   const again = name === 'RawGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
   if (again) return err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs })
-  return name === 'RawCas' ? err({ kind: 'Undetermined', reason: `${reason}: there is no room for what it found` }) : result
+  return name === 'RawCas' ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` }) : result
 }
 
 export interface RoomLimits {

@@ -188,7 +188,7 @@ class Channel implements RpcChannel, LinkOwner {
 
   #obstacle(options: CallOptions): CallFailure | undefined {
     if (this.#isClosed) return { kind: 'Closed', sent: false, reason: 'the channel is closed' }
-    if (options.signal?.aborted) return { kind: 'Aborted', sent: false, reason: 'aborted before it was made' }
+    if (options.signal?.aborted) return { kind: 'Aborted', sent: false, reason: 'aborted before it was sent' }
     const { requestsInFlightMax, channelBytesMax } = transportLimits
     if (this.#calls.size >= requestsInFlightMax) {
       return { kind: 'QueueFull', sent: false, reason: `${requestsInFlightMax} calls are under way` }
@@ -303,7 +303,7 @@ class Channel implements RpcChannel, LinkOwner {
     for (const call of expired) {
       // One that ended before may have ended this one.
       if (this.#calls.get(call.id) !== call) continue
-      call.done(this.#giveUp(call, 'Timeout', 'no answer in time'))
+      call.done(this.#giveUp(call, 'Timeout', 'no response in time'))
     }
   }
 }

@@ -106,7 +106,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (waiting > transportLimits.inboxBytesMax
       || (held.inboxBytes > budgets.inboxBytesMax && waiting > transportLimits.messageBytesSoft)) {
       counters.add('transport_overrun_connections_total')
-      this.#protocolError(`${waiting} bytes of requests wait: more comes than can be served`)
+      this.#protocolError(`${waiting} bytes of requests are queued: they arrive faster than they can be served`)
     }
   }
 
@@ -191,8 +191,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     // Of ten thousand who have read everything nobody needs to be asked.
     if (this.#unreadBytes > 0) this.#accountUnread()
     const stalledMs = this.#stall.look(this.#sentBytes, this.#unreadBytes)
-    if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax) this.#dropSlow('answers are not read, and others wait')
-    else if (this.#isPaused && stalledMs >= transportLimits.pausedMsMax) this.#dropSlow('answers are not read')
+    if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax) this.#dropSlow('responses are unread while others wait')
+    else if (this.#isPaused && stalledMs >= transportLimits.pausedMsMax) this.#dropSlow('responses are not being read')
   }
 
   onClose(_reason: string): void { this.#end() }
@@ -215,7 +215,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (writer.length > 0) this.#connection.send(writer.view())
     writers.give(writer)
     this.#accountUnread()
-    if (this.#unreadBytes > transportLimits.unreadBytesMax) this.#dropSlow('answers are not read')
+    if (this.#unreadBytes > transportLimits.unreadBytesMax) this.#dropSlow('responses are not being read')
   }
 
   #onFrame(frame: FrameReader): FrameError | undefined {
@@ -312,8 +312,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const { room, held, budgets } = this.#parts
     if (this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax) return 'too many requests in flight'
     const unreadBytes = this.#unreadBytes + (this.#written?.length ?? 0)
-    if (unreadBytes > transportLimits.unreadBytesBusy) return 'answers are not read'
-    if (unreadBytes > transportLimits.unreadBytesBusyWhenFull && room.isFull) return 'answers are not read, and others wait'
+    if (unreadBytes > transportLimits.unreadBytesBusy) return 'responses are not being read'
+    if (unreadBytes > transportLimits.unreadBytesBusyWhenFull && room.isFull) return 'responses are unread while others wait'
     if (held.requestBytes > budgets.requestBytesMax) return 'too many bytes of requests in flight'
     return undefined
   }
@@ -329,7 +329,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const isTaken = this.#large.push({
       name, id: frame.requestId, frame: copy, reserveBytes, arrivedAtMs: this.#inbox.arrivedAtMs,
     })
-    if (!isTaken) return this.#answerBusy(name, frame.requestId, frameBytes, 'too many large reads wait')
+    if (!isTaken) return this.#answerBusy(name, frame.requestId, frameBytes, 'too many large reads are waiting')
     this.#inFlight--
     this.#parts.held.requestBytes -= frameBytes
     this.#parts.turns.addLarge(this)

@@ -42,7 +42,7 @@ export class UnfinishedFrames {
     while (this.#bytes > this.#limits.bytesMax) {
       const [oldest] = this.#sinceMs.keys()
       if (oldest === undefined) return
-      oldest.giveUp('too many frames are not finished, and the one of this connection is the oldest')
+      oldest.giveUp('too many frames are incomplete, and this connection has the oldest')
     }
   }
 
@@ -50,7 +50,7 @@ export class UnfinishedFrames {
   expire(nowMs: number): void {
     for (const [one, sinceMs] of this.#sinceMs) {
       if (nowMs - sinceMs < this.#limits.msMax) return
-      one.giveUp(`a frame is not finished ${this.#limits.msMax / 1_000} s after its beginning`)
+      one.giveUp(`a frame is still incomplete ${this.#limits.msMax / 1_000} s after its beginning`)
     }
   }
 }

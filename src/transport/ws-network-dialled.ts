@@ -74,12 +74,12 @@ export class DialledSocket implements Connection, MessageSink {
     const unread = Buffer.from(this.#reader.unread)
     const end = unread.indexOf('\r\n\r\n')
     if (end < 0) {
-      if (unread.length > answerBytesMax) this.#fail('the answer is no WebSocket\'s')
+      if (unread.length > answerBytesMax) this.#fail('not a WebSocket handshake')
       return false
     }
     const answer = unread.toString('latin1', 0, end)
     const status = /^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1]
-    if (status !== '101') this.#fail(status === undefined ? 'the answer is no WebSocket\'s' : `Unexpected server response: ${status}`)
+    if (status !== '101') this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
     else if (/^sec-websocket-accept: *(\S+)/im.exec(answer)?.[1] !== accept) this.#fail('Invalid Sec-WebSocket-Accept header')
     else {
       this.#reader.skip(end + 4)

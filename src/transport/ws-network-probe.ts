@@ -7,7 +7,7 @@ const reasons: Readonly<Record<string, string>> = {
   EADDRINUSE: 'the port is taken',
   EADDRNOTAVAIL: 'the host is not an address of this machine',
   ENOTFOUND: 'the host is not known',
-  EAI_AGAIN: 'the host is not known, its name server does not answer',
+  EAI_AGAIN: 'the host is not known, its name server does not respond',
   EACCES: 'this user may not use that port',
 }
 

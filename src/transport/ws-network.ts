@@ -60,7 +60,7 @@ class WsNetwork implements WsNetworkHandle {
     const { sockets } = this.#limits
     const { library, reason, uws } = socketLibrary(sockets)
     if (uws === undefined && sockets === 'uwebsockets') {
-      throw new Error(`cannot listen on ${formatAddress(place)}: ${reason}; sockets = "ws" does without`)
+      throw new Error(`cannot listen on ${formatAddress(place)}: ${reason}; set sockets = "ws" to run without uWebSockets.js`)
     }
     const fields = { address: formatAddress(place), sockets: library, why: reason }
     if (uws === undefined && sockets === 'auto') this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice })

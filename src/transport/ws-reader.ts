@@ -88,7 +88,7 @@ export class MessageReader {
     if (here < 2) return undefined
     const [first, second] = [this.#slab[at]!, this.#slab[at + 1]!]
     if ((first & 0x70) !== 0) return 'a frame uses an extension'
-    if (second >= 0x80) return 'a server masks nothing'
+    if (second >= 0x80) return 'a server must not mask frames'
     const bodyAt = at + (second < 126 ? 2 : second === 126 ? 4 : 10)
     if (bodyAt > this.#to) return undefined
     const length = second < 126 ? second : second === 126 ? this.#view.getUint16(at + 2) : Number(this.#view.getBigUint64(at + 2))
@@ -96,7 +96,7 @@ export class MessageReader {
     const opcode = first & 0x0f
     if (opcode >= 8) return this.#readControl(opcode, isLast, bodyAt, length)
     if (opcode !== Opcode.Binary && opcode !== Opcode.Continuation) return 'binary messages only'
-    if ((opcode === Opcode.Continuation) === this.#isLast) return 'a message goes on that did not begin, or begins inside another'
+    if ((opcode === Opcode.Continuation) === this.#isLast) return 'a message continues that did not begin, or begins inside another'
     const { messageBytesMax } = transportLimits
     if (this.#at - this.#start + length > messageBytesMax) return `a message of more than ${messageBytesMax} bytes`
     this.#isLast = isLast
@@ -106,7 +106,7 @@ export class MessageReader {
   }
 
   #readControl(opcode: number, isLast: boolean, bodyAt: number, length: number): string | undefined {
-    if (!isLast || length > controlBytesMax) return 'a control frame is short and whole'
+    if (!isLast || length > controlBytesMax) return 'a control frame must be short and unfragmented'
     const end = bodyAt + length
     if (end > this.#to) return undefined
     const payload = this.#slab.subarray(bodyAt, end)

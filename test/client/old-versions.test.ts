@@ -69,7 +69,7 @@ t.test('a transaction that lives holds its versions, and is named', async t => {
   await client.transact(txn => { txn.put('other', 'after') })
   const began = await client.pd.tso(1)
   t.notOk(await passed(began, lifeMs * 3), 'it waits')
-  t.match((await client.pd.getGcStatus()).heldBy, /transaction \d+ lives, .* locked "?held/)
+  t.match((await client.pd.getGcStatus()).heldBy, /transaction \d+ is still active; .* locked "?held/)
   t.equal(await living.get('other'), undefined, 'its snapshot is whole')
   living.put('held', 'and committed')
   await living.commit()

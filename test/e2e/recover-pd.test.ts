@@ -36,7 +36,7 @@ t.test('everything is served again, no id or timestamp comes twice, and what is 
 
   const alive = await recover(`${folder}/other`, '--force')
   t.equal(alive.code, 1)
-  t.match(alive.err, /PD of this cluster answers at .*it is not lost/)
+  t.match(alive.err, /PD of this cluster is running at .*it is not lost/)
   t.notOk(existsSync(`${folder}/other`))
 
   await cluster.kill(pd)
@@ -50,7 +50,7 @@ t.test('everything is served again, no id or timestamp comes twice, and what is 
   await cluster.kill(stores[2]!)
   const doubtful = await recover(pd.dataDir, '--yes')
   t.equal(doubtful.code, 1)
-  t.match(doubtful.err, /store \d+ at .* does not answer/)
+  t.match(doubtful.err, /store \d+ at .* does not respond/)
   t.notOk(existsSync(pd.dataDir))
   // It starts and waits for PD: it knows as much as those that serve.
   cluster.launch(stores[2]!)
@@ -79,6 +79,6 @@ t.test('everything is served again, no id or timestamp comes twice, and what is 
   renameSync(pd.dataDir, `${folder}/new-pd`)
   renameSync(`${folder}/old-pd`, pd.dataDir)
   cluster.launch(pd)
-  const refuses = (store: NodeProcess): boolean => readFileSync(cluster.logPath(store), 'utf8').includes('PD was made anew since')
+  const refuses = (store: NodeProcess): boolean => readFileSync(cluster.logPath(store), 'utf8').includes('PD has been rebuilt')
   await waitFor('the stores to refuse the old PD', readyMsMax, () => stores.every(refuses) ? true : undefined)
 })

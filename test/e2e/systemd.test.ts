@@ -38,12 +38,12 @@ async function startHost(t: Test, flags: readonly string[] = []): Promise<Host> 
   const control = join(dir, 'control')
   const service = serve(t, ['store', '--addr', '127.0.0.1:0', '--status-addr', '', '--pd', pdAddress, '--data-dir', join(dir, 'store'), ...flags],
     { env: { ...env(store), LD_PRELOAD: shim, KARST_SHIM_PATH: join(dir, 'store', 'raft'), KARST_SHIM_CONTROL: control } })
-  await store.heard(/STATUS=asks PD at/)
+  await store.heard(/STATUS=registering with PD at/)
   await store.heard(/EXTEND_TIMEOUT_USEC/, 3)
   t.notMatch(store.messages.join('\n'), /READY/, 'not without PD')
   serve(t, ['pd', '--client-urls', `http://${pdAddress}`, '--peer-urls', `http://127.0.0.1:${peerPort}`, '--data-dir', join(dir, 'pd')],
     { env: env(pd) })
-  await pd.heard(/READY=1\nSTATUS=leads PD at/)
+  await pd.heard(/READY=1\nSTATUS=PD leader at/)
   await store.heard(/READY=1\nSTATUS=store 1 serves at/)
   const connection = connectTo([pdAddress], operationMsMax)
   t.teardown(() => {
@@ -72,7 +72,7 @@ t.test('a store is ready when it serves; idle, it feeds the watchdog; a disk tha
   await host.store.heard(/WATCHDOG=1/, watchBeats, host.store.messages.length)
   host.control('syncDelayMs 3600000')
   host.connection.client.raw.put('hangs', 'yes').catch(() => {})
-  await host.store.heard(/STATUS=the disk of the raft log has not answered/)
+  await host.store.heard(/STATUS=the disk of the raft log has not responded/)
   await isSilent(t, host)
 })
 

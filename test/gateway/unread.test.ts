@@ -90,7 +90,7 @@ t.test('each holds a part of what the others have left, so there is always some 
   }
   t.ok(answers.heldBytes > bytesMax / 2 && answers.heldBytes < bytesMax, `all of them hold ${answers.heldBytes} bytes`)
 
-  t.equal((await client.call('RawGet', longGet)).regionError?.serverIsBusy?.reason, 'answers are not read', 'for much there is no room')
+  t.equal((await client.call('RawGet', longGet)).regionError?.serverIsBusy?.reason, 'responses are not being read', 'for much there is no room')
   const gone = new Promise(resolve => { lazy[0]!.once('close', resolve) })
   clock.nowMs += 11_000
   t.equal((await client.call('RawGet', longGet)).value.length, longValue.length, 'until those who stand still have to go')

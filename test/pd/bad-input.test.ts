@@ -22,7 +22,7 @@ t.test('each is refused with a kind, and with what is allowed', t => play(t, { m
   await refused(pd.setStoreLabels(store.storeId, { 'karst-api': '1' }), /set by the store/)
   await pd.setStoreLabels(store.storeId, labels('a'))
   await refused(pd.setStoreLabels(store.storeId, labels('b')), /at most 64/)
-  await refused(pd.changeScheduling({ action: 'add', scheduler: 'constructor' }), /there can be evict-/)
+  await refused(pd.changeScheduling({ action: 'add', scheduler: 'constructor' }), /the schedulers are evict-/)
   await refused(pd.changeScheduling({ action: 'limit', storeId: nobody, limit: 1 }), noStore)
   await refused(pd.changeScheduling({ action: 'limit', storeId: store.storeId, limit: 2e6 }), /1 to 1000000/)
   await refused(pd.scatterRegions([id], 'g'.repeat(300)), /groupLengthMax is 256, and this request has 300/, 'LimitExceeded')

@@ -113,14 +113,14 @@ t.test('a member that is older than what PD uses stops, and says what to do', as
   downgraded.features = ownFeatures
   group.start(downgraded)
   world.runFor(3_000)
-  t.match(world.errors.join('\n'), /PD uses the feature number 40: the others of this cluster run a newer version/)
+  t.match(world.errors.join('\n'), /PD uses the feature number 40: the other nodes of this cluster run a newer version/)
 })
 
 t.test('wishes of a later version are refused, not guessed at', async t => {
   const { world, group, stores } = begin(5, 1, () => ownFeatures)
   const first = stores.bootstrap(ownFeatures)
   const put = { store: store(first, { state: 'other' }), force: true, incarnation: 0, previous: [] }
-  t.match(must(group, 'PutStore', put), { ok: false, error: { kind: 'Unimplemented', what: /state of a store/ } })
+  t.match(must(group, 'PutStore', put), { ok: false, error: { kind: 'Unimplemented', what: /this store state/ } })
   const bring = { store: store(first, { state: 'other' }), region: region({ id: first + 1, peers: [peer(first + 2, first)] }) }
   t.match(must(group, 'Bootstrap', bring), { ok: false, error: { kind: 'Unimplemented' } })
   t.match(must(group, 'AddOperator', { operator: { kind: 'other', regionId: regionId(first + 1) } }),
@@ -149,6 +149,6 @@ t.test('a command of a later version says so', async t => {
   const bytes = encodeProposal({ incarnation: 1, sequence: 1 }, { kind: 'enableFeatures', features: features.clusterFeatures })
   t.same(decodeProposal(bytes).command, { kind: 'enableFeatures', features: features.clusterFeatures })
   bytes[3] = 200
-  t.throws(() => decodeProposal(bytes), /PD command of kind 200: the others of this cluster run a newer version of karst/)
+  t.throws(() => decodeProposal(bytes), /PD command of kind 200: the other nodes of this cluster run a newer version of karst/)
   t.throws(() => decodeProposal(utf8('x')), /version/)
 })

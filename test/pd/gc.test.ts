@@ -36,7 +36,7 @@ t.test('barriers that cannot be kept, or would keep everything, are refused', as
     const result = gc.setBarrier(barrier(...wish), 1_000)
     return result.ok ? 'set' : result.error
   }
-  t.match(refusal('x', 0), { kind: 'InvalidArgument', reason: /everything/ })
+  t.match(refusal('x', 0), { kind: 'InvalidArgument', reason: /needs a timestamp above 0/ })
   t.match(refusal('', 500), { kind: 'InvalidArgument' })
   gc.raise(at(600), 1_000, 0)
   t.same(refusal('x', 599), { kind: 'BelowSafePoint', safeTs: at(600) })

@@ -36,7 +36,7 @@ t.test('all stores there and of one mind: nothing is doubtful, ids and timestamp
   t.same(state.apply({ kind: 'allocIds', count: 1 }), { ok: true, value: parts.idBound + 1 })
   t.same(state.apply({ kind: 'registerStore', store: store(2, { address: 'new' }), incarnation: 201, previous: [200] }), { ok: true, value: 0 })
   t.match(state.apply({ kind: 'registerStore', store: store(4), incarnation: 1, previous: [] }), {
-    ok: false, error: { reason: /store 4 had no replica when PD was made anew, and may have been buried/ },
+    ok: false, error: { reason: /store 4 had no replica when PD was rebuilt, and may be a tombstone/ },
   }, 'who was buried does not come back because PD forgot it')
   t.same(state.apply({ kind: 'putStore', store: store(parts.idBound + 1) }), { ok: true, value: 0 })
 })
@@ -50,13 +50,13 @@ t.test('what is missing or contradictory is said', async t => {
   const known = [store(1), store(2), store(3, { state: 'offline' }), store(4)]
   const missing = rebuild(survey(1, [left, right], { knownStores: known }))
   t.same(missing.doubts, [
-    'region 2 has 1 of 3 replicas on stores that answer: it serves when more are back',
-    'region 20 has 1 of 3 replicas on stores that answer: it serves when more are back',
-    ...[2, 3, 4].map(id => `store ${id} at s${id}:20160 does not answer: what only it knows is missing`),
+    'region 2 has 1 of 3 replicas on reachable stores: it is unavailable until more return',
+    'region 20 has 1 of 3 replicas on reachable stores: it is unavailable until more return',
+    ...[2, 3, 4].map(id => `store ${id} at s${id}:20160 does not respond: regions that only it knows are missing`),
   ])
   t.equal(missing.parts.stores.find(one => one.storeId === 3)?.state, 'offline', 'what an operator decided stays')
   const unheard = rebuild(survey(1, [left, right]), survey(2, [left, right]))
-  t.same(unheard.doubts, ['store 3 does not answer: what only it knows is missing'])
+  t.same(unheard.doubts, ['store 3 does not respond: regions that only it knows are missing'])
   t.match(unheard.parts.stores.at(-1), { storeId: 3, address: '', state: 'up' })
 
   const all = (...regions: Region[]): readonly string[] => rebuild(survey(1, regions), survey(2, regions), survey(3, regions)).doubts

@@ -106,7 +106,7 @@ t.test('word of a newer life is proved: nobody between the two can end a store, 
   t.equal(answer.newerIncarnation, 20)
   const outcome = old.onHello(answer)
   t.ok('proof' in outcome)
-  if ('proof' in outcome) t.match(accept.onProof(outcome.proof!), { reason: /store 1 was started again since/, isForged: false })
+  if ('proof' in outcome) t.match(accept.onProof(outcome.proof!), { reason: /store 1 has since been started/, isForged: false })
   t.notOk(accept.peer)
 
   const present = dial(20)
@@ -133,8 +133,8 @@ t.test('a store that has obeyed a newer PD speaks with no older one, whoever dia
     return 'reason' in back ? back.reason : 'ok'
   }
   for (const [store, old] of [[7, undefined], [7, 6]] as const) {
-    t.match(meet(one(store), pd(old)), /PD was made anew since/)
-    t.match(meet(pd(old), one(store)), /PD was made anew since/)
+    t.match(meet(one(store), pd(old)), /PD has been rebuilt/)
+    t.match(meet(pd(old), one(store)), /PD has been rebuilt/)
   }
   for (const [store, now] of [[undefined, undefined], [7, 7], [undefined, 7], [7, 8]] as const) t.equal(meet(one(store), pd(now)), 'ok')
   t.equal(meet(pd(undefined, 0), one(7)), 'ok', 'who makes PD anew has none yet')

@@ -94,7 +94,7 @@ t.test('what strangers leave unfinished has one budget, and costs no more than t
   }
   await until('some have gone', () => crowd.filter(one => one.isEnded()).length >= 20)
   t.ok(metric('transport_unfinished_bytes') <= 18 * mib)
-  t.ok(crowd.some(one => one.heard().includes('too many frames are not finished')))
+  t.ok(crowd.some(one => one.heard().includes('too many frames are incomplete')))
   await check()
   for (const one of crowd) one.socket.destroy()
   await until('given back', () => metric('transport_unfinished_bytes') === 0)
@@ -110,7 +110,7 @@ t.test('a frame that does not end in time, in words; one that does is served', a
   quick.socket.write(bytes.subarray(50 * kib))
   await until('served', () => served() === 1)
   await until('ended', () => slow.isEnded())
-  t.match(slow.heard(), /a frame is not finished 3 s after its beginning/)
+  t.match(slow.heard(), /a frame is still incomplete 3 s after its beginning/)
   t.notOk(quick.isEnded())
 })
 

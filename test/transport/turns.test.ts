@@ -200,7 +200,7 @@ t.test('however many do not read, the next one has room; all together stay under
   t.equal(s.metric('transport_slow_clients_total'), 12, 'who holds what others wait for and does not read is ended')
   t.equal(s.metric('transport_answer_bytes'), 0, 'and it is given back')
   const last = describe(hogs[0]!.server.sent.at(-1)!)
-  t.match(last, ['ProtocolError: answers are not read, and others wait'])
+  t.match(last, ['ProtocolError: responses are unread while others wait'])
 })
 
 t.test('answers that come all at once, later than asked for, stop at the limit', async t => {

@@ -51,7 +51,7 @@ export function etcdCalls(pd: PdClient, kept: MetadataStore): UnaryCalls<KVServi
       if (lease !== 0n || ignoreLease) throw unsupported('a lease')
       if (prevKv) throw unsupported('prev_kv')
       if (ignoreValue) throw unsupported('ignore_value')
-      if (value.length > valueBytesMax) throw new CallError(status.INVALID_ARGUMENT, `a value has at most ${valueBytesMax} bytes`)
+      if (value.length > valueBytesMax) throw new CallError(status.INVALID_ARGUMENT, `a value may have at most ${valueBytesMax} bytes`)
       const head = await header()
       const stored = new Uint8Array(revisionBytes + value.length)
       writeU64(stored, 0, head.revision)

@@ -125,7 +125,7 @@ export function decoded<Message>(codec: { decode(bytes: Uint8Array): Message }, 
   try {
     return codec.decode(bytes)
   } catch (error) {
-    throw new CallError(status.INVALID_ARGUMENT, `not the message that is expected here: ${(error as Error).message}`)
+    throw new CallError(status.INVALID_ARGUMENT, `cannot decode the request: ${(error as Error).message}`)
   }
 }
 

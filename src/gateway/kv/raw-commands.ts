@@ -26,7 +26,8 @@ function checkCf(cf: string): void {
   if (cf !== '' && cf !== 'default') refuse(`there is no column family "${cf}": leave it empty`)
 }
 
-const secondsOf = (ttl: bigint): number => ttl <= BigInt(ttlSecondsMax) ? Number(ttl) : refuse(`a TTL is at most ${ttlSecondsMax} seconds`)
+const secondsOf = (ttl: bigint): number =>
+  ttl <= BigInt(ttlSecondsMax) ? Number(ttl) : refuse(`a TTL must be at most ${ttlSecondsMax} seconds`)
 
 function pairsOf({ pairs, ttl, ttls }: kvrpcpb.RawBatchPutRequest): readonly RawPair[] {
   if (ttls.length > 1 && ttls.length !== pairs.length) refuse(`${ttls.length} TTLs for ${pairs.length} pairs`)
@@ -154,7 +155,7 @@ async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest,
   }, caller)
   // It has happened: what it found cannot be asked for again.
   if (previous !== undefined && caller.claim?.reach(previous.length) === false) {
-    throw new Refused({ kind: 'Undetermined', reason: 'answers are not read: there is no room for what it found' })
+    throw new Refused({ kind: 'Undetermined', reason: 'responses are not being read: no memory is left for the previous value' })
   }
   return { succeed: swapped, previousNotExist: previous === undefined, previousValue: previous }
 }

@@ -88,7 +88,7 @@ export const finalOut = (reason: string): Out => ({ message: reason, raftEntryTo
 export function reasonOf(error: RequestError): string {
   switch (error.kind) {
     case 'LimitExceeded': return `${error.limit} exceeded: ${error.actual}, at most ${error.max}`
-    case 'Unimplemented': return `not here yet: ${error.what}`
+    case 'Unimplemented': return `not supported: ${error.what}`
     case 'ClusterIdMismatch': return `this is cluster ${error.actual}, not ${error.requested}`
     case 'DeadlineExceeded': return 'deadline is exceeded'
     case 'BelowSafePoint': return `old versions are collected up to ${error.safeTs}: this timestamp is below the GC safe point`

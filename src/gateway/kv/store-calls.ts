@@ -135,7 +135,9 @@ const crowdedMs = 1_000
 /** @param bytes  what the answer has come to. @throws Refused */
 export function checkAnswerBytes(bytes: number, { claim }: Caller): void {
   if (bytes > answerBytesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual: bytes, max: answerBytesMax })
-  if (claim?.reach(bytes) === false) throw new Refused({ kind: 'ServerIsBusy', reason: 'answers are not read', backoffMs: crowdedMs })
+  if (claim?.reach(bytes) === false) {
+    throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: crowdedMs })
+  }
 }
 
 // —— where an answer has its place for errors of the request itself

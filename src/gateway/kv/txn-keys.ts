@@ -21,7 +21,7 @@ export function checkTxnKeys(context: kvrpcpb.Context | undefined, keys: readonl
     const [first = 0] = key
     if (isNew ? first === txnMode && key.length >= prefixBytes : oldPrefixes.includes(first)) continue
     throw new Refused({
-      kind: 'InvalidArgument', reason: isNew ? 'a transactional key starts with `x` and a keyspace of 3 bytes'
+      kind: 'InvalidArgument', reason: isNew ? 'a transactional key must start with `x` and a keyspace of 3 bytes'
         : 'this cluster has keyspaces: connect with API version V2 (keyspace DEFAULT); without it keys start with `m` or `t`',
     })
   }

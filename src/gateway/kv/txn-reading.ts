@@ -60,7 +60,7 @@ const readIndexRangesMax = 1_024
 async function readIndex(
   calls: StoreCalls, { context, startTs, ranges }: kvrpcpb.ReadIndexRequest, caller: Caller,
 ): Promise<Sent<kvrpcpb.ReadIndexResponse>> {
-  if (ranges.length > readIndexRangesMax) return inRegionError(`a read index is for at most ${readIndexRangesMax} ranges`)
+  if (ranges.length > readIndexRangesMax) return inRegionError(`a read index request may have at most ${readIndexRangesMax} ranges`)
   const at = readAt(context, startTs)
   const inRanges = ranges.map(({ startKey, endKey }) => ({ at, keys: [boundOf(startKey), boundOf(endKey)], isRange: true }))
   // Without ranges the timestamp still counts as read.

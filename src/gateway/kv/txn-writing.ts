@@ -36,7 +36,7 @@ function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: Pessimistic
   if (stray !== undefined) refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
   const expected = new Map(constraints.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
   return mutations.map(({ op, key, value, assertion }, at) => ({
-    op: ops.get(op) ?? refuse(`no mutation of kind ${op} can be prewritten`), key, value,
+    op: ops.get(op) ?? refuse(`a mutation of kind ${op} cannot be prewritten`), key, value,
     assertion: knownValue('assertion', assertions, assertion),
     pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0), expectedForUpdateTs: expected.get(at),
   }))

@@ -45,7 +45,7 @@ export const scatterCalls = (env: Env, pd: PdClient): Pick<UnaryCalls<PDService>
   GetOperator: pdCall(pd, async ({ regionId: id }, header) => {
     const all = isId(id) ? await pd.getOperators([regionId(Number(id))]) : []
     const latest = all.find(one => one.status === 'waiting') ?? all[0]
-    if (latest === undefined) return { header: refusedHeader(pd.clusterId, 'REGION_NOT_FOUND', `region ${id} has had no operator lately`) }
+    if (latest === undefined) return { header: refusedHeader(pd.clusterId, 'REGION_NOT_FOUND', `region ${id} has no recent operator`) }
     return { header, regionId: id, desc: utf8(latest.by), status: statuses[latest.status] ?? OperatorStatus.CANCEL }
   }),
 })

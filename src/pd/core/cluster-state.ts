@@ -34,11 +34,11 @@ export const idsPerCommandMax = 1 << 20
 /** Two stores that have data, and one address: whoever empties a folder now loses replicas for nothing. */
 function addressTaken({ storeId: id, address }: StoreMeta, before: string | undefined, owner: StoreId): string {
   if (before === undefined || before === '') {
-    return `address ${address} belongs to store ${owner}; take that one offline first, or give back its data`
+    return `address ${address} belongs to store ${owner}; take that store offline first, or restore its data folder`
   }
-  return `store ${id} was at ${before} and says now that it is at ${address}, which is where store ${owner} lives. Were their addresses or `
+  return `store ${id} was at ${before} and now reports ${address}, the address of store ${owner}. Were their addresses or `
     + `data folders swapped? Then start each where it was: store ${id} at ${before}, store ${owner} at ${address}. To move store ${id} to `
-    + `${address} for good, start store ${owner} at a third address first. Both have their data: empty no folder`
+    + `${address} for good, start store ${owner} at a third address first. Do not empty either folder`
 }
 
 /** A state that was lost, as far as it is known again (core/rebuild.ts). */
@@ -209,7 +209,7 @@ export class ClusterState {
     if (!isWhole) return invalid('the first region must cover all keys')
     const [peer] = region.peers
     if (peer === undefined || region.peers.length !== 1 || peer.storeId !== store.storeId || peer.role !== 'voter') {
-      return invalid('the first region must have one voter, on the store that brings it')
+      return invalid('the first region must have one voter, on the store that bootstraps the cluster')
     }
     for (const id of [region.regionId, peer.peerId]) {
       if (id === 0 || id > this.#idBound) return invalid(`id ${id} was never allocated`)
@@ -236,7 +236,7 @@ export class ClusterState {
     const known = this.#incarnations.get(store.storeId)
     if (known !== undefined && known !== incarnation && !previous.includes(known)) {
       return invalid(`store ${store.storeId} was started from another copy of this folder, at `
-        + `${this.#stores.get(store.storeId)?.address}; one folder serves at a time, and this one is behind`)
+        + `${this.#stores.get(store.storeId)?.address}; this copy is outdated and cannot be used`)
     }
     const put = this.#applyPutStore(store)
     if (put.ok) this.#incarnations.set(store.storeId, incarnation)
@@ -248,9 +248,9 @@ export class ClusterState {
     if (address === '') return 'a store needs an address'
     if (id === 0 || id > this.#idBound) return `store id ${id} was never allocated`
     if (id <= this.#rebuiltIdBound && !this.#stores.has(id)) {
-      return `store ${id} had no replica when PD was made anew, and may have been buried: start it on an empty --data-dir`
+      return `store ${id} had no replica when PD was rebuilt, and may be a tombstone: start it on an empty --data-dir`
     }
-    if (this.#stores.get(id)?.state === 'tombstone') return `store ${id} is a tombstone: it cannot come back`
+    if (this.#stores.get(id)?.state === 'tombstone') return `store ${id} is a tombstone: it cannot rejoin the cluster`
     for (const other of this.#stores.values()) {
       if (other.storeId === id || other.address !== address || other.state !== 'up') continue
       return addressTaken(store, this.#stores.get(id)?.address, other.storeId)
@@ -264,7 +264,7 @@ export class ClusterState {
     if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))
     if (known.state === state) return ok(0)
     if (known.state === 'tombstone') return invalid(`store ${id} is a tombstone`)
-    if (state === 'tombstone' && known.state === 'up') return invalid(`store ${id} must be offline before it is buried`)
+    if (state === 'tombstone' && known.state === 'up') return invalid(`store ${id} must be offline before it can become a tombstone`)
     if (state === 'up') {
       const twin = [...this.#stores.values()].find(other => other.storeId !== id && other.address === known.address
         && other.state === 'up')

@@ -66,7 +66,7 @@ const kinds: readonly PdCommand['kind'][] =
     'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
     'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch']
 
-export const tooOld = 'the others of this cluster run a newer version of karst; start this member with that one'
+export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
 
 /** Who proposed an entry: `incarnation` is drawn once per process life, `sequence` counts within it. */
 export interface ProposalId {

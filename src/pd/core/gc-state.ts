@@ -60,7 +60,7 @@ export class GcState {
       return ok(0)
     }
     if (owner === '' || owner.length > gcLimits.ownerLengthMax || reason.length > gcLimits.reasonLengthMax) {
-      return invalid(`owner: 1 to ${gcLimits.ownerLengthMax} letters; reason: at most ${gcLimits.reasonLengthMax}`)
+      return invalid(`the owner must have 1 to ${gcLimits.ownerLengthMax} characters, the reason at most ${gcLimits.reasonLengthMax}`)
     }
     // A collector that keeps more than ours did is told where it begins.
     const from = owner === foreignCollector ? laterTs(ts, this.#safePoint) : ts
@@ -68,7 +68,7 @@ export class GcState {
     const [lowest] = this.isForeign(nowMs) ? this.barriers(nowMs) : []
     const safeTs = laterTs(lowest?.ts ?? tsZero, this.#safePoint)
     if (from < safeTs) return err({ kind: 'BelowSafePoint', safeTs })
-    if (from === tsZero && owner !== foreignCollector) return invalid('timestamp 0 would keep everything')
+    if (from === tsZero && owner !== foreignCollector) return invalid('a barrier needs a timestamp above 0')
     if (!this.#barriers.has(owner) && this.#barriers.size >= gcLimits.barriersMax) {
       return err({ kind: 'LimitExceeded', limit: 'barriersMax', actual: this.#barriers.size + 1, max: gcLimits.barriersMax })
     }
@@ -88,7 +88,7 @@ export class GcState {
     this.#safePoint = laterTs(this.#safePoint, least)
     if (foreignMs > 0) {
       const ts = laterTs(this.#safePoint, this.#barriers.get(foreignCollector)?.ts ?? tsZero)
-      this.#barriers.set(foreignCollector, { ts, untilMs: nowMs + foreignMs, reason: 'another collector sets the safe point' })
+      this.#barriers.set(foreignCollector, { ts, untilMs: nowMs + foreignMs, reason: 'an external collector sets the safe point' })
     }
     return ok(0)
   }

@@ -43,9 +43,9 @@ const touches = (left: RegionRecord, right: RegionRecord): boolean => left.end !
 function illText(region: RegionRecord, rules: MergeBounds['rules']): string | undefined {
   const { regionId } = region
   if (region.leaderId === 0) return `region ${regionId} has no leader`
-  if (region.down.length > 0) return `a replica of region ${regionId} does not answer`
+  if (region.down.length > 0) return `a replica of region ${regionId} does not respond`
   if (region.pending.length > 0) return `a replica of region ${regionId} has not caught up`
-  return hasSettledRoles(region, rules) ? undefined : `members of region ${regionId} are being changed`
+  return hasSettledRoles(region, rules) ? undefined : `the membership of region ${regionId} is being changed`
 }
 
 /** All replicas vote, except learners that the placement rules ask for. Any other learner is about to be promoted or removed. */
@@ -64,12 +64,12 @@ function hasSettledRoles(region: RegionRecord, rules: MergeBounds['rules']): boo
 export function mergeMistake(
   source: RegionRecord, target: RegionRecord | undefined, rules: MergeBounds['rules'], isMoving = false,
 ): string | undefined {
-  if (target === undefined) return 'PD does not know the region that should take it'
-  if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is no neighbour of region ${source.regionId}`
+  if (target === undefined) return 'PD does not know the region to merge into'
+  if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is not adjacent to region ${source.regionId}`
   const refusal = borderRefusal(source, target, rules === undefined ? {} : { rules })
   if (refusal !== undefined) return refusal
   if (!isMoving) return illText(source, rules) ?? illText(target, rules)
-  return source.down.length > 0 ? `a replica of region ${source.regionId} does not answer` : illText(target, rules)
+  return source.down.length > 0 ? `a replica of region ${source.regionId} does not respond` : illText(target, rules)
 }
 
 /** Stores that have a replica of the target and none of the source. */
@@ -120,7 +120,7 @@ export function targetFor(
   const able = neighbours.filter(target => {
     const reason = mergeMistake(source, target, bounds.rules)
       ?? (target.term === 0 ? `region ${target.regionId} has not reported yet` : undefined)
-      ?? (isTooLarge(target) ? `region ${target.regionId} is large enough` : undefined)
+      ?? (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
     if (reason !== undefined) reasons.push(reason)
     return reason === undefined
   })

@@ -16,7 +16,7 @@ import { isLowSpace, spaceText } from './store-space.js'
 type Stores = ReadonlyMap<StoreId, StoreView>
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
-const forceText = 'say --force if that is wanted'
+const forceText = 'use --force to proceed anyway'
 
 const viewOf = ({ peerId, storeId }: PeerRef, views: readonly PeerView[]): PeerView | undefined =>
   views.find(({ peer }) => peer.peerId === peerId && peer.storeId === storeId)
@@ -54,7 +54,7 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
   let before = startKey
   for (const key of keys) {
     const mistake = boundaryMistake(key)
-    if (mistake !== undefined) return invalid(`regions cannot meet at a split key: ${mistake}`)
+    if (mistake !== undefined) return invalid(`a split key is not a valid region boundary: ${mistake}`)
     if (!regionContains(region, key)) return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
     if (compareBytes(key, before) <= 0) return invalid('split keys must ascend, and must not be the start of the region')
     before = key
@@ -69,7 +69,7 @@ function addRefusal(
   const store = stores.get(storeId)
   if (store === undefined) return invalid(noStoreText(storeId, [...stores.values()].map(one => one.meta)))
   if (store.meta.state !== 'up') return invalid(`store ${storeId} is ${store.meta.state}`)
-  if (store.liveness !== 'up') return invalid(`store ${storeId} is ${store.liveness}: it would not answer`)
+  if (store.liveness !== 'up') return invalid(`store ${storeId} is ${store.liveness}: choose a store that is up`)
   const there = region.peers()
   if (there.some(one => one.storeId === storeId)) return invalid(`store ${storeId} has a replica of region ${region.regionId} already`)
   if (there.some(one => one.peerId === peerId)) return invalid(`region ${region.regionId} has a peer ${peerId} already`)
@@ -86,21 +86,21 @@ function promotionRefusal(subject: PeerView, views: readonly PeerView[], isForce
   if (refusal !== undefined) return refusal
   const voters = votersOf(views)
   if (isForced || healthyOf(voters) + 1 >= majorityOf(voters.length + 1)) return undefined
-  return invalid(`of ${voters.length + 1} voters only ${healthyOf(voters) + 1} would answer; ${forceText}`)
+  return invalid(`only ${healthyOf(voters) + 1} of ${voters.length + 1} voters would be healthy; ${forceText}`)
 }
 
 /** Who votes afterwards must be able to go on alone. Peer id 0: a new one, which learns before anything else happens. */
 function jointRefusal(
   wanted: readonly PeerRef[], views: readonly PeerView[], isForced: boolean, refusalOfNew: (peer: PeerRef) => ServerError | undefined,
 ): ServerError | undefined {
-  if (wanted.length === 0) return invalid('a change of members needs at least one')
+  if (wanted.length === 0) return invalid('a membership change needs at least one peer')
   if (new Set(wanted.map(peer => peer.storeId)).size < wanted.length) return invalid('a store is named twice')
-  if (isJoint(views.map(({ peer }) => peer))) return invalid('another change of members is under way')
+  if (isJoint(views.map(({ peer }) => peer))) return invalid('another membership change is under way')
   const next = new Set(votersOf(views))
   let added = 0
   for (const peer of wanted) {
     const subject = viewOf(peer, views)
-    if (peer.role !== 'voter' && peer.role !== 'learner') return invalid(`a peer becomes voter or learner, not ${peer.role}`)
+    if (peer.role !== 'voter' && peer.role !== 'learner') return invalid(`a peer must become voter or learner, not ${peer.role}`)
     if (subject === undefined && peer.peerId !== 0) return noPeer(peer, views)
     const refusal = peer.role === 'voter' ? subject === undefined ? refusalOfNew(peer) : learnerRefusal(subject)
       : subject !== undefined && next.delete(subject) ? undefined : invalid(`there is no voter on store ${peer.storeId}`)
@@ -110,22 +110,22 @@ function jointRefusal(
   }
   const voters = next.size + added
   const healthy = healthyOf([...next]) + added
-  if (voters === 0) return invalid('nobody would vote')
+  if (voters === 0) return invalid('the region would have no voter')
   if (isForced || healthy >= majorityOf(voters)) return undefined
-  return invalid(`of ${voters} voters only ${healthy} would answer; ${forceText}`)
+  return invalid(`only ${healthy} of ${voters} voters would be healthy; ${forceText}`)
 }
 
 function learnerRefusal({ peer, isPending, isHealthy }: PeerView): ServerError | undefined {
-  if (peer.role !== 'learner') return invalid(`peer ${peer.peerId} is no learner: it is a ${peer.role}`)
+  if (peer.role !== 'learner') return invalid(`peer ${peer.peerId} is not a learner: it is a ${peer.role}`)
   if (isPending) return invalid(`the learner on store ${peer.storeId} has not caught up`)
-  return isHealthy ? undefined : invalid(`the learner on store ${peer.storeId} does not answer`)
+  return isHealthy ? undefined : invalid(`the learner on store ${peer.storeId} does not respond`)
 }
 
 function transferRefusal(subject: PeerView, region: RegionRecord): ServerError | undefined {
   const { peer } = subject
   if (peer.peerId === region.leaderId) return undefined
   if (!keepsVote(peer)) return invalid(`the replica on store ${peer.storeId} is a ${peer.role}: it cannot lead`)
-  if (!subject.isHealthy) return invalid(`the replica on store ${peer.storeId} does not answer`)
+  if (!subject.isHealthy) return invalid(`the replica on store ${peer.storeId} does not respond`)
   if (subject.isPending) return invalid(`the replica on store ${peer.storeId} has not caught up`)
   return undefined
 }
@@ -141,8 +141,8 @@ function removalRefusal(
   if (rest.length === 0) return invalid(`it is the last copy of region ${region.regionId}`)
   if (isForced || healthy >= majorityOf(rest.length)) return undefined
   const silent = rest.filter(view => !view.isHealthy || view.isPending).map(view => view.peer.storeId).join(', ')
-  return invalid(`region ${region.regionId} would lose its quorum: of the ${rest.length} voters left, ${healthy} would answer `
-    + `(not: store ${silent}); ${forceText}`)
+  return invalid(`region ${region.regionId} would lose its quorum: of the ${rest.length} voters left, ${healthy} would be healthy `
+    + `(unhealthy: store ${silent}); ${forceText}`)
 }
 
 /** What burying a store costs the regions that have a replica there. */
@@ -179,8 +179,8 @@ export function burialText(storeId: StoreId, { regions, withoutQuorum, lastCopie
   if (regions === 0) return undefined
   const losses = [
     ...withoutQuorum.length === 0 ? [] : [`regions ${someOf(withoutQuorum)} would lose their quorum`],
-    ...lastCopies.length === 0 ? [] : [`regions ${someOf(lastCopies)} their last copy that answers`],
+    ...lastCopies.length === 0 ? [] : [`regions ${someOf(lastCopies)} would lose their last healthy copy`],
   ]
-  const cost = losses.length === 0 ? 'they have others that answer, but fewer than they should' : losses.join(', ')
-  return `store ${storeId} holds replicas of ${regions} regions: ${cost}. PD buries it by itself when they are elsewhere; ${forceText}`
+  const cost = losses.length === 0 ? 'they would be under-replicated' : losses.join(', ')
+  return `store ${storeId} holds replicas of ${regions} regions: ${cost}. PD tombstones it once they have moved; ${forceText}`
 }

@@ -62,7 +62,7 @@ export function moveRefusal(
   const rule = of.rules.rules[at]
   if (moving === undefined || rule === undefined) return `no rule needs the replica on store ${from.storeId}`
   if (!matches(labels, rule.constraints)) {
-    return `store ${storeId} is not allowed by rule ${ruleName(rule)}: ${constraintsText(rule.constraints) || 'it is reserved for others'}`
+    return `store ${storeId} is not allowed by rule ${ruleName(rule)}: ${constraintsText(rule.constraints) || 'it is reserved'}`
   }
   const others = served[at]!.filter(view => view !== moving)
   const isTight = (own: typeof labels): boolean => others.some(view => isTogether(own, labelsOf(view, stores), rule))
@@ -71,18 +71,18 @@ export function moveRefusal(
   }
   const moved: PeerView = { ...moving, peer: { ...from, storeId } }
   const after: FitCase = { ...of, peers: of.peers.map(view => view === moving ? moved : view) }
-  return nearnessOf(moved, after) > nearnessOf(moving, of) ? `store ${storeId} is nearer to the other replicas` : undefined
+  return nearnessOf(moved, after) > nearnessOf(moving, of) ? `store ${storeId} is less isolated from the other replicas` : undefined
 }
 
 /** Why two neighbours stay two: they would only be cut again, where other rules begin. */
 export function borderRefusal(source: RegionRecord, target: RegionRecord, { rules }: Pick<PlacementConfig, 'rules'>): string | undefined {
   const border = source.end !== '' && source.end === target.start ? target.start : source.start
-  return border === '' || rules?.at(border).start !== border ? undefined : `other placement rules hold for region ${target.regionId}`
+  return border === '' || rules?.at(border).start !== border ? undefined : `different placement rules apply to region ${target.regionId}`
 }
 
 /** Why a replica may not lead. With stores and configuration: or should not, by the rules, since whoever leads now does better. */
 export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores, config?: PlacementConfig): string | undefined {
-  if (!region.peers().some(peer => peer.peerId === to.peerId && peer.role === 'voter')) return `peer ${to.peerId} is no voter`
+  if (!region.peers().some(peer => peer.peerId === to.peerId && peer.role === 'voter')) return `peer ${to.peerId} is not a voter`
   if (stores === undefined || config === undefined) return undefined
   const state = stores.get(to.storeId)?.meta.state
   if (state !== 'up') return `store ${to.storeId} is ${state ?? 'not known'}`
@@ -108,7 +108,7 @@ export function sharedLabels(
 export function regionViolations(
   region: RegionRecord, stores: Stores, config: PlacementConfig & { readonly maxStoreDownMs: number }, layout: PlacementRules,
 ): readonly string[] {
-  if (layout.bordersIn(region.start, region.end, 1).length > 0) return ['other rules hold for a part of its keys']
+  if (layout.bordersIn(region.start, region.end, 1).length > 0) return ['different rules apply to a part of its keys']
   const next = { voter: 'voter', learner: 'learner', incomingVoter: 'voter', demotingVoter: 'learner' } as const
   const views = region.peers().map(peer => peerViewOf({ ...peer, role: next[peer.role] }, region, stores, config, true))
   const rules = layout.at(region.start)
@@ -118,5 +118,5 @@ export function regionViolations(
 /** Where the rules want leaders. */
 export function leaderText({ rules }: KeyRules): string {
   const first = rules.find(rule => rule.role === 'leader') ?? rules.find(rule => rule.role === 'voter')
-  return first === undefined ? '' : `rule ${ruleName(first)} wants the leader at ${constraintsText(first.constraints) || 'any store'}`
+  return first === undefined ? '' : `rule ${ruleName(first)} requires the leader at ${constraintsText(first.constraints) || 'any store'}`
 }

@@ -110,7 +110,7 @@ function findLostQuorums(tree: RegionTree, surveys: readonly StoreSurvey[], doub
     const there = voters.filter(peer => present.has(`${peer.storeId}/${record.regionId}`))
     if (there.length * 2 <= voters.length) {
       const count = `${there.length} of ${voters.length}`
-      doubts.push(`region ${record.regionId} has ${count} replicas on stores that answer: it serves when more are back`)
+      doubts.push(`region ${record.regionId} has ${count} replicas on reachable stores: it is unavailable until more return`)
     }
     return true
   })
@@ -132,7 +132,7 @@ function storesOf(surveys: readonly StoreSurvey[], regions: Iterable<Region>, do
   }
   for (const { storeId: id, address } of found.values()) {
     const name = `store ${id}${address === '' ? '' : ` at ${address}`}`
-    if (!answering.has(id)) doubts.push(`${name} does not answer: what only it knows is missing`)
+    if (!answering.has(id)) doubts.push(`${name} does not respond: regions that only it knows are missing`)
   }
   return [...found.values()].sort((left, right) => left.storeId - right.storeId)
 }

@@ -91,7 +91,7 @@ export class RegionCensus {
 
   #hole(): void {
     this.#next.holes++
-    this.#problem('hole', 0, 'PD knows no region for a stretch of keys')
+    this.#problem('hole', 0, 'PD knows no region for a range of keys')
   }
 
   #problem(kind: string, subject: number, text: string): void {
@@ -126,7 +126,7 @@ export class RegionCensus {
     if (verdict.downStores.length > 0) {
       counts.withDownReplicas++
       this.#problem('region-down-replicas', regionId,
-        `region ${regionId}: the replica on store ${verdict.downStores.join(', ')} does not answer`)
+        `region ${regionId}: the replica on store ${verdict.downStores.join(', ')} does not respond`)
     }
     if (verdict.isPending) {
       counts.withPendingReplicas++

@@ -93,7 +93,7 @@ export function checkReplicas(
   }
   const layout = rulesOf(config, views.length)
   const borders = layout.bordersIn(region.start, region.end, splitKeysMax)
-  if (borders.length > 0) return { kind: 'splitRegion', keys: borders.map(keyBytes), reason: 'other rules hold for a part of its keys' }
+  if (borders.length > 0) return { kind: 'splitRegion', keys: borders.map(keyBytes), reason: 'different rules apply to a part of its keys' }
   const [peers, rules] = [views.filter(view => !view.isLost), layout.at(region.start)]
   const voters = views.filter(({ peer }) => peer.role === 'voter')
   const fit = fitRegion({ peers, rules, stores, config }, region.leaderId)
@@ -116,7 +116,7 @@ function leaveUseless({ views, voters, fit }: Site): ReplicaStep | undefined {
   const mayBeNeeded = voters.some(view => !view.isHealthy && !view.isLost)
     && voters.filter(view => view.isHealthy).length >= majorityOf(voters.length)
   for (const view of views.filter(isLearner)) {
-    if (view.isLost) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is on a store that is lost or leaves' }
+    if (view.isLost) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is on a store that is down or being removed' }
     // A whole copy is not thrown away while a voter is silent: it may have to take that one's place.
     if (mayBeNeeded && view.isHealthy && !view.isPending) continue
     if (fit.spare.includes(view)) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is not needed' }
@@ -137,7 +137,7 @@ function moveLeader(site: Site): ReplicaStep | undefined {
   const least = Math.min(...misfits)
   const heir = heirs[misfits.indexOf(least)]
   if (heir === undefined || (!leader.isLost && least >= misfit)) return undefined
-  const reason = leader.isLost ? 'the leader\'s store leaves' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
+  const reason = leader.isLost ? 'the leader\'s store is offline' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
   return { kind: 'transferLeader', peer: heir.peer, reason }
 }
 
@@ -149,19 +149,19 @@ function finishLearner(site: Site): ReplicaStep | undefined {
   if (learner === undefined) return undefined
   const { peer } = learner
   if (stuckMs >= site.config.learnerTimeoutMs) {
-    const reason = `the learner on store ${peer.storeId} got no further for ${secondsText(stuckMs)}`
+    const reason = `the learner on store ${peer.storeId} made no progress for ${secondsText(stuckMs)}`
     return { kind: 'removePeer', peer, reason, isFailure: true }
   }
   // It will never vote: whoever does may need something meanwhile.
   if (joining === undefined) return undefined
   if (learner.isPending) {
-    const since = stuckMs < stuckToldMs ? '' : `; it got no further for ${secondsText(stuckMs)}`
+    const since = stuckMs < stuckToldMs ? '' : `; it made no progress for ${secondsText(stuckMs)}`
     return none(`the learner is catching up${since}`)
   }
-  if (!learner.isHealthy) return none('the learner is silent')
+  if (!learner.isHealthy) return none('the learner does not respond')
   const leaving = mayReplace && voters.length >= rules.voters ? replaceable(learner, site) : undefined
   if (leaving !== undefined) {
-    const reason = `the learner has caught up and takes the place of the replica on store ${leaving.peer.storeId}`
+    const reason = `the learner has caught up and replaces the replica on store ${leaving.peer.storeId}`
     const stays = serving(site, false).includes(leaving)
     return { kind: 'replacePeer', peer: leaving.peer, by: peer, reason, ...(stays && { stays: true }) }
   }
@@ -198,7 +198,7 @@ function removeSurplus(site: Site): ReplicaStep | undefined {
   const { voters, rules, around } = site
   if (voters.length <= rules.voters) return undefined
   const candidates = superfluous(site).filter(view => !view.isLeader)
-  if (candidates.length === 0) return none('nobody but the leader could be removed')
+  if (candidates.length === 0) return none('only the leader could be removed')
   const view = candidates.find(leaving => {
     const rest = voters.filter(one => one !== leaving)
     return rest.filter(one => one.isHealthy).length >= majorityOf(rest.length)
@@ -206,8 +206,8 @@ function removeSurplus(site: Site): ReplicaStep | undefined {
   if (view === undefined) return none('a removal would leave no healthy majority')
   const { peer } = view
   const isToLearn = serving(site, false).includes(view)
-  if (isToLearn && around.mayReplace) return { kind: 'demoteVoter', peer, reason: 'by the rules it shall not vote, only learn' }
-  const reason = view.isLost ? 'replaced' : isToLearn ? 'it is made anew as a learner' : 'more replicas than wanted'
+  if (isToLearn && around.mayReplace) return { kind: 'demoteVoter', peer, reason: 'the rules require a learner here, not a voter' }
+  const reason = view.isLost ? 'replaced' : isToLearn ? 'it will be recreated as a learner' : 'more replicas than wanted'
   return { kind: 'removePeer', peer, reason }
 }
 
@@ -223,7 +223,7 @@ function addMissing(site: Site): ReplicaStep | undefined {
     const target = isBusy && !isVoting(rule) ? 'the learner is catching up' : storeFor(at, site, new Set([at]))
     if (typeof target !== 'string') {
       const has = fit.served[at]!.length
-      const reason = rules.length === 1 ? `${has} of ${rule.count} replicas are good`
+      const reason = rules.length === 1 ? `${has} of ${rule.count} replicas are healthy`
         : `rule ${ruleName(rule)} has ${has} of ${rule.count} ${rule.role}${rule.count === 1 ? '' : 's'}`
       return { kind: 'addLearner', storeId: target.meta.storeId, reason }
     }
@@ -248,7 +248,7 @@ function replaceInPlace({ region, voters, stores }: Site): ReplicaStep | undefin
   })
   const rest = voters.filter(view => view !== lost)
   if (lost === undefined || rest.filter(view => view.isHealthy).length < majorityOf(rest.length)) return undefined
-  return { kind: 'removePeer', peer: lost.peer, reason: `the replica on store ${lost.peer.storeId} is lost, and is made anew in its place` }
+  return { kind: 'removePeer', peer: lost.peer, reason: `the replica on store ${lost.peer.storeId} is lost, and will be recreated there` }
 }
 
 /**
@@ -298,7 +298,7 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
   if (best === undefined) return refusal ?? noStoreText(rule)
   const crowd = around.joiningOn(best.meta.storeId)
   // Another one that is worse placed would only be moved again.
-  return crowd >= config.maxPendingPeers ? `store ${best.meta.storeId} is getting ${crowd} other replicas` : best
+  return crowd >= config.maxPendingPeers ? `store ${best.meta.storeId} is already receiving ${crowd} other replicas` : best
 }
 
 function noStoreText(rule: PlacementRule): string {
@@ -339,7 +339,7 @@ function spread(site: Site): ReplicaStep | undefined {
       const target = bestStore(rules.rules[at]!, site, others, served.filter(other => other !== view))
       if (typeof target === 'string') continue
       if (sharedLabels(target, others.map(({ peer }) => peer), stores, rules) >= near) continue
-      const reason = `store ${target.meta.storeId} is further from the other replicas than store ${view.peer.storeId}`
+      const reason = `store ${target.meta.storeId} is better isolated from the other replicas than store ${view.peer.storeId}`
       return { kind: 'addLearner', storeId: target.meta.storeId, reason }
     }
   }

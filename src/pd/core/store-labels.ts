@@ -27,8 +27,8 @@ export function labelsMistake(changes: Labels, before: Labels): string | undefin
   if (count > labelsMax) return `${count} labels are too many: at most ${labelsMax}`
   if (entries.some(([name]) => isOwnLabel(name))) return 'labels that begin with karst- are set by the store: choose another name'
   const wrong = entries.find(([name, value]) => !isText(name) || (value !== '' && !isText(value)))
-  return wrong === undefined ? undefined : `${shown(wrong[0])}=${shown(wrong[1])} is no label: names and values are of letters, digits and `
-    + `_ . / -, up to ${ruleLimits.textLengthMax} of them`
+  return wrong === undefined ? undefined : `${shown(wrong[0])}=${shown(wrong[1])} is not a valid label: names and values use `
+    + `letters, digits and _ . / -, up to ${ruleLimits.textLengthMax} characters`
 }
 
 /** With `strictly-match-label` a store names each location label, and no other. */
@@ -39,7 +39,7 @@ export function strictMistake(labels: Labels, locationLabels: readonly string[])
   const what = [
     ...missing.length === 0 ? [] : [`it lacks ${missing.join(', ')}`], ...unknown.length === 0 ? [] : [`it has ${unknown.join(', ')}`],
   ]
-  return `strictly-match-label is on, so a store has exactly the labels ${locationLabels.join(', ') || '(none)'}: ${what.join(' and ')}`
+  return `strictly-match-label requires a store to have exactly the labels ${locationLabels.join(', ') || '(none)'}: ${what.join(' and ')}`
 }
 
 export function changedLabels(labels: Labels, changes: Labels): Labels {

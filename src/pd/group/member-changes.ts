@@ -35,8 +35,8 @@ export class MemberChanges {
     const known = members.find(member => member.name === name)
     if (known?.role === 'awaited') return respond(ok({ memberId: known.memberId }))
     if (known !== undefined) return respond(err(invalid(`PD has a member ${name} already; names in use: ${namesOf(members)}`)))
-    if (!namePattern.test(name)) return respond(err(invalid('the name of a member has 1 to 128 characters, and no space, comma or =')))
-    if (members.length >= membersMax) return respond(err(invalid(`PD has ${membersMax} members at most, and has ${namesOf(members)}`)))
+    if (!namePattern.test(name)) return respond(err(invalid('a member name must have 1 to 128 characters, and no space, comma or =')))
+    if (members.length >= membersMax) return respond(err(invalid(`PD allows ${membersMax} members at most: ${namesOf(members)}`)))
     const obstacle = this.#obstacle(members)
     if (obstacle !== undefined) return respond(err(obstacle))
     const memberId = drawMemberId(this.#node.env.random)
@@ -66,7 +66,7 @@ export class MemberChanges {
     const member = node.members().find(one => one.memberId === memberId)
     if (member === undefined) return this.#unknown(memberId)
     if (member.role !== 'voter') return invalid(`only a voter can lead PD; the role of ${member.name} is: ${member.role}`)
-    return node.group.answers(memberId) ? this.#handOver(id => id === memberId) : busy(`${member.name} does not answer the leader`)
+    return node.group.answers(memberId) ? this.#handOver(id => id === memberId) : busy(`${member.name} does not respond to the leader`)
   }
 
   /**
@@ -77,7 +77,7 @@ export class MemberChanges {
     const node = this.#node
     if (this.#isKnownTo(node.members())) {
       const fromMs = node.leadership?.tso.release()
-      if (fromMs === undefined) return busy('a window of timestamps is being saved')
+      if (fromMs === undefined) return busy('the timestamp bound is being saved')
       node.propose({ kind: 'tsoRelease', fromMs }, () => {})
     }
     node.group.handOver(isWanted)
@@ -94,13 +94,13 @@ export class MemberChanges {
     const silent = voters.filter(one => !this.#node.group.answers(one.memberId))
     if (2 * silent.length < voters.length) return undefined
     // Not final: a leader that has just begun has not heard everybody yet.
-    return busy(`without ${name} no majority of PD would answer: start or remove ${namesOf(silent)} first`)
+    return busy(`without ${name} no majority of PD would be reachable: start or remove ${namesOf(silent)} first`)
   }
 
   /** @param readers  members that will have to read the command */
   #obstacle(readers: readonly Member[]): ServerError | undefined {
-    if (this.#isProposing || readers.some(one => one.role === 'leaving')) return busy('another change of members is under way')
-    return this.#isKnownTo(readers) ? undefined : busy('members are added and removed once every node has said that its version knows how')
+    if (this.#isProposing || readers.some(one => one.role === 'leaving')) return busy('another membership change is under way')
+    return this.#isKnownTo(readers) ? undefined : busy('membership changes wait until every node reports support for them')
   }
 
   #isKnownTo(readers: readonly Member[]): boolean {

@@ -89,9 +89,9 @@ export class Membership {
     const names = members.map(member => member.name).join(', ')
     return this.#verdict('refused', {
       reason: isKnown
-        ? `the group of ${names} knows a member ${name}, whose history is not in this folder: what it had voted for is gone. `
+        ? `the PD cluster of ${names} has a member ${name}, but that member's Raft state is not in this folder. `
           + `Replace it:  karst ctl member replace ${name} --pd ${pd}  and start this one again with an empty --data-dir.`
-        : `the group of ${names} (--pd ${pd}) has no member ${name} and awaits none. To add it, start it with --join.`,
+        : `the PD cluster of ${names} (--pd ${pd}) has no member ${name}. To add it, start it with --join.`,
     })
   }
 
@@ -102,14 +102,16 @@ export class Membership {
     const old = members.find(member => member.name === name)
     const refuse = (reason: string): void => { respond(err({ kind: 'InvalidArgument', reason })) }
     if (old === undefined) return refuse(`PD has no member ${name}; it has ${members.map(member => member.name).join(', ')}`)
-    if (!peerUrls.every(url => /^(https?:\/\/)?[\w.:[\]-]{1,255}:\d{1,5}\/?$/.test(url))) return refuse('a peer URL is http://host:port')
+    if (!peerUrls.every(url => /^(https?:\/\/)?[\w.:[\]-]{1,255}:\d{1,5}\/?$/.test(url))) {
+      return refuse('a peer URL must be http://host:port')
+    }
     if (node.state.awaitedMembers.get(old.memberId) === 0) return respond(ok({ memberId: old.memberId }))
     if (members.length === 1) {
-      return refuse(`${name} is PD alone: nobody else could let a new one in`)
+      return refuse(`${name} is the only PD member, so it cannot be replaced`)
     }
-    if (old.memberId === node.memberId) return refuse(`${name} leads PD and has all its history. Stop it first if it must go.`)
+    if (old.memberId === node.memberId) return refuse(`${name} is the PD leader and has its data. To replace it, stop it first.`)
     if (node.group.isHeard(old.memberId)) {
-      const reason = `${name} answers, or did a moment ago. Stop it first; what it had voted for is lost with it`
+      const reason = `${name} is running, or was a moment ago. Stop it first; replacing it discards its Raft state`
       return respond(err({ kind: 'ServerIsBusy', reason, backoffMs: heardBackoffMs }))
     }
     const memberId = drawMemberId(node.env.random)

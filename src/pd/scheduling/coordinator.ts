@@ -58,8 +58,8 @@ const idleMs = 1_000
 /** A store has told of all its regions so long after it learned that PD does not know them. */
 const tellAllMs = 5_000
 
-export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, while some node of the cluster does not know it' }
-const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, while some node of the cluster is too old for it' }
+export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, until every node is upgraded' }
+const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, until every node is upgraded' }
 
 /** Runs the schedulers (core/schedule) on PD's leader, and tells them what heartbeats bring. */
 export class Coordinator {
@@ -126,14 +126,14 @@ export class Coordinator {
     for (const store of this.#firstDigestAtMs.keys()) if (tree.isConfirmed(store)) this.#toldAll.add(store)
     const awaited = [...state().stores.values()].find(({ storeId, state: life }) =>
       life !== 'tombstone' && !this.#toldAll.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
-    if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this leader of PD yet`
+    if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this PD leader yet`
     this.#knowsAll = this.#toldAll.size > 0
-    return this.#knowsAll ? undefined : 'no store has confirmed its regions to this leader of PD yet'
+    return this.#knowsAll ? undefined : 'no store has confirmed its regions to this PD leader yet'
   }
 
   /** Why a scheduler does not run now. */
   hindrance(entry: SchedulerEntry): string | undefined {
-    if (!this.isPossible) return 'some node of the cluster does not know scheduling, or has not been heard'
+    if (!this.isPossible) return 'a node does not support scheduling, or has not reported its version'
     if (this.cluster.settings().isPaused) return 'all scheduling is paused'
     return entry.isPaused ? 'it is paused' : needsAllRegions(entry) ? this.unknown() : undefined
   }
@@ -209,7 +209,7 @@ export class Coordinator {
     const refusal = merger.refusal(source, wish)
     if (refusal !== undefined) return 'reason' in refusal ? refusal.reason : refusal.kind
     const ids = Array.from({ length: merger.newPeersOf(source, wish) }, takeId).filter(id => id !== undefined)
-    return merger.planFor(wish, ids) ?? 'no ids are at hand'
+    return merger.planFor(wish, ids) ?? 'PD is waiting to allocate more ids'
   }
 
   // —— what PD hears
@@ -244,7 +244,7 @@ export class Coordinator {
     const pending = operators.pendingOf(regionId)
     if (pending === undefined && before.term > 0) conditions.doubt(from, 'has lost a leader')
     if (pending?.source === 'scheduler' && pending.operator.kind === 'transferLeader' && pending.operator.peer.storeId !== to) {
-      operators.cancel(regionId, `store ${to} has taken the lead meanwhile`)
+      operators.cancel(regionId, `store ${to} has become the leader meanwhile`)
     }
   }
 
@@ -256,7 +256,7 @@ export class Coordinator {
     if (source !== 'scheduler' || outcome === 'done') return
     // Other regions are tried before this one is again.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
-    if (operator.kind === 'transferLeader') conditions.doubt(operator.peer.storeId, 'has not taken a leader')
+    if (operator.kind === 'transferLeader') conditions.doubt(operator.peer.storeId, 'did not complete a leader transfer')
   }
 
   /** The store is buried. */

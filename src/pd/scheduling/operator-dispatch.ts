@@ -55,7 +55,7 @@ export class OperatorDispatch {
       const { sinceMs, firstSentAtMs } = this.#deliveryOf(operator)
       const store = tree.byId(regionId)?.leaderStore
       if (source === 'scheduler' && kind === 'transferLeader' && nowMs - firstSentAtMs >= transferMsMax) {
-        operators.cancel(regionId, `store ${operator.peer.storeId} did not take over`)
+        operators.cancel(regionId, `store ${operator.peer.storeId} did not become the leader`)
       } else if (store !== undefined && nowMs - sinceMs < eagerMs) {
         this.#activeAtMs = nowMs
         if (this.#due.get(store)?.push(regionId) === undefined) this.#due.set(store, [regionId])

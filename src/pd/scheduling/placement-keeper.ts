@@ -24,7 +24,7 @@ export interface PlacementPorts {
 type Done = (result: Result<Record<string, never>, ServerError>) => void
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
-const off: ServerError = { kind: 'Unimplemented', what: 'placement rules, while some node of the cluster does not know them' }
+const off: ServerError = { kind: 'Unimplemented', what: 'placement rules, until every node is upgraded' }
 /** Of a request: JSON is longer than what is kept of it. */
 const textLengthMax = 8 << 20
 

@@ -34,7 +34,7 @@ const regionsPerPatrol = 4_096
 /** Per second. A region that serves more stays as it is: load may have cut it, and would again. */
 const requestsMax = 500
 
-const offText = 'regions are not merged in this cluster (schedule.enable-region-merge)'
+const offText = 'region merge is disabled (schedule.enable-region-merge)'
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
@@ -62,7 +62,7 @@ export class RegionMerger {
   /** Why people's wish is not carried out. */
   refusal(source: RegionRecord, { target }: MergeWish): ServerError | undefined {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
-    if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, while a node of the cluster is too old for it' }
+    if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
     const mistake = this.#mistake(source, this.#port.tree.byId(target))
     const neighbours = this.#port.tree.neighboursOf(source).map(region => region.regionId)
     const hint = neighbours.includes(target) ? '' : `; its neighbours are ${listText(neighbours)}`
@@ -94,15 +94,15 @@ export class RegionMerger {
     const { config, operators } = this.#port
     const nowMs = this.#port.env.clock.monotonicMs()
     if (!config.enableRegionMerge) return offText
-    if (config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0) return 'regions are merged by hand only'
+    if (config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0) return 'automatic merging is disabled'
     if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
-    if (!isSmall(source, config, this.#port.bounds())) return 'it is large enough, or has not reported yet'
-    if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'PD has led for less than split-merge-interval'
+    if (!isSmall(source, config, this.#port.bounds())) return 'it is too large to merge, or has not reported yet'
+    if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'the PD leader was elected less than split-merge-interval ago'
     if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
     if (this.#port.requestsOf(source) > requestsMax) return `it serves more than ${requestsMax} requests a second`
-    if (operators.of(source.regionId) !== undefined) return 'something else is under way'
+    if (operators.of(source.regionId) !== undefined) return 'another operator is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
-    return this.#silence(source) ?? (typeof target === 'string' ? target : `region ${target.regionId} will take it`)
+    return this.#silence(source) ?? (typeof target === 'string' ? target : `it will merge into region ${target.regionId}`)
   }
 
   /** @param isPaused  no merge is begun */
@@ -127,7 +127,7 @@ export class RegionMerger {
       const source = wish.kind === 'mergeRegion' ? tree.byId(wish.regionId) : undefined
       if (wish.kind !== 'mergeRegion' || source === undefined) continue
       const reason = isBegun(operator, source) && operator.kind === 'mergeRegion' ? undefined
-        : operators.of(wish.target) !== undefined ? `region ${wish.target} needs something else`
+        : operators.of(wish.target) !== undefined ? `region ${wish.target} has another operator`
           : this.#mistake(source, tree.byId(wish.target), operator.kind !== 'mergeRegion')
       if (reason === undefined) merging.add(wish.regionId).add(wish.target)
       else {

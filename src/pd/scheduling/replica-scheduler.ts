@@ -175,7 +175,7 @@ export class ReplicaScheduler {
   /** A learner that others wait for. The checker sees to what is left of it. */
   #stuckText({ regionId }: RegionRecord): ServerError | undefined {
     const isStuck = this.learners.stuckMs(regionId, this.#nowMs) >= this.#port.config.learnerTimeoutMs
-    return isStuck ? { kind: 'InvalidArgument', reason: 'the new replica gets no further' } : undefined
+    return isStuck ? { kind: 'InvalidArgument', reason: 'the new replica makes no progress' } : undefined
   }
 
   /** The leader's store is older than the wish. Another may lead the next time it is tried. */
@@ -183,12 +183,12 @@ export class ReplicaScheduler {
     const pending = this.operators.pendingOf(regionId)
     if (pending === undefined) return
     this.operators.cancel(regionId)
-    this.#lateRegions.failed(regionId, 'the store that leads it does not know such an operator', this.#nowMs)
+    this.#lateRegions.failed(regionId, 'the leader\'s store does not support this operator', this.#nowMs)
     this.#port.env.log('warn', 'pd.operator-unknown', { region: regionId, kind: pending.operator.kind })
   }
 
   #isLate(regionId: RegionId): void {
-    this.#lateRegions.failed(regionId, 'an operator was not carried out in time', this.#nowMs)
+    this.#lateRegions.failed(regionId, 'an operator timed out', this.#nowMs)
     this.#port.env.log('warn', 'pd.operator-late', { region: regionId })
   }
 
@@ -292,16 +292,16 @@ export class ReplicaScheduler {
     if (step.kind === 'none') return step.reason
     const late = this.#lateRegions.reason(record.regionId, nowMs)
     if (late !== undefined) return `${step.reason}; ${late}`
-    if (step.kind === 'addLearner' && !this.#mayAdd) return `${step.reason}; it waits: ${this.learners.size} replicas are being made`
+    if (step.kind === 'addLearner' && !this.#mayAdd) return `${step.reason}; waiting: ${this.learners.size} replicas are being created`
     const delay = this.#port.settings().isPaused ? 'all scheduling is paused'
       : step.kind === 'addLearner' ? this.#delay(record, step.storeId, this.storeViews()) : undefined
-    return delay === undefined ? step.reason : `${step.reason}; it waits: ${delay}`
+    return delay === undefined ? step.reason : `${step.reason}; waiting: ${delay}`
   }
 
   /** Why a wish of people is not passed on; the region was found and its epoch is right. */
   refusal(asked: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
     const refusal = asked.kind === 'changePeers' && !this.#port.hasJointMembers()
-      ? { kind: 'Unimplemented', what: 'several changes of members in one, while a node of the cluster is too old for it' } as const
+      ? { kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const
       : operatorRefusal(asked, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced)
     if (refusal !== undefined) this.operators.count(asked.kind, 'refused')
     return refusal
@@ -338,7 +338,7 @@ export class ReplicaScheduler {
     }
     const text = burialText(storeId, burialCost(storeId, there, this.storeViews(), config))
     if (text !== undefined || tree.coversAllKeys()) return text
-    return `PD has not heard of all regions yet and cannot say what store ${storeId} holds; say --force if that is known`
+    return `not all regions have reported yet, so PD does not know what store ${storeId} holds; wait, or use --force`
   }
 
   patrol(nowMs: number): void {

@@ -74,8 +74,8 @@ export function hotRegions({ coordinator, flows, routes }: Leadership): readonly
 
 export function explain(leadership: Leadership, subject: string, name: string): Explained {
   if (subject === 'scheduler') return explainScheduler(leadership, name)
-  if (subject !== 'region' && subject !== 'store') return invalid(`${quoted(subject)} cannot be explained; region, store and scheduler can`)
-  if (!/^[1-9]\d{0,14}$/.test(name)) return invalid(`the id of a ${subject} is a whole number from 1 on, not ${quoted(name)}`)
+  if (subject !== 'region' && subject !== 'store') return invalid(`cannot explain ${quoted(subject)}: use region, store or scheduler`)
+  if (!/^[1-9]\d{0,14}$/.test(name)) return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
   return subject === 'region' ? explainRegion(leadership, regionId(Number(name))) : explainStore(leadership, storeId(Number(name)))
 }
 
@@ -124,8 +124,8 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
     unknown === undefined ? `it leads ${leaders} of its ${regions} regions, which hold ${Math.round(regionBytes / 2 ** 20)} MiB`
       : `what it holds is not known: ${unknown}`,
     `it serves ${requests} requests/s; its slow score is ${slowScore === 0 ? 'not known' : `${slowScore} of 100`}`,
-    `leaders: ${leaderBar || 'it may get more'}`,
-    `replicas: ${replicaTargetRefusal(round, store) ?? moveDelay(round, store, 'add') ?? 'it may get more'}`,
+    `leaders: ${leaderBar || 'it can receive more'}`,
+    `replicas: ${replicaTargetRefusal(round, store) ?? moveDelay(round, store, 'add') ?? 'it can receive more'}`,
   ]
   const leaving: string[] = []
   for (const one of state === 'removing' ? tree.byStore.on(id) : []) {

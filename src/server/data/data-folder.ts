@@ -30,7 +30,7 @@ export function claimFolder(kind: FolderKind, path: string): LockFile {
     if (error instanceof StartupError) throw error
     const { code, message } = error as NodeJS.ErrnoException
     const why = code === 'EACCES' || code === 'EPERM' ? `user ${process.getuid?.() ?? ''} may not write there`
-      : code === 'ENOTDIR' || code === 'EEXIST' ? 'it is no folder' : code === 'EROFS' ? 'its file system is read-only' : message
+      : code === 'ENOTDIR' || code === 'EEXIST' ? 'it is not a folder' : code === 'EROFS' ? 'its file system is read-only' : message
     throw new StartupError('dataDirForeign', `--data-dir ${folder} cannot be used: ${why}`, { cause: error })
   }
 }
@@ -45,6 +45,6 @@ function refuseForeign(kind: FolderKind, folder: string, names: readonly string[
   if (names.some(name => own.includes(name))) return
   const foreign = names.filter(name => !anybodys.test(name))
   if (foreign.length === 0) return
-  throw new StartupError('dataDirForeign', `${folder} holds other things (${foreign.slice(0, 3).join(', ')}${foreign.length > 3
-    ? ', …' : ''}) and no data of a ${kind}: give it an empty folder, or one that is not there yet`)
+  throw new StartupError('dataDirForeign', `${folder} contains other files (${foreign.slice(0, 3).join(', ')}${foreign.length > 3
+    ? ', …' : ''}) and no data of a ${kind}: give it an empty folder, or a new path`)
 }

@@ -52,5 +52,5 @@ function inUse(folder: string, path: string): StartupError {
   const pid = Number(readFileIfThere(path)?.trim().split(' ')[0])
   const owner = pid > 0 ? `process ${pid}` : 'another process'
   return new StartupError('dataDirInUse',
-    `${folder} is in use by ${owner}. One folder belongs to one node: give this one its own --data-dir.`)
+    `${folder} is in use by ${owner}. Nodes cannot share a folder: give this node its own --data-dir.`)
 }

@@ -110,12 +110,12 @@ export function startupErrorOf(error: unknown, folder: string): unknown {
   if (error instanceof NewerFormatError) return tooNewError(error)
   const options = { cause: error }
   if (/lock/i.test(error.message)) {
-    return new StartupError('dataDirInUse', `${folder} is in use by another process (${error.message}). One folder belongs to one `
-      + 'node: give this one its own --data-dir.', options)
+    return new StartupError('dataDirInUse', `${folder} is in use by another process (${error.message}). Nodes cannot share a `
+      + 'folder: give this node its own --data-dir.', options)
   }
   if (error.code === 'corruption') {
-    return new StartupError('dataDirDamaged', `${folder} is damaged: ${error.message}. What this node had acknowledged may be gone, so it `
-      + 'must not take part again. Take it out of the cluster (`karst ctl store offline ID` for a store) and start it on an '
+    return new StartupError('dataDirDamaged', `${folder} is damaged: ${error.message}. This node may have lost acknowledged writes, so it `
+      + 'must not rejoin. Remove it from the cluster (`karst ctl store offline ID` for a store) and start it on an '
       + 'empty --data-dir: its replicas are rebuilt from the others.', options)
   }
   if (error.code === 'noSpace') {

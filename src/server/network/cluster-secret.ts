@@ -40,8 +40,8 @@ export function openClusterSecret(path: string): ClusterSecret {
   if (path !== '') return readClusterSecret(path)
   const home = process.env.HOME ?? homeOfUser()
   if (home === '') {
-    throw new StartupError('config', 'there is no home folder to keep a cluster secret in: say --cluster-secret-file (stores and PD '
-      + 'prove with it that they belong together; all need the same). One is made by: '
+    throw new StartupError('config', 'there is no home folder for the cluster secret: pass --cluster-secret-file (all stores and PD '
+      + 'members authenticate with the same secret). Create one with: '
       + 'head -c 32 /dev/urandom | base64 > cluster-secret; chmod 600 cluster-secret')
   }
   const standard = defaultClusterSecretFile(home)
@@ -65,7 +65,7 @@ export function createClusterSecretFile(path: string): void {
     writeOnce(path, `${generate()}\n`)
   } catch (error) {
     throw new StartupError('config', `the cluster secret ${path} cannot be created: ${(error as Error).message}. `
-      + 'Say with --cluster-secret-file where it is', { cause: error })
+      + 'Pass its path with --cluster-secret-file', { cause: error })
   }
 }
 
@@ -109,18 +109,18 @@ export function readSecretFile(path: string, name: 'the cluster secret' | 'the s
   let text: string
   try {
     const found = statSync(path)
-    if (!found.isFile()) throw refused('is no file')
+    if (!found.isFile()) throw refused('is not a file')
     if (process.platform !== 'win32' && (found.mode & othersMay) !== 0) {
       const mode = (found.mode & 0o777).toString(8)
-      throw refused(`can be read or written by other users (mode ${mode}), and is no secret then: chmod 600 ${path}`)
+      throw refused(`can be read or written by other users (mode ${mode}); run: chmod 600 ${path}`)
     }
-    if (found.size > charactersMax) throw refused(`has ${found.size} bytes; at most ${charactersMax} are read`)
+    if (found.size > charactersMax) throw refused(`has ${found.size} bytes; the limit is ${charactersMax}`)
     text = readFileSync(path, 'latin1').trim()
   } catch (error) {
     if (error instanceof StartupError) throw error
     throw refused(`cannot be read: ${(error as Error).message}`, error)
   }
-  const advice = `make one with: head -c 32 /dev/urandom | base64 > ${path}`
+  const advice = `create one with: head -c 32 /dev/urandom | base64 > ${path}`
   if (text.length < charactersMin) throw refused(`is too short: 32 random bytes as base64 or hex are expected; ${advice}`)
   if (!secretText.test(text)) throw refused(`is not one word of base64 or hex; ${advice}`)
   if (new Set(text).size < differentMin) throw refused(`is not random; ${advice}`)

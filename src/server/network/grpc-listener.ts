@@ -41,7 +41,7 @@ export async function listenGrpc(address: string, { onGrpc, onHttp }: Ends): Pro
   server.maxConnections = grpcConnectionsMax(openFilesMax())
   await new Promise<void>((resolve, reject) => {
     server.once('error', error => {
-      const reason = `clients of TiKV cannot be served at ${address}: ${error.message}. Choose another --grpc-addr (port 0: any free one)`
+      const reason = `cannot listen for gRPC on ${address}: ${error.message}. Choose another --grpc-addr (port 0: any free one)`
       reject(new StartupError('addressInUse', reason, { cause: error }))
     })
     server.listen(portOf(address), hostOf(address).replace(/^\[|\]$/g, ''), resolve)

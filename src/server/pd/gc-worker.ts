@@ -85,7 +85,7 @@ export async function clearLocks(cleaner: LockCleaner, target: Ts): Promise<Clea
     const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))
     return {
       safePoint: lock.lockVersion > target ? target : lock.lockVersion,
-      obstacle: `transaction ${lock.lockVersion} lives, which began ${seconds} s before ${target} and has locked ${key} `
+      obstacle: `transaction ${lock.lockVersion} is still active; it began ${seconds} s before ${target} and has locked ${key} `
         + `(primary ${primary})`,
     }
   } catch (error) {

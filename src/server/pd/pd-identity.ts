@@ -56,8 +56,8 @@ export class PdIdentityKeeper {
     const text = this.#path === undefined ? undefined : readFileIfThere(this.#path)
     const file = text === undefined ? undefined : parse(text, this.#path ?? '')
     if (record === undefined && file !== undefined) {
-      throw new StartupError('dataDirDamaged', `${this.#path} says PD member ${file.name}, but the raft log beside it is empty: what this `
-        + `member had voted for is gone. Give back its data${howToGoOn(file)}`)
+      throw new StartupError('dataDirDamaged', `${this.#path} names PD member ${file.name}, but the raft log beside it is empty: this `
+        + `member has lost its Raft state. Restore its data folder${howToGoOn(file)}`)
     }
     const known = record ?? file
     if (known === undefined) return undefined
@@ -67,7 +67,7 @@ export class PdIdentityKeeper {
     if (own.members !== undefined && known.members.length > 0 && known.members.join() !== own.members.join()) {
       throw new StartupError('config', `${folder} was made for the members ${known.members.join(', ')}, but initial-cluster names `
         + `${own.members.join(', ')}. Members cannot be changed this way: start with the same initial-cluster; \`karst ctl member `
-        + 'replace NAME\` puts a new member in the place of a lost one, `karst pd --join` adds one.')
+        + 'replace NAME\` replaces a lost member, `karst pd --join` adds one.')
     }
     if (file === undefined && known.memberId !== 0) this.#write(known)
     return known
@@ -100,10 +100,10 @@ function refuseNewerPdState(raftLog: RaftLog): void {
 }
 
 const howToGoOn = ({ name, members }: PdIdentity): string => members.length > 1
-  ? `, or put a new member in its place: \`karst ctl member replace ${name} --pd ADDRESSES\` of the other members, then start this one `
+  ? `, or replace it: run \`karst ctl member replace ${name} --pd ADDRESSES\` against the other members, then start this one `
     + 'with an empty --data-dir.'
-  : '. A sole member without its data is a new cluster, which stores of the old one do not join: `karst ctl recover-pd` makes PD anew from '
-    + 'what the stores know, in an empty --data-dir.'
+  : '. Without its data a sole member starts a new cluster, which the existing stores refuse to join. `karst ctl recover-pd` rebuilds PD '
+    + 'from the stores, into an empty --data-dir.'
 
 function parse(text: string, what: string): PdIdentity {
   refuseNewerIdentity(text, what)

@@ -89,8 +89,8 @@ export class PdProcess implements PdFace {
     this.#closers.add(close)
     this.#assembly = new PdAssembly({
       env, secret: options.secret, budgets: options.settings.budgets, onSuperseded: () => {
-        options.onFatal(new StartupError('memberRefused', `${this.name} was started again since, from another copy of this folder: the `
-          + 'other members do not listen to this one any more. Remove this folder'))
+        options.onFatal(new StartupError('memberRefused', `${this.name} has since been started from another copy of this folder: the `
+          + 'other members now ignore this process. Remove this folder'))
       },
     })
     this.startedAtWallMs = env.clock.wallMs()
@@ -123,12 +123,12 @@ export class PdProcess implements PdFace {
   get #leaderName(): string | undefined { return this.#node?.members().find(member => member.isLeader)?.name }
   /** For `systemctl status`. */
   get statusLine(): string {
-    if (this.#state === 'stopping') return 'stops: leadership goes to another member, then the data is closed'
-    if (this.#state === 'starting') return this.#servers.length === 0 ? 'reads its data' : 'asks the other members for its place'
+    if (this.#state === 'stopping') return 'stopping: transferring leadership, then closing the data'
+    if (this.#state === 'starting') return this.#servers.length === 0 ? 'opening its data' : 'joining the other PD members'
     const { node } = this
-    if (node.isLeader) return `leads PD at ${this.clientAddresses.join(', ')}: ${node.state.stores.size} stores`
+    if (node.isLeader) return `PD leader at ${this.clientAddresses.join(', ')}: ${node.state.stores.size} stores`
     const leader = this.#leaderName
-    return leader === undefined ? 'waits for a leader: more than half of the members must run' : `follows ${leader}`
+    return leader === undefined ? 'waiting for a leader: more than half of the members must run' : `following ${leader}`
   }
 
   /** @throws StartupError; everything is closed again then */
@@ -213,8 +213,8 @@ export class PdProcess implements PdFace {
       if (addresses.includes(address)) continue
       const found = await probeIdentity({ env, address, secret: this.#options.secret, hello })
       if (found?.role !== 'pd' || found.nodeId !== identity.memberId || found.incarnation === undefined) continue
-      throw new StartupError('memberRefused', `${this.name} is running at ${address}, and this folder is a copy of its: ids and timestamps `
-        + 'would be given twice. To move it here, stop it there and copy the folder again')
+      throw new StartupError('memberRefused', `${this.name} is running at ${address}, and this folder is a copy of its data: `
+        + 'ids and timestamps would be allocated twice. To move it here, stop it there and copy the folder again')
     }
     const life = nextIncarnation([identity.life ?? 0], env.random)
     await keeper.save({ ...identity, life, addresses })
@@ -271,7 +271,7 @@ export class PdProcess implements PdFace {
     const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
     const status = await StatusServer.listen(address, { ...pages, page }, token).catch((error: unknown) => {
       throw new StartupError('addressInUse',
-        `${(error as Error).message}. This is for HTTP: give it another --status-addr.`, { cause: error })
+        `${(error as Error).message}. This is the HTTP listener: choose another --status-addr.`, { cause: error })
     })
     this.#status = status
     this.#closers.add(() => { status.close() })

@@ -64,19 +64,19 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
 export function rebuildRefusal({ surveys, silent }: Surveyed): string | undefined {
   if (surveys.length === 0) {
     const reasons = [...silent].map(([address, reason]) => `\n  ${address}: ${reason}`)
-    return `no store answers:${reasons.join('')}\nStart the stores; they wait for PD.`
+    return `no store responds:${reasons.join('')}\nStart the stores; they wait for PD.`
   }
   const clusters = new Map(surveys.map(({ clusterId, store }) => [clusterId, `store ${store.storeId} at ${store.address}`]))
   if (clusters.size > 1) {
-    return `these stores are of ${clusters.size} clusters: ${[...clusters].map(([id, who]) => `${who} of cluster ${id}`).join(', ')}`
+    return `these stores belong to ${clusters.size} clusters: ${[...clusters].map(([id, who]) => `${who} of cluster ${id}`).join(', ')}`
   }
   const alive = [...new Set(surveys.flatMap(survey => survey.pdAnswers))]
   if (alive.length > 0) {
-    return `PD of this cluster answers at ${alive.join(', ')}: it is not lost. \`karst ctl member replace NAME\` puts a new member in the `
-      + 'place of a lost one; where most members are lost for good, stop those that are left first'
+    return `PD of this cluster is running at ${alive.join(', ')}: it is not lost. \`karst ctl member replace NAME\` replaces a lost `
+      + 'member; if a majority is permanently lost, stop the remaining members first'
   }
   const twice = surveys.find((one, at) => surveys.findIndex(other => other.store.storeId === one.store.storeId) !== at)
-  return twice && `store ${twice.store.storeId} answers at two addresses, one of them ${twice.store.address}: stop the process on the `
+  return twice && `store ${twice.store.storeId} responds at two addresses, one of them ${twice.store.address}: stop the process on the `
     + 'copied folder'
 }
 
@@ -113,6 +113,6 @@ export async function writeRebuiltPd(
 
 export function refuseUsed({ folder }: LogStorage, keeper: PdIdentityKeeper, name: string): void {
   if (keeper.load({ name, members: undefined }) === undefined) return
-  throw new StartupError('dataDirForeign', `${folder} has the data of PD member ${name}: start it, nothing is lost here. `
-    + 'A PD is made anew in an empty folder only')
+  throw new StartupError('dataDirForeign', `${folder} has the data of PD member ${name}: start that member instead. `
+    + 'PD can be rebuilt only into an empty folder')
 }

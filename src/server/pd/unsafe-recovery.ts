@@ -47,7 +47,7 @@ const nameOf = ({ action, replica, losses }: SalvageStep): string =>
   [action, replica?.storeId, replica?.peerId, replica?.lastIndex, ...losses.flatMap(one => [one.startKey, one.endKey].map(toHex))].join()
 
 /**
- * Brings the keys back into service whose majority was on stores that are lost for good (ARCHITECTURE.md, Unsafe recovery): looks, does
+ * Brings the keys back into service whose majority was on stores that are lost for good (docs/design/recovery.md): looks, does
  * what the plan says, and looks again. It keeps no state that a second run would need.
  */
 export class UnsafeRecovery {
@@ -103,11 +103,12 @@ export class UnsafeRecovery {
         : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, { timeoutMs: knockMsMax })
       // A new store may have been given its address.
       if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
-        throw new RecoveryRefusedError(`store ${id} answers at ${store.address}: it is not lost`)
+        throw new RecoveryRefusedError(`store ${id} responds at ${store.address}: it is not lost`)
       }
       const heard = health.stores.find(one => one.storeId === id)
       if (heard?.liveness !== 'up') return store
-      throw new RecoveryRefusedError(`PD heard store ${id} ${Math.round(heard.silentMs / 1_000)} s ago: wait until it is disconnected`)
+      throw new RecoveryRefusedError(`store ${id} reported to PD ${Math.round(heard.silentMs / 1_000)} s ago: `
+        + 'wait until it is disconnected')
     }))
   }
 
@@ -125,7 +126,7 @@ export class UnsafeRecovery {
     const all: Survivor[] = []
     for (;;) {
       const { storeId, replicas } = await this.#call(store, 'SurveyReplicas', { afterRegionId: all.at(-1)?.region.regionId ?? 0 })
-      if (storeId !== store.storeId) throw new RecoveryRefusedError(`store ${storeId} answers at the address of store ${store.storeId}`)
+      if (storeId !== store.storeId) throw new RecoveryRefusedError(`store ${storeId} responds at the address of store ${store.storeId}`)
       if (replicas.length === 0) return all
       all.push(...replicas.map(replica => ({ ...replica, storeId })))
     }
@@ -166,7 +167,7 @@ export class UnsafeRecovery {
   async #call<N extends 'SurveyReplicas' | 'Salvage'>(store: StoreMeta, name: N, request: Requests[N]): Promise<Responses[N]> {
     const answer = await this.#options.channel(store.address).call(name, request, { timeoutMs: callMsMax })
     const who = `store ${store.storeId} at ${store.address}`
-    if (!answer.answered) throw new RecoveryRefusedError(`${who} does not answer (${answer.failure.reason}): start it, or name it as lost`)
+    if (!answer.answered) throw new RecoveryRefusedError(`${who} does not respond (${answer.failure.reason}): start it, or name it as lost`)
     if (answer.result.ok) return answer.result.value as Responses[N]
     const { error } = answer.result
     throw new RecoveryRefusedError(`${who}: ${'reason' in error ? error.reason : error.kind}`)
@@ -182,7 +183,7 @@ export class UnsafeRecovery {
     const open = losses.filter(loss => !done.has(toHex(loss.startKey)))
     return {
       outcome, losses: [...this.#recovered, ...open].sort((left, right) => compareBytes(left.startKey, right.startKey)),
-      obstacles: [...this.#obstacles, ...waiting.map(id => `region ${id} has a majority left, and does not serve all its keys yet`)],
+      obstacles: [...this.#obstacles, ...waiting.map(id => `region ${id} still has a majority, but does not serve all its keys yet`)],
     }
   }
 }

@@ -49,7 +49,7 @@ export function connectionLimits(configured: ListenerLimits, filesMax: number | 
 export function checkOpenFiles(env: Env, configured: ListenerLimits, filesMax: number | undefined): void {
   if (filesMax === undefined) return
   if (filesMax < filesMin) {
-    throw new StartupError('openFiles', `this process may open ${filesMax} files, and a node needs ${filesMin} at the least: raise it with `
+    throw new StartupError('openFiles', `this process may open ${filesMax} files, and a node needs at least ${filesMin}: raise it with `
       + '`ulimit -n 65536`, or LimitNOFILE= in its systemd unit')
   }
   if (filesMax >= filesSafe) return

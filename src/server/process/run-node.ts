@@ -56,7 +56,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     const stop = (reason: string, handOverMs?: number): void => {
       stopping.reason = reason
       log(node.name, 'info', 'node.stops', { reason })
-      const limit = setTimeout(() => die(new Error('the stop takes too long')), handOverMsMax + (options.closeMsMax ?? closeMsMaxDefault))
+      const limit = setTimeout(() => die(new Error('shutdown timed out')), handOverMsMax + (options.closeMsMax ?? closeMsMaxDefault))
       limit.unref()
       node.stop(handOverMs).then(() => { resolve(0) }, reject)
       manager?.stopping()
@@ -117,14 +117,14 @@ async function reload({ log, config }: Pick<RunOptions<Runnable>, 'log' | 'confi
     const [first, second] = [changed, waiting].map(keys => keys.length === 0 ? 'none' : keys.join(','))
     log(name, waiting.length === 0 ? 'info' : 'warn', 'node.reloaded', { changed: first, waitsForRestart: second })
   } catch (error) {
-    log(name, 'error', 'node.not-reloaded', { reason: (error as Error).message, hint: 'the configuration is as it was' })
+    log(name, 'error', 'node.not-reloaded', { reason: (error as Error).message, hint: 'the previous configuration stays in effect' })
   }
 }
 
 function reasonOf(error: unknown): string {
   if (error instanceof StartupError || error instanceof OutdatedError) return error.message
   if (error instanceof StorageError) {
-    return `the disk failed (${error.code}): ${error.message}. What was acknowledged is in the log; look after the disk, then start again.`
+    return `the disk failed (${error.code}): ${error.message}. Acknowledged writes are in the Raft log; repair the disk, then restart.`
   }
   return `a bug: ${error instanceof Error ? error.stack ?? error.message : String(error)}`
 }

@@ -90,7 +90,7 @@ export class ServiceManager {
     const isStuck = waitsMs >= this.#beatMs
     if (news.length > 0) this.#owed = news
     const lines: string[] = []
-    const stuck = isStuck ? `the disk of the raft log has not answered for ${Math.round(waitsMs / 1_000)} s; ` : ''
+    const stuck = isStuck ? `the disk of the raft log has not responded for ${Math.round(waitsMs / 1_000)} s; ` : ''
     const status = oneLine(`${stuck}${this.#node?.statusLine ?? ''}`)
     // News say what they are about, also when an earlier beat told the status.
     if (status !== this.#status || this.#owed.length > 0) lines.push(`STATUS=${status}`)

@@ -73,13 +73,13 @@ export class IdentityKeeper {
     const file = this.#file
     if (record === undefined && file !== undefined) {
       throw new StartupError('dataDirDamaged', `${this.#path} says store ${file.storeId}, but the raft log beside it is empty: `
-        + `the data of store ${file.storeId} is gone. ${howToReplace(file.storeId)}`)
+        + `the data of store ${file.storeId} is lost. ${howToReplace(file.storeId)}`)
     }
     const mark = this.#readMark()
     if (record === undefined) {
       if (mark !== undefined && this.#engineHasRegions()) {
-        throw new StartupError('dataDirDamaged', `the data says store ${mark.storeId}, but the raft log beside it is empty: what store `
-          + `${mark.storeId} had promised is gone. ${howToReplace(mark.storeId)}`)
+        throw new StartupError('dataDirDamaged', `the data says store ${mark.storeId}, but the raft log beside it is empty: store `
+          + `${mark.storeId} has lost its Raft state. ${howToReplace(mark.storeId)}`)
       }
       return undefined
     }

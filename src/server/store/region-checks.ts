@@ -68,11 +68,11 @@ export class RegionChecks {
       this.#digests.set(keyOf({ regionId: point.region.regionId, index: point.index }), digest)
       if (this.#digests.size > keptMax) this.#digests.delete(this.#digests.keys().next().value!)
     }
-    if (!point.pin.ok) return keep(without('skipped', `its rows could not be held: ${point.pin.error.kind}`))
+    if (!point.pin.ok) return keep(without('skipped', `its data could not be pinned: ${point.pin.error.kind}`))
     const pin = point.pin.value
     if (this.#reading.size >= runningMax) {
       pin.release()
-      return keep(without('skipped', 'other checks are under way there'))
+      return keep(without('skipped', 'other checks are under way on its store'))
     }
     keep(without('running'))
     this.#reading.add(pin)
@@ -106,15 +106,15 @@ export class RegionChecks {
       const digest = store === storeId ? this.#own(asked) : await this.#fetch(store, asked)
       const nowMs = env.clock.monotonicMs()
       if (digest.state !== 'unknown' && digest.state !== 'running') return digest
-      if (digest.state === 'unknown' && nowMs > lateMs) return without('skipped', 'it lags, or passed the entry by a snapshot or a restart')
-      if (nowMs > deadlineMs) return without('skipped', 'it was not done in time')
+      if (digest.state === 'unknown' && nowMs > lateMs) return without('skipped', 'it lags, or a snapshot or restart skipped the check')
+      if (nowMs > deadlineMs) return without('skipped', 'it timed out')
       await new Promise<void>(resolve => { env.setTimer(pollMs, resolve) })
     }
   }
 
   async #fetch(store: StoreId, asked: Requests['GetDigest']): Promise<Digest> {
     const answer = await this.#place.channelTo(store)?.call('GetDigest', asked, { timeoutMs: lagMsMax })
-    return answer?.answered === true && answer.result.ok ? answer.result.value : without('skipped', 'its store does not answer')
+    return answer?.answered === true && answer.result.ok ? answer.result.value : without('skipped', 'its store does not respond')
   }
 
   metrics(): Readonly<Record<string, number>> {

@@ -122,10 +122,10 @@ export class StoreNode implements StoreFace {
   get isServing(): boolean { return this.#state === 'serving' }
   /** For `systemctl status`. */
   get statusLine(): string {
-    if (this.#state === 'stopping') return 'stops: leaderships go to other stores, then the data is closed'
+    if (this.#state === 'stopping') return 'stopping: transferring leaders, then closing the data'
     const store = this.store
     if (store === undefined) {
-      return this.#server === undefined ? 'reads its data' : `asks PD at ${this.settings.pdAddresses.join(', ')} for its place`
+      return this.#server === undefined ? 'opening its data' : `registering with PD at ${this.settings.pdAddresses.join(', ')}`
     }
     const { regionCount, leaderCount, isDiskFull } = store.stats()
     const disk = isDiskFull ? '; the disk is full, writes are refused' : ''
@@ -179,7 +179,7 @@ export class StoreNode implements StoreFace {
       onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
       onRefused: (storeId, error) => {
         if (/tombstone/.test(error.message)) onFatal(tombstoneError(storeId, error))
-        else onFatal(new StartupError('storeRefused', `PD does not want store ${storeId} any more: ${error.message}`, { cause: error }))
+        else onFatal(new StartupError('storeRefused', `PD no longer accepts store ${storeId}: ${error.message}`, { cause: error }))
       },
       ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
     })

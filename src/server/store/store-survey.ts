@@ -59,7 +59,7 @@ export const surveyHandler = (look: () => SurveyedStore | undefined): RpcHandler
   }
   answer().catch((error: unknown) => {
     if (!(error instanceof StorageError)) throw error
-    respond(err({ kind: 'InvalidArgument', reason: `what this store knows of its regions cannot be read: ${error.message}` }))
+    respond(err({ kind: 'InvalidArgument', reason: `the region metadata of this store cannot be read: ${error.message}` }))
   })
 }
 

@@ -81,7 +81,7 @@ t.test('a PD that has come back older than it was is told so by a store, and end
   t.same(world.errors, [])
   const answer = ask(group.members[0]!.node!.server.handlers, 'StoreHeartbeat', { ...beat, tsoBoundMs: tsoBoundMs + 3_600_000 })
   t.match(answer.result, { ok: false, error: { kind: 'NotLeader' } })
-  t.match(world.errors.splice(0), [/OutdatedPdError: store \d+ has heard of timestamps \d+ ms above all .*an older copy/])
+  t.match(world.errors.splice(0), [/OutdatedPdError: store \d+ has seen timestamps \d+ ms above all .*an older copy/])
   t.equal(ask(group.members[0]!.node!.server.handlers, 'Tso', { count: 1 }).result?.ok, false)
 })
 
@@ -97,7 +97,7 @@ t.test('two stores that swapped places are told how to swap back, and to empty n
   for (const [id, other] of [[one, two], [two, one]] as const) {
     const refused = must(group, 'PutStore', at(id, other))
     const reason = refused.ok || !('reason' in refused.error) ? '' : refused.error.reason
-    t.match(reason, new RegExp(`start each where it was: store ${id} at s${id}:20160, store ${other} at s${other}:20160.*empty no folder`))
+    t.match(reason, new RegExp(`start each where it was: store ${id} at s${id}:20160, store ${other} at s${other}:20160.*Do not empty either folder`))
     t.notMatch(reason, /offline/)
   }
   // What it says of a swap for good works, too.

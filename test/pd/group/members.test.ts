@@ -152,7 +152,7 @@ t.test('what cannot be done to members is refused with the reason, and changes n
   c.kill('pd-3')
   await c.sleep(100)
   for (const id of [1, 2]) t.match(await refusalOf(c.pd.removeMember(id)), /no majority.*start or remove pd-3 first/)
-  t.match(await refusalOf(c.pd.transferPdLeader(3)), /pd-3 does not answer/)
+  t.match(await refusalOf(c.pd.transferPdLeader(3)), /pd-3 does not respond/)
   t.same([c.leader, leaderOf(c).describe().voters], ['pd-1', [1, 2, 3]])
   await c.pd.removeMember(3)
   await c.startMember('pd-3')

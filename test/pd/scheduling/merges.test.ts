@@ -121,11 +121,11 @@ t.test('replicas go to where those of the neighbour are, and then the regions ar
 
 t.test('who cannot, and why', t => {
   const [one, two, three] = side([1, 10], [2, 490], [3, 10]).map(recordOf)
-  t.match(mergeMistake(one!, three, noRules), /no neighbour/)
+  t.match(mergeMistake(one!, three, noRules), /is not adjacent to/)
   t.match(mergeMistake(one!, undefined, noRules), /does not know/)
   t.equal(mergeMistake(one!, two, noRules), undefined)
   t.equal(targetFor(one!, [two!], defaultPdConfig, anySize), two)
-  t.match(targetFor(recordOf({ ...side([1, 50])[0], end: 'k1' }), [two!], defaultPdConfig, anySize), /large enough/)
-  t.match(targetFor(one!, [two!], defaultPdConfig, { ...anySize, bytes: 1 }), /large enough/, 'it would be cut again')
+  t.match(targetFor(recordOf({ ...side([1, 50])[0], end: 'k1' }), [two!], defaultPdConfig, anySize), /too large/)
+  t.match(targetFor(one!, [two!], defaultPdConfig, { ...anySize, bytes: 1 }), /too large/, 'it would be cut again')
   t.end()
 })

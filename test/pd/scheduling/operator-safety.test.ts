@@ -87,7 +87,7 @@ t.test('a removal that leaves no quorum is refused, and carried out by force', a
   const [a, b, c] = cluster.stores as [number, number, number]
   const [, second, third] = cluster.peers as [PeerRef, PeerRef, PeerRef]
   cluster.silence([a, b])
-  t.match(cluster.add('removePeer', second), /InvalidArgument: .*lose its quorum: of the 2 voters left, 1 would answer .*--force/)
+  t.match(cluster.add('removePeer', second), /InvalidArgument: .*lose its quorum: of the 2 voters left, 1 would be healthy .*--force/)
   t.equal(cluster.add('removePeer', third), 'ok', 'the dead one may go')
   t.match(cluster.add('removePeer', third), /ok/, 'who lost the answer asks again')
   t.match(cluster.add('removePeer', second, true), /another operator under way/)
@@ -114,7 +114,7 @@ t.test('replicas that have not caught up do not count, and do not get to vote or
   cluster.beat({ pending: [learner] })
   t.match(cluster.add('promoteLearner', learner), /has not caught up/)
   t.match(cluster.add('promoteLearner', learner, true), /has not caught up/)
-  t.match(cluster.add('promoteLearner', second), /no learner/)
+  t.match(cluster.add('promoteLearner', second), /is not a learner/)
   t.match(cluster.add('transferLeader', learner), /cannot lead/)
   cluster.beat({})
   t.equal(cluster.add('promoteLearner', learner), 'ok')
@@ -134,7 +134,7 @@ t.test('nonsense is refused by name', async t => {
   t.equal(cluster.bury(d, false), 'ok', 'it holds nothing')
   t.match(cluster.add('addLearner', peer(0, d)), /is tombstone/)
   cluster.silence([a, b])
-  t.match(cluster.add('transferLeader', cluster.peers[2]!), /does not answer/)
+  t.match(cluster.add('transferLeader', cluster.peers[2]!), /does not respond/)
   const split = (...keys: string[]): string => {
     const operator = { kind: 'splitRegion' as const, regionId: regionId(cluster.id), epoch: { confVer: 0, version: 0 },
       keys: keys.map(key => key.startsWith('!') ? utf8(key) : engineKeyOf(wireKey(0, utf8(key)))) }
@@ -161,16 +161,16 @@ t.test('several replicas change at once, if all know how, and those who vote the
   t.match(cluster.replace([peer(0, d), peer(0, d)]), /named twice/)
   t.match(cluster.replace([peer(0, c)]), /has a replica of region/)
   t.match(cluster.replace([peer(0, d, 'learner')]), /no voter on store/)
-  t.match(cluster.replace([second]), /no learner/)
-  t.match(cluster.replace([peer(0, d, 'incomingVoter')]), /becomes voter or learner/)
-  t.match(cluster.replace([gone(first), gone(second), gone(third)]), /nobody would vote/)
+  t.match(cluster.replace([second]), /is not a learner/)
+  t.match(cluster.replace([peer(0, d, 'incomingVoter')]), /must become voter or learner/)
+  t.match(cluster.replace([gone(first), gone(second), gone(third)]), /would have no voter/)
   cluster.silence([a, b, d, e])
-  t.match(cluster.replace([gone(second)]), /of 2 voters only 1 would answer.*--force/)
+  t.match(cluster.replace([gone(second)]), /only 1 of 2 voters would be healthy.*--force/)
   t.equal(cluster.replace([peer(0, d), peer(0, e), gone(second), gone(third)]), 'ok')
   t.match(cluster.beat({}), [{ kind: 'addLearner', peer: { storeId: d, role: 'learner' } }], 'they learn first')
   const joint = [first, peer(second.peerId, b, 'demotingVoter')]
   cluster.beat({ peers: joint, confVer: cluster.confVer + 1 })
-  t.match(cluster.replace([gone(first)]), /another change of members is under way/)
+  t.match(cluster.replace([gone(first)]), /another membership change is under way/)
 })
 
 t.test('a store that dies between two wishes counts as what it is by then', async t => {
@@ -180,7 +180,7 @@ t.test('a store that dies between two wishes counts as what it is by then', asyn
   cluster.beat({ leader: cluster.peers[2]!, term: 6 })
   cluster.silence([a, c])
   cluster.beat({ leader: cluster.peers[2]!, term: 6 })
-  t.match(cluster.add('transferLeader', cluster.peers[1]!), /does not answer/)
+  t.match(cluster.add('transferLeader', cluster.peers[1]!), /does not respond/)
   t.match(cluster.add('removePeer', cluster.peers[0]!), /lose its quorum/)
 })
 
@@ -197,7 +197,7 @@ t.test('a burial that loses replicas says which regions lose what, and asks for 
   const [a, b, c] = cluster.stores as [number, number, number]
   t.match(cluster.bury(c, false), /must be offline/)
   cluster.offline(c)
-  t.match(cluster.bury(c, false), /holds replicas of 1 regions: they have others that answer, but fewer/)
+  t.match(cluster.bury(c, false), /holds replicas of 1 regions: they would be under-replicated/)
   cluster.offline(b)
   cluster.silence([a])
   t.match(cluster.bury(b, false), new RegExp(`regions ${cluster.id} would lose their quorum.*--force`))
@@ -205,17 +205,17 @@ t.test('a burial that loses replicas says which regions lose what, and asks for 
   cluster.offline(a)
   t.match(cluster.bury(a, false), /would lose their quorum/)
   cluster.silence([])
-  t.match(cluster.bury(a, false), new RegExp(`regions ${cluster.id} their last copy.*--force`))
+  t.match(cluster.bury(a, false), new RegExp(`regions ${cluster.id} would lose their last healthy copy.*--force`))
   t.equal(cluster.bury(a, true), 'ok')
   t.equal(mustOk(cluster.group, 'GetStores', {}).stores.find(one => one.storeId === a)?.state, 'tombstone')
 })
 
-t.test('PD that has not heard of all regions cannot say what a store holds', async t => {
+t.test('PD that has not all regions have reported cannot say what a store holds', async t => {
   const cluster = new Cluster(4)
   const d = cluster.stores[3]!
   cluster.offline(d)
   cluster.group.kill(cluster.group.members[0]!, 1)
   cluster.group.start(cluster.group.members[0]!)
-  t.match(cluster.bury(d, false), /not heard of all regions/)
+  t.match(cluster.bury(d, false), /not all regions have reported/)
   t.equal(cluster.bury(d, true), 'ok')
 })

@@ -73,7 +73,7 @@ t.test('rules are set, obeyed, checked, and outlive leaders of PD; then one is t
   cluster.beat()
   t.same(cluster.violations, [])
   t.equal(cluster.set(threeZones), 'ok')
-  t.match(cluster.violations, [/region \d+: .*store \d+ should not lead: rule pd\/lead wants it elsewhere \(zone in dc1\)/])
+  t.match(cluster.violations, [/region \d+: .*store \d+ should not lead: rule pd\/lead requires the leader elsewhere \(zone in dc1\)/])
   t.equal(cluster.beat(), 'transferLeader')
   cluster.beat()
   t.equal(cluster.leader.storeId, cluster.stores[0])
@@ -117,7 +117,7 @@ t.test('a store is somewhere else from now on, and the rules are judged by that 
   t.same(cluster.violations, [])
   t.match(label(99, { zone: 'x' }), { kind: 'InvalidArgument', reason: /^there is no store 99; there are \d/ })
   t.match(label(first!, {}), { reason: 'there is no label to set' })
-  t.match(label(first!, { 'a b': 'x' }), { reason: /"a b"="x" is no label: names and values are of letters, digits and/ })
+  t.match(label(first!, { 'a b': 'x' }), { reason: /"a b"="x" is not a valid label: names and values use letters, digits and/ })
 })
 
 t.test('with strictly-match-label a store names each location label, and no other', async t => {
@@ -128,7 +128,7 @@ t.test('with strictly-match-label a store names each location label, and no othe
     const result = must(cluster.group, 'PutStore', { store: store(first, { labels }), force: false, incarnation: 0, previous: [] }, from)
     return result.ok ? 'ok' : result.error
   }
-  t.match(put({}), { kind: 'InvalidArgument', reason: 'strictly-match-label is on, so a store has exactly the labels zone: it lacks zone' })
+  t.match(put({}), { kind: 'InvalidArgument', reason: 'strictly-match-label requires a store to have exactly the labels zone: it lacks zone' })
   t.match(put({ zone: 'a', rack: 'b' }), { reason: /it has rack/ })
   t.equal(put({ 'zone': 'a', 'engine': 'x', 'karst-grpc': 'y' }), 'ok')
   t.match(must(cluster.group, 'SetStoreLabels', { storeId: storeId(cluster.stores[0]), labels: { zone: '' } }), { error: { reason: /it lacks zone/ } })

@@ -16,11 +16,11 @@ const to = (id: number): StoreView => stores.get(storeId(id))!
 
 t.test('a replica moves for balance only where the region is spread as well as before', async t => {
   t.equal(moveRefusal(region, peer(13, 3), to(4), stores, config), undefined)
-  t.equal(moveRefusal(region, peer(13, 3), to(5), stores, config), 'store 5 is nearer to the other replicas')
+  t.equal(moveRefusal(region, peer(13, 3), to(5), stores, config), 'store 5 is less isolated from the other replicas')
   t.equal(moveRefusal(region, peer(13, 3), to(2), stores, config), 'store 2 has a replica already')
 })
 
 t.test('who leads votes', async t => {
   t.equal(leaderRefusal(region, peer(12, 2)), undefined)
-  t.equal(leaderRefusal(region, peer(13, 3)), 'peer 13 is no voter')
+  t.equal(leaderRefusal(region, peer(13, 3)), 'peer 13 is not a voter')
 })

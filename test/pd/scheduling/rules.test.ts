@@ -93,8 +93,8 @@ t.test('neighbours with other rules are not merged: they would be cut again', as
   }, peerId(3))
   const [left, middle, right] = [part(1, '', 'f'), part(2, 'f', 'm'), part(3, 'm', '')]
   t.equal(borderRefusal(left, middle, { rules }), undefined)
-  t.equal(borderRefusal(middle, right, { rules }), 'other placement rules hold for region 3')
-  t.equal(borderRefusal(right, middle, { rules }), 'other placement rules hold for region 2')
+  t.equal(borderRefusal(middle, right, { rules }), 'different placement rules apply to region 3')
+  t.equal(borderRefusal(right, middle, { rules }), 'different placement rules apply to region 2')
   t.equal(borderRefusal(middle, right, {}), undefined)
 })
 
@@ -126,7 +126,7 @@ t.test('leaders in dc1, one voter each in dc2 and dc3', async t => {
   const record = region.record()
   const config = { ...defaultPdConfig, rules }
   const [first, second] = [region.peers.find(one => one.storeId === 1)!, region.peers.find(one => one.storeId === 2)!]
-  t.match(leaderRefusal(record, second, storesOf(stores), config), /store 2 should not lead: rule pd\/lead wants the leader at dc in dc1/)
+  t.match(leaderRefusal(record, second, storesOf(stores), config), /store 2 should not lead: rule pd\/lead requires the leader at dc in dc1/)
   t.equal(leaderRefusal(record, first, storesOf(stores), config), undefined)
   t.equal(moveRefusal(record, second, stores[3]!, storesOf(stores), config), undefined)
   t.match(moveRefusal(record, second, stores[4]!, storesOf(stores), config), /store 5 is not allowed by rule pd\/second: dc in dc2/)
@@ -192,19 +192,19 @@ t.test('PD\'s JSON comes back as it was; what is wrong is told all at once, with
     const changed = PlacementState.empty.changed(parsed.value)
     return changed.ok ? 'taken' : JSON.stringify(changed.error)
   }
-  t.match(refusal('{'), /this is no JSON/)
-  t.match(refusal([]), /there is no rule in it/)
-  t.match(refusal(7), /is an object, not 7/)
-  t.match(refusal(rule('x', { role: 'boss' })), /rule pd\/x: role is voter, leader, follower, learner, not "boss"/)
-  t.match(refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })), /there is no "colour".*it is not hex.*count is a whole number from 1 to 15, not 0/)
+  t.match(refusal('{'), /invalid JSON/)
+  t.match(refusal([]), /the input contains no rule/)
+  t.match(refusal(7), /must be an object, not 7/)
+  t.match(refusal(rule('x', { role: 'boss' })), /rule pd\/x: role must be one of voter, leader, follower, learner, not "boss"/)
+  t.match(refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })), /unknown field "colour".*it is not hex.*count must be a whole number from 1 to 15, not 0/)
   t.match(refusal(rule('x', { role: 'leader', count: 2 })), /a region has one leader/)
-  t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'near' }] })), /op is in, notIn, exists, notExists, not "near"/)
+  t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'near' }] })), /op must be one of in, notIn, exists, notExists, not "near"/)
   t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'in' }] })), /in takes at least one of values/)
   t.match(refusal(rule('x', { isolation_level: 'dc', location_labels: ['zone'] })), /isolation_level must be one of location_labels \(zone\), not dc/)
-  t.match(refusal({ group_id: 'pd', id: 'default', action: 'del' }), /nobody who may lead: one rule of role voter or leader must hold/)
+  t.match(refusal({ group_id: 'pd', id: 'default', action: 'del' }), /no replica that can lead: at least one rule must have the role voter or leader/)
   t.match(refusal([rule('x', { role: 'leader' }), rule('y', { role: 'leader' })]), /more than one leader, by pd\/x and pd\/y/)
   t.match(refusal([rule('x', { count: 15 }), rule('y')]), /would have 16 voters; at most 15 are allowed/)
-  t.match(refusal(Array.from({ length: 70 }, (_, i) => rule(`r${i}`, { role: 'learner' }))), /at most 64 may hold for a key/)
+  t.match(refusal(Array.from({ length: 70 }, (_, i) => rule(`r${i}`, { role: 'learner' }))), /at most 64 may apply to a key/)
 })
 
 t.test('rules and labels are in PD\'s state: the same bytes everywhere, and without any it is as it was', async t => {

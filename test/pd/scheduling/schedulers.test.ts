@@ -141,19 +141,19 @@ t.test('each wrong wish is refused with what is allowed, and changes nothing', a
   const before = model.pd.state.encode()
   t.same(ClusterState.decode(before).scheduling.schedulers, model.pd.state.scheduling.schedulers)
   const wrong = [
-    [wish('add', 'balance-leeder'), /there can be .*evict-leader-STORE.*balance-leader/], [wish('add', 'evict-leader'), /there can be/],
-    [wish('add', 'evict-leader-01'), /there can be/], [wish('add', 'balance-leader-1'), /there can be/], [wish('add', 'all'), /there can be/],
-    [wish('add', 'scatter-range-"\n'), /there can be/], [wish('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
+    [wish('add', 'balance-leeder'), /the schedulers are .*evict-leader-STORE.*balance-leader/], [wish('add', 'evict-leader'), /the schedulers are/],
+    [wish('add', 'evict-leader-01'), /the schedulers are/], [wish('add', 'balance-leader-1'), /the schedulers are/], [wish('add', 'all'), /the schedulers are/],
+    [wish('add', 'scatter-range-"\n'), /the schedulers are/], [wish('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
     [wish('add', 'grant-leader-1'), /contradicts evict-leader-1/], [wish('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
-    [wish('add', 'scatter-range-b', { start: keyOf(2), end: keyOf(1) }), /must end behind/],
+    [wish('add', 'scatter-range-b', { start: keyOf(2), end: keyOf(1) }), /must be above its start/],
     [wish('add', 'scatter-range-b', { start: new Uint8Array(1 << 20) }), /at most \d+ bytes/],
     [wish('add', 'shuffle-leader', { end: keyOf(1) }), /only scatter-range/], [wish('remove', 'all'), /there are evict-stopping-store/],
-    [wish('pause', 'shuffle-leader'), /there are /], [wish('slow', '', { storeId: storeId(1) }), /there are add, remove/],
+    [wish('pause', 'shuffle-leader'), /there are /], [wish('slow', '', { storeId: storeId(1) }), /the actions are add, remove/],
     [wish('limit', '', { limit: 5 }), /no store 0/], [wish('limit', '', { storeId: storeId(1), limit: 2e6 }), /1 to 1000000/],
   ] as const
   for (const [asked, reason] of wrong) t.match(model.ask('ChangeScheduling', asked), { error: { kind: 'InvalidArgument', reason } })
   t.same(model.pd.state.encode(), before)
-  for (const [subject, name, reason] of [['peer', '1', /region, store and/], ['store', '-1', /whole number/], ['store', '9', /there are 1/],
+  for (const [subject, name, reason] of [['peer', '1', /region, store or/], ['store', '-1', /whole number/], ['store', '9', /there are 1/],
     ['scheduler', 'x', /there are evict/]] as const) t.match(model.ask('Explain', { subject, name }), { error: { kind: 'InvalidArgument', reason } })
   t.match(model.ask('Explain', { subject: 'region', name: '9' }), { error: { kind: 'RegionNotFound' } })
   t.match(model.ask('ScatterRegions', { regionIds: Array(5_000).fill(regionId(1)), group: '' }), { error: { kind: 'LimitExceeded' } })

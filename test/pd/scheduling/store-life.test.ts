@@ -100,7 +100,7 @@ t.test('a region without a majority and one whose operator hangs hold up none of
   model.until('the others have moved', () => leaving.regions === 2, minute)
   model.run(1_000)
   const { facts, obstacles } = model.explain('store', leaving.storeId)
-  t.same(obstacles, [`region ${lost.regionId} cannot move: 1 of its 3 voters answer`])
+  t.same(obstacles, [`region ${lost.regionId} cannot move: 1 of its 3 voters are up`])
   t.match(facts.join('\n'), `region ${hanging.regionId} is still here`)
 })
 

@@ -54,7 +54,7 @@ t.test('what is taken for a secret, and what is not', async t => {
     [written('dull', 'a'.repeat(64)), /not random/],
     [written('large', 'ab12'.repeat(2_000)), /8000 bytes/],
     [join(dir, 'missing'), /cannot be read: ENOENT/],
-    [dir, /is no file/],
+    [dir, /is not a file/],
   ]
   for (const [path, words] of bad) t.throws(() => openClusterSecret(path), { code: 'config', message: words }, path)
 })

@@ -103,7 +103,7 @@ t.test('a member whose folder is lost does not come back as its old self; the co
     name: 'StartupError', code: 'memberRefused', message: new RegExp(`karst ctl member replace ${lost} --pd 127\\.0\\.0\\.1:\\d+,`),
   })
   await t.rejects(members.start(lost), { code: 'memberRefused' }, 'and again: the same folder is no better')
-  await t.rejects(pd.replaceMember(lead, []), { message: /leads PD/ })
+  await t.rejects(pd.replaceMember(lead, []), { message: /is the PD leader/ })
   await t.rejects(pd.replaceMember('nobody', []), { message: /no member nobody/ })
   const newId = await pd.replaceMember(lost, [])
   t.ok(newId > 2 ** 32, 'no hash of a name')
@@ -165,7 +165,7 @@ t.test('a copy of the folder of a member that answers does not start; when that 
   cpSync(members.dirOf('pd-1'), copy, { recursive: true, filter: path => !/LOCK$/.test(path) })
   const [client, peer] = await loopbackPorts([0, 0])
   const elsewhere = { 'client-urls': [`http://127.0.0.1:${client}`], 'peer-urls': [`http://127.0.0.1:${peer}`], 'data-dir': copy, 'initial-cluster': '' }
-  await t.rejects(members.make('pd-1', elsewhere).start(), { code: 'memberRefused', message: /pd-1 is running at .*ids and timestamps would be given twice/ })
+  await t.rejects(members.make('pd-1', elsewhere).start(), { code: 'memberRefused', message: /pd-1 is running at .*ids and timestamps would be allocated twice/ })
   await members.stop('pd-1')
   const moved = await members.start('pd-1', elsewhere)
   t.equal(moved.memberId, first.memberId)

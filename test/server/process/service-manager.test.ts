@@ -98,7 +98,7 @@ t.test('a log whose disk does not answer silences the watchdog, and says so; whe
   const before = heard.length
   await beats(10)
   t.notMatch(heard.slice(before).join('\n'), /WATCHDOG/)
-  t.match(heard.join('\n'), /STATUS=the disk of the raft log has not answered for 7 s; serves/)
+  t.match(heard.join('\n'), /STATUS=the disk of the raft log has not responded for 7 s; serves/)
   manager.stopping()
   t.notMatch(heard.at(-1), /EXTEND/, 'nor does a stop get more time')
   world.waitsMs = beatMs - 1

@@ -53,7 +53,7 @@ export class Layout {
       if (added.length > 0) active = [...active, ...added].sort((left, right) => compareRules(left, right, groups))
       const end = starts[at + 1] ?? ''
       if (active.length > ruleLimits.rulesPerKeyMax) {
-        return err(`${rangeText(start, end)} have ${active.length} rules; at most ${ruleLimits.rulesPerKeyMax} may hold for a key`)
+        return err(`${rangeText(start, end)} have ${active.length} rules; at most ${ruleLimits.rulesPerKeyMax} may apply to a key`)
       }
       const held = holding(active, groups)
       const mistake = mistakeOf(held)
@@ -121,10 +121,10 @@ const countOf = (rules: readonly PlacementRule[]): number => rules.reduce((sum, 
 function mistakeOf(rules: readonly PlacementRule[]): string | undefined {
   const leading = rules.filter(rule => rule.role === 'leader')
   if (leading.length > 1) {
-    return `would have more than one leader, by ${leading.map(ruleName).join(' and ')}: one rule of role leader may hold`
+    return `would have more than one leader, by ${leading.map(ruleName).join(' and ')}: only one rule may have the role leader`
   }
   if (!rules.some(rule => rule.role === 'voter' || rule.role === 'leader')) {
-    return 'would have nobody who may lead: one rule of role voter or leader must hold'
+    return 'would have no replica that can lead: at least one rule must have the role voter or leader'
   }
   return undefined
 }

@@ -60,7 +60,7 @@ export function bundlesJson(rules: readonly PlacementRule[], groups: ReadonlyMap
 
 const namePattern = /^[!-~]+$/
 const labelPattern = /^\$?[\w./-]+$/
-const names = { pattern: namePattern, allowed: 'printable ASCII without blanks' }
+const names = { pattern: namePattern, allowed: 'printable ASCII without spaces' }
 const labels = { pattern: labelPattern, allowed: 'letters, digits and _ . / -' }
 type Kind = typeof names
 
@@ -81,7 +81,7 @@ class Fields {
 
   only(allowed: readonly string[]): void {
     for (const key of Object.keys(this.#value)) {
-      if (!allowed.includes(key)) this.wrong(`there is no ${told(key)}; there are ${allowed.join(', ')}`)
+      if (!allowed.includes(key)) this.wrong(`unknown field ${told(key)}; the fields are ${allowed.join(', ')}`)
     }
   }
 
@@ -89,7 +89,7 @@ class Fields {
     const value = this.#value[key] ?? ''
     if (value === '' && !isNeeded) return ''
     if (typeof value === 'string' && pattern.test(value) && value.length <= ruleLimits.textLengthMax) return value
-    this.wrong(`${key} is text of 1 to ${ruleLimits.textLengthMax} characters (${allowed}), not ${told(this.#value[key])}`)
+    this.wrong(`${key} must be a string of 1 to ${ruleLimits.textLengthMax} characters (${allowed}), not ${told(this.#value[key])}`)
     return ''
   }
 
@@ -98,26 +98,26 @@ class Fields {
     const isRight = Array.isArray(value) && value.length <= most
       && value.every(one => typeof one === 'string' && labelPattern.test(one) && one.length <= ruleLimits.textLengthMax)
     if (isRight && new Set(value).size === value.length) return value as string[]
-    this.wrong(`${key} is a list of up to ${most} different texts (${labels.allowed}), not ${told(value)}`)
+    this.wrong(`${key} must be a list of up to ${most} distinct strings (${labels.allowed}), not ${told(value)}`)
     return []
   }
 
   whole(key: string, least: number, most: number, otherwise?: number): number {
     const value = this.#value[key] ?? otherwise
     if (typeof value === 'number' && Number.isInteger(value) && value >= least && value <= most) return value
-    this.wrong(`${key} is a whole number from ${least} to ${most}, not ${told(value)}`)
+    this.wrong(`${key} must be a whole number from ${least} to ${most}, not ${told(value)}`)
     return least
   }
 
   flag(key: string): boolean {
     const value = this.#value[key] ?? false
-    if (typeof value !== 'boolean') this.wrong(`${key} is true or false, not ${told(value)}`)
+    if (typeof value !== 'boolean') this.wrong(`${key} must be true or false, not ${told(value)}`)
     return value === true
   }
 
   choice<T extends string>(key: string, choices: readonly T[]): T {
     const found = choices.find(one => one === this.#value[key])
-    if (found === undefined) this.wrong(`${key} is ${choices.join(', ')}, not ${told(this.#value[key])}`)
+    if (found === undefined) this.wrong(`${key} must be one of ${choices.join(', ')}, not ${told(this.#value[key])}`)
     return found ?? choices[0]!
   }
 
@@ -126,14 +126,14 @@ class Fields {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
     const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : boundaryMistake(bytes)
-    if (mistake !== undefined) this.wrong(`${key} is the hex of a region's border, as regions show it, not ${told(value)}: ${mistake}`)
+    if (mistake !== undefined) this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${told(value)}: ${mistake}`)
     return bytes === undefined ? '' : keyText(bytes)
   }
 
   list(key: string, most: number): readonly Readonly<Record<string, unknown>>[] {
     const value = this.#value[key] ?? []
     if (Array.isArray(value) && value.length <= most && value.every(isObject)) return value
-    this.wrong(`${key} is a list of up to ${most} objects, not ${told(value)}`)
+    this.wrong(`${key} must be a list of up to ${most} objects, not ${told(value)}`)
     return []
   }
 }
@@ -172,10 +172,10 @@ function ruleOf(value: Readonly<Record<string, unknown>>, group: string | undefi
     constraints: fields.list('label_constraints', constraintsMax).map(one => constraintOf(one, fields.where, mistakes)),
     locationLabels: fields.texts('location_labels', locationLabelsMax), isolationLevel: fields.text('isolation_level', labels, false),
   }
-  if (group !== undefined && rule.group !== group) fields.wrong(`it stands in group ${group} and says ${rule.group}`)
-  if (rule.end !== '' && rule.end <= rule.start) fields.wrong('end_key must be above start_key, or empty: no bound')
+  if (group !== undefined && rule.group !== group) fields.wrong(`it is listed in group ${group}, but its group_id is ${rule.group}`)
+  if (rule.end !== '' && rule.end <= rule.start) fields.wrong('end_key must be above start_key, or empty for no upper bound')
   if (rule.role === 'leader' && rule.count > 1) fields.wrong(`a region has one leader, not ${rule.count}: count must be 1`)
-  if (fields.flag('is_witness')) fields.wrong('is_witness must be false: there are no witnesses here')
+  if (fields.flag('is_witness')) fields.wrong('is_witness must be false: karst has no witness replicas')
   if (rule.isolationLevel !== '' && !rule.locationLabels.includes(rule.isolationLevel)) {
     const allowed = rule.locationLabels.join(', ') || 'there are none'
     fields.wrong(`isolation_level must be one of location_labels (${allowed}), not ${rule.isolationLevel}`)
@@ -212,7 +212,7 @@ function actionOf({ action, ...value }: Readonly<Record<string, unknown>>, mista
 
 function changesOf(value: unknown, mistakes: string[]): readonly PlacementChange[] {
   if (!isObject(value)) {
-    mistakes.push(`a rule, or a group of rules, is an object, not ${told(value)}`)
+    mistakes.push(`a rule or a group of rules must be an object, not ${told(value)}`)
     return []
   }
   if ('action' in value) return [actionOf(value, mistakes)]
@@ -228,11 +228,11 @@ const mistakesTold = 10
  */
 export function parsePlacement(text: string): Result<readonly PlacementChange[], string> {
   const parsed = parseJson(text)
-  if (!parsed.ok) return err(`this is no JSON: ${parsed.error}`)
+  if (!parsed.ok) return err(`invalid JSON: ${parsed.error}`)
   const { value } = parsed
   const mistakes: string[] = []
   const changes = (Array.isArray(value) ? value : [value]).flatMap(one => changesOf(one, mistakes))
-  if (changes.length === 0 && mistakes.length === 0) mistakes.push('there is no rule in it')
+  if (changes.length === 0 && mistakes.length === 0) mistakes.push('the input contains no rule')
   if (mistakes.length === 0) return ok(changes)
   const more = mistakes.length > mistakesTold ? `; and ${mistakes.length - mistakesTold} more` : ''
   return err(`${mistakes.slice(0, mistakesTold).join('; ')}${more}`)

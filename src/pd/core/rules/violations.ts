@@ -18,7 +18,7 @@ function mistakesOf(rule: PlacementRule, served: readonly PeerView[], stores: Fi
   const name = `rule ${ruleName(rule)}`
   if (served.length < rule.count) mistakes.push(`${name} has ${served.length} of ${rule.count} ${rule.role}s${whereText(rule)}`)
   const wrong = served.filter(({ peer }) => (peer.role !== 'learner') !== isVote)
-  if (wrong.length > 0) mistakes.push(`${name}: the replica on store ${storesText(wrong)} ${isVote ? 'does not vote yet' : 'votes still'}`)
+  if (wrong.length > 0) mistakes.push(`${name}: the replica on store ${storesText(wrong)} ${isVote ? 'does not vote yet' : 'still votes'}`)
   const near = served.filter(view =>
     served.some(other => other !== view && isTogether(labelsOf(view, stores), labelsOf(other, stores), rule)))
   if (near.length > 0) mistakes.push(`${name}: stores ${storesText(near)} share their ${rule.isolationLevel}`)
@@ -35,7 +35,7 @@ export function violationsOf(of: FitCase, leaderId: PeerId): readonly string[] {
   const leader = of.peers.find(({ peer }) => peer.peerId === leaderId)
   if (leader !== undefined && amiss(fit, of.rules, leaderId) > 0) {
     const wanted = rules.find(rule => rule.role === 'leader')
-    const where = wanted === undefined ? '' : `: rule ${ruleName(wanted)} wants it elsewhere${whereText(wanted)}`
+    const where = wanted === undefined ? '' : `: rule ${ruleName(wanted)} requires the leader elsewhere${whereText(wanted)}`
     mistakes.push(`store ${leader.peer.storeId} should not lead${where}`)
   }
   return mistakes

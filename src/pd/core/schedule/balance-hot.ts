@@ -45,7 +45,7 @@ export function heatGuard(round: Round, load: Load): NonNullable<Measure['refusa
   return (region, to) => {
     const added = loadOf(round, region, load)
     const isHarmless = to[load] + added <= Math.max(guardedRatio * mean, loadMin[load]) || added <= 0.75 * notableLoad(to, load, mean)
-    return isHarmless ? undefined : `with it store ${to.storeId} would be hot`
+    return isHarmless ? undefined : `the move would make store ${to.storeId} hot`
   }
 }
 
@@ -68,7 +68,7 @@ export class BalanceHot implements Scheduler {
   }
 
   explain(round: Round, region: RegionRecord): readonly string[] {
-    return round.cluster.heat.flowOf(region) === undefined ? ['it is not among the busiest'] : this.#transfers.explain(round, region)
+    return round.cluster.heat.flowOf(region) === undefined ? ['it is not a hot region'] : this.#transfers.explain(round, region)
   }
 
   /** A store that is being filled gets its share of the load with its share of the regions. */

@@ -31,7 +31,7 @@ function exceedsTolerance({ cluster }: Round, high: number, low: number, unit: n
 function regionRefusal({ cluster, ranges, nowMs }: Round, region: RegionRecord): string | undefined {
   const range = ranges.find(one => isInRange(region, one))
   const share = cluster.tree.size > fewRegionsMax ? splitShares.ofMany : splitShares.ofFew
-  return range === undefined ? cluster.cooldowns.refusal(region.regionId, 'split', nowMs, share) : `it is left to ${range.name}`
+  return range === undefined ? cluster.cooldowns.refusal(region.regionId, 'split', nowMs, share) : `it is handled by ${range.name}`
 }
 
 const weightsOf = ({ cluster }: Round, { storeId }: StoreSums): StoreWeights => cluster.settings().tuning.weightsOf(storeId)

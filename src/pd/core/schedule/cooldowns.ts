@@ -21,7 +21,7 @@ export class Cooldowns {
   refusal(region: RegionId, change: Change, nowMs: number, share = 1): string | undefined {
     const agoMs = nowMs - (this.#changedAtMs[change].get(region) ?? -Infinity)
     const leftMs = share * this.cooldownMs - agoMs
-    return leftMs <= 0 ? undefined : `${texts[change]} ${Math.round(agoMs / 1_000)} s ago; it stays for ${Math.ceil(leftMs / 1_000)} s more`
+    return leftMs <= 0 ? undefined : `${texts[change]} ${Math.round(agoMs / 1_000)} s ago; cooldown ends in ${Math.ceil(leftMs / 1_000)} s`
   }
 
   expire(nowMs: number): void {

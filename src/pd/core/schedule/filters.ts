@@ -9,7 +9,7 @@ import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 
 export function leaderlessRefusal({ cluster }: Round, region: RegionRecord): string | undefined {
-  return region.term > 0 && cluster.isLed(region) ? undefined : 'no leader of it has reported'
+  return region.term > 0 && cluster.isLed(region) ? undefined : 'its leader has not reported'
 }
 
 export function busyRefusal(round: Round, region: RegionRecord): string | undefined {
@@ -22,9 +22,9 @@ export function busyRefusal(round: Round, region: RegionRecord): string | undefi
 export function illRefusal({ cluster: { config }, views }: Round, region: RegionRecord): string | undefined {
   for (const peer of region.peers()) {
     const { isHealthy, isLost, isPending } = peerViewOf(peer, region, views, config, true)
-    if (isLost || !isHealthy) return `its replica on store ${peer.storeId} ${isLost ? 'is to be replaced' : 'does not answer'}`
+    if (isLost || !isHealthy) return `its replica on store ${peer.storeId} ${isLost ? 'is to be replaced' : 'does not respond'}`
     if (isPending) return `its replica on store ${peer.storeId} has not caught up`
-    if (peer.role !== 'voter' && peer.role !== 'learner') return 'its members are changing'
+    if (peer.role !== 'voter' && peer.role !== 'learner') return 'its membership is changing'
   }
   return regionViolations(region, views, config, rulesOf(config, region.peerCount))[0]
 }
@@ -51,8 +51,8 @@ export function leaderTargetRefusal(round: Round, store: StoreSums): string | un
 export function heirRefusal(round: Round, region: RegionRecord, store: StoreSums): string | undefined {
   const { storeId } = store
   const peer = region.peerOn(storeId)
-  if (peer?.role !== 'voter') return `store ${storeId} has no voter of it`
-  if (region.down.some(down => down.peerId === peer.peerId)) return `its replica on store ${storeId} does not answer`
+  if (peer?.role !== 'voter') return `store ${storeId} has no voter of this region`
+  if (region.down.some(down => down.peerId === peer.peerId)) return `its replica on store ${storeId} does not respond`
   if (region.pending.includes(peer.peerId)) return `its replica on store ${storeId} has not caught up`
   return leaderTargetRefusal(round, store) ?? round.cluster.conditions.doubtOf(storeId)
 }

@@ -67,9 +67,9 @@ export class Leveller implements Scheduler {
     const run: Run = { round, measure, decisions, mean: meanOf(stores, store => measure.score(store, 0)), pairs: 0, delay: undefined }
     const moves = this.#level(run, stores)
     if (moves > 0) return `${measure.name} are being moved: ${span}`
-    if (run.delay === undefined) return `${measure.name} are uneven, and none of those looked at can move: ${span}`
+    if (run.delay === undefined) return `${measure.name} are uneven, and none of the examined regions can move: ${span}`
     if (round.nowMs - this.#busyAtMs < levellingMs) this.#busyAtMs = round.nowMs
-    return `${measure.name} are uneven: ${span}; it waits: ${run.delay}`
+    return `${measure.name} are uneven: ${span}; waiting: ${run.delay}`
   }
 
   #isUneven({ nowMs }: Round, measure: Measure, from: StoreSums, to: StoreSums): boolean {
@@ -150,9 +150,9 @@ export class Leveller implements Scheduler {
   }
 
   #refusal(round: Round, measure: Measure, region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined {
-    if (!this.#isUneven(round, measure, from, to)) return `no move is called for: ${spanText(measure, from, to)}`
+    if (!this.#isUneven(round, measure, from, to)) return `no move is needed: ${spanText(measure, from, to)}`
     if (measure.score(to, weightMargin * measure.weight(region)) >= measure.score(from, 0)) {
-      return `with it store ${to.storeId} would be no better off than store ${from.storeId} is`
+      return `the move would leave store ${to.storeId} at least as loaded as store ${from.storeId} is now`
     }
     return measure.refusal?.(region, to, from) ?? this.#move.refusal(round, region, from, to)
   }
@@ -162,7 +162,7 @@ export class Leveller implements Scheduler {
     const move = this.#move
     const stores = ascending([...round.stores.values()].filter(({ view }) => view.meta.state !== 'tombstone'), measure)
     const from = move.of === 'leader' ? round.leaderOf(region) : stores.filter(one => region.peerOn(one.storeId) !== undefined).at(-1)
-    if (from === undefined) return ['no leader of it has reported']
+    if (from === undefined) return ['its leader has not reported']
     const refusal = this.#regionRefusal(round, measure, region, from)
     const targets = this.#possible(region, stores).slice(0, explainedMax)
     if (refusal !== undefined || targets.length === 0) return [refusal ?? 'there is no other store for it']

@@ -27,7 +27,7 @@ export function removalObstacles(round: Round, store: StoreSums): readonly strin
     for (const { storeId } of region.peers()) shared.set(storeId, (shared.get(storeId) ?? 0) + region.approximateBytes)
     const voters = region.peers().filter(peer => peer.role !== 'learner')
     const answering = voters.filter(peer => round.views.get(peer.storeId)?.liveness === 'up').length
-    const reason = 2 * answering > voters.length ? leaderlessRefusal(round, region) : `${answering} of its ${voters.length} voters answer`
+    const reason = 2 * answering > voters.length ? leaderlessRefusal(round, region) : `${answering} of its ${voters.length} voters are up`
     if (reason !== undefined) stuck.push(`region ${id} cannot move: ${reason}`)
     if (--left === 0) break
   }

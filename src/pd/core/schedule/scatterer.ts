@@ -18,7 +18,7 @@ const regionsPerRound = 32
 /** A region that has no leader, is not whole or has another operator for so long is given up. */
 const unreadyMsMax = 60_000
 const attemptsMax = 3
-const reason = 'asked for'
+const reason = 'requested'
 
 interface Job {
   readonly tally: Tally
@@ -49,7 +49,7 @@ export class Scatterer {
   /** @returns why not */
   add(regionId: RegionId, group: string, nowMs: number): string | undefined {
     if (this.#jobs.has(regionId)) return undefined
-    if (this.#jobs.size >= scatterQueueMax) return `${scatterQueueMax} regions wait to be scattered already`
+    if (this.#jobs.size >= scatterQueueMax) return `${scatterQueueMax} regions are already waiting to be scattered: retry later`
     const known = this.#groups.get(group)
     const tally: Tally = known !== undefined && nowMs - known.atMs < groupMs ? known.tally : { voters: new Map(), leaders: new Map() }
     this.#groups.delete(group)
@@ -64,7 +64,7 @@ export class Scatterer {
     for (const [id, job] of [...this.#jobs].filter(([, one]) => one.layout === undefined).slice(0, regionsPerRound)) {
       this.#jobs.delete(id)
       const region = tree.byId(id)
-      const obstacle = region === undefined ? 'it is no more' : obstacleOf(round, region)
+      const obstacle = region === undefined ? 'the region no longer exists' : obstacleOf(round, region)
       job.detail = obstacle ?? ''
       const end = region !== undefined && obstacle === undefined ? this.#start(round, region, job)
         : region === undefined || nowMs - job.readyAtMs >= unreadyMsMax ? 'refused' : undefined

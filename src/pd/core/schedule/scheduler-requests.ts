@@ -27,17 +27,17 @@ export function changeOf(wish: SchedulingWish, state: SchedulingState): Result<S
       return state.has(name) || (name === everything && kind !== 'remove') ? ok({ kind, name }) : err(absentText(name, state))
     case 'limit':
       return limit <= storeLimitMax ? ok({ kind, storeId: storeId(wish.storeId), limit })
-        : err(`a store's limit is 1 to ${storeLimitMax} regions a minute, or 0 for the configured one`)
-    default: return err(`${quoted(kind)} is no action; there are add, remove, pause, resume, limit`)
+        : err(`a store limit must be 1 to ${storeLimitMax} regions a minute, or 0 for the configured one`)
+    default: return err(`unknown action ${quoted(kind)}; the actions are add, remove, pause, resume, limit`)
   }
 }
 
 function additionOf(wish: SchedulingWish): Result<SchedulingChange, string> {
   const parsed = parseSchedulerName(wish.scheduler)
-  if (parsed === undefined) return err(`${quoted(wish.scheduler)} is no scheduler; there can be ${schedulerNamesText}`)
+  if (parsed === undefined) return err(`unknown scheduler ${quoted(wish.scheduler)}; the schedulers are ${schedulerNamesText}`)
   const longest = Math.max(wish.start.length, wish.end.length)
   if (parsed.kind !== 'scatter-range' && longest > 0) return err('only scatter-range takes keys')
-  if (longest > boundBytesMax) return err(`a bound of a range has at most ${boundBytesMax} bytes`)
+  if (longest > boundBytesMax) return err(`a range bound may have at most ${boundBytesMax} bytes`)
   const [start, end] = [keyText(wish.start), keyText(wish.end)]
-  return end !== '' && end <= start ? err('a range must end behind its start') : ok({ kind: 'add', name: parsed.name, start, end })
+  return end !== '' && end <= start ? err('the end of a range must be above its start') : ok({ kind: 'add', name: parsed.name, start, end })
 }

@@ -99,12 +99,12 @@ export class SchedulingState {
     const others = this.schedulers.filter(one => one.name !== name)
     if (store !== undefined) {
       const rival = others.find(one => one.storeId === store)
-      return rival === undefined ? storeMistake(store, stores) : `${name} contradicts ${rival.name}; remove that first`
+      return rival === undefined ? storeMistake(store, stores) : `${name} conflicts with ${rival.name}; remove that scheduler first`
     }
     const ranges = others.filter(one => one.kind === kind)
     const rival = ranges.find(one => (end === '' || one.start < end) && (one.end === '' || start < one.end))
     if (rival !== undefined) return `the keys of ${name} overlap those of ${rival.name}`
-    return ranges.length < rangesMax ? undefined : `at most ${rangesMax} ranges are scattered; remove one first`
+    return ranges.length < rangesMax ? undefined : `at most ${rangesMax} ranges can be scattered; remove one first`
   }
 
   /** The store is buried. */

@@ -7,7 +7,7 @@ import type { Move } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 
 const intervalMs = 1_000
-const reason = 'drawn at random'
+const reason = 'chosen at random'
 
 const pick = <T>({ cluster }: Round, all: readonly T[]): T | undefined => all[cluster.random.below(all.length)]
 

@@ -25,7 +25,7 @@ export class StoreConditions {
   }
 
   /** A store that has died looks alive for a while, and emptier than all others. After a sign of that, it has to be heard again. */
-  doubt(store: StoreId, sign: string): void { this.#doubts.set(store, `store ${store} ${sign} and has not been heard since`) }
+  doubt(store: StoreId, sign: string): void { this.#doubts.set(store, `store ${store} ${sign} and has sent no heartbeat since`) }
   doubtOf(store: StoreId): string | undefined { return this.#doubts.get(store) }
 
   /** Why it should get nothing at all. */

@@ -10,7 +10,7 @@ export function withdrawalReason(round: Round, { operator, steps, at, by = '' }:
   // The region may be frozen or gone by now; who merges sees to it.
   if (operator.kind === 'mergeRegion') return undefined
   const region = tree.byId(operator.regionId)
-  if (region === undefined || !isLed(region)) return 'the region has no leader, or is no more'
+  if (region === undefined || !isLed(region)) return 'the region has no leader, or no longer exists'
   const isOff = by !== scatterName && (settings().isPaused || !settings().isOn(by))
   const isUntouched = at === 0 && region.confVer === operator.epoch.confVer
   if (isOff && isUntouched) return `${by} was paused or removed`
