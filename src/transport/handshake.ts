@@ -71,10 +71,10 @@ const nameOf = ({ role, nodeId }: Hello): string =>
 const otherSecret = (theirs: Hello): string => `${nameOf(theirs)} has another cluster secret than this node: `
   + 'all nodes of a cluster need the same --cluster-secret-file'
 const noProof = (theirs: Hello): string =>
-  `${nameOf(theirs)} proves no cluster secret: it runs an older version of karst, which cannot be in one cluster with this one`
+  `${nameOf(theirs)} proves no cluster secret: it runs an older version of karst, which cannot join this cluster`
 
-export const olderLife = (theirs: Hello): string => `${nameOf(theirs)} was started again since, from another copy of its folder: `
-  + 'that one bears the id now'
+export const olderLife = (theirs: Hello): string => `${nameOf(theirs)} has since been started from another copy of its folder: `
+  + 'the newer process now owns the id'
 
 /** @returns why these two must not talk, or undefined. 0n is a cluster that is not known yet and fits any. */
 export function helloMismatch(ours: Hello, theirs: Hello): string | undefined {
@@ -84,7 +84,7 @@ export function helloMismatch(ours: Hello, theirs: Hello): string | undefined {
   if (ours.clusterId !== 0n && theirs.clusterId !== 0n && ours.clusterId !== theirs.clusterId) {
     return `this is cluster ${ours.clusterId}, not ${theirs.clusterId}`
   }
-  return isLostPd(ours, theirs) || isLostPd(theirs, ours) ? 'PD was made anew since: nobody obeys the old one any more' : undefined
+  return isLostPd(ours, theirs) || isLostPd(theirs, ours) ? 'PD has been rebuilt: nodes no longer accept the old PD' : undefined
 }
 
 const isLostPd = (pd: Hello, store: Hello): boolean =>

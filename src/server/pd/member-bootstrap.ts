@@ -132,9 +132,9 @@ export class MemberBootstrap {
     this.#saidAtMs = isFirst ? nowMs - logAgainMs + answerMsMax : nowMs
     if (isFirst) return
     const silent = others.filter((_address, at) => answers[at] === undefined)
-    const hint = silent.length > 0 ? 'a member with an empty folder takes no part before it has heard of every other one'
+    const hint = silent.length > 0 ? 'a member with an empty data folder waits until every other member has responded: start them'
       : answers.find(answer => answer !== undefined && answer.reason !== '')?.reason
-        ?? 'the group has a history, and no leader now who could decide'
+        ?? 'the PD cluster already exists, but has no leader to admit this member'
     env.log('warn', 'pd.waits-for-members', { silent: silent.join(','), hint })
   }
 }

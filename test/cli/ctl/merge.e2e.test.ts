@@ -29,7 +29,7 @@ t.test('karst ctl region merge', async t => {
   const merge = (source: Route, target: Route): Promise<Run> => ctl('region', 'merge', String(source.id), String(target.id))
   t.match(await merge(first, { ...first, id: 99_999 }), { code: 1, err: /does not know the region/ })
   t.match(await merge({ ...first, id: 99_999 }, first), { code: 1, err: /no region 99999/ })
-  t.match(await merge(first, third), { code: 1, err: /no neighbour/ })
+  t.match(await merge(first, third), { code: 1, err: /is not adjacent to/ })
   for (const [source, target] of [[first, second], [second, third]] as const) {
     await until('PD takes the wish', async () => (await merge(source, target)).code === 0)
     await until('one region less', async () => (await routes()).every(({ id }) => id !== source.id))

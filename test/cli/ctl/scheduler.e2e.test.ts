@@ -38,7 +38,7 @@ t.test('scatter, evict, explain, remove', async t => {
   t.match(JSON.parse(scattered.out), { ok: false, scattered: { length: 8 }, failed: [{ region: 99_999, reason: /no such region/ }] })
   t.ok((await pd.getScheduling()).stores.every(store => store.regions > 0))
 
-  t.match(await ctl('scheduler add balance-leeder'), { code: 1, err: /there can be .*balance-leader/ })
+  t.match(await ctl('scheduler add balance-leeder'), { code: 1, err: /the schedulers are .*balance-leader/ })
   t.match(await ctl(`scheduler add evict-leader-scheduler ${first}`), { code: 0, out: `evict-leader-${first} is added` })
   await until('its leaders are gone', async () => (await pd.getScheduling()).stores.find(store => store.storeId === first)?.leaders === 0)
   t.match(await ctl('scheduler'), { code: 0, out: /evict-slow-store +0 +it is paused\nevict-leader-\d/ })

@@ -172,7 +172,7 @@ t.test('an aborted run says what is open, and the next one goes on', t => play(t
 
 t.test('what is not lost is not recovered', t => play(t, shapeOf(3), async c => {
   t.match(await refusalOf(recovery(c, [99]).run()), /there is no store 99; there are 1,/)
-  t.match(await refusalOf(recovery(c, [2]).run()), /answers at store-2:20160: it is not lost/)
+  t.match(await refusalOf(recovery(c, [2]).run()), /responds at store-2:20160: it is not lost/)
   const { region: { regionId }, lastIndex } = c.stores.get('store-3')!.peers(0)[0]!
   const steps = [
     ['drop', [], /has a leader/], ['refound', [emptyBytes, emptyBytes], /has a leader/], ['fill', [emptyBytes, emptyBytes], /has some of these keys/],
@@ -183,8 +183,8 @@ t.test('what is not lost is not recovered', t => play(t, shapeOf(3), async c => 
       { result: { error: { reason } } })
   }
   c.cut('store-2', ['tool'])
-  t.match(await refusalOf(recovery(c, [2]).run()), /PD heard store/)
+  t.match(await refusalOf(recovery(c, [2]).run()), /store \d+ reported to PD/)
   await lose(c, [1, 2])
-  t.match(await refusalOf(recovery(c, [1]).run()), /store-2:20160 does not answer.*name it as lost/)
+  t.match(await refusalOf(recovery(c, [1]).run()), /store-2:20160 does not respond.*name it as lost/)
   t.ok((await c.pd.getStores()).every(store => store.state === 'up'))
 }))
