@@ -61,7 +61,7 @@ t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in
   t.equal((await ctl('region', 'split', '--key', 'zones/5')).code, 0)
   const file = join(folder, 'rules.json')
   writeFileSync(file, JSON.stringify(rule('lead', 'boss', 'dc1')))
-  const error = { code: 'InvalidArgument', message: /role is voter, leader, follower, learner, not "boss"/ }
+  const error = { code: 'InvalidArgument', message: /role must be one of voter, leader, follower, learner, not "boss"/ }
   t.match(await ctl('placement', 'set', file), { code: 1, json: { error } })
   await connection.pd.setPlacement(JSON.stringify(leadersIn('dc3')))
   t.comment(`leaders in dc3 after ${await obeyed()} ms`)

@@ -144,7 +144,7 @@ t.test('each wrong wish is refused with what is allowed, and changes nothing', a
     [wish('add', 'balance-leeder'), /the schedulers are .*evict-leader-STORE.*balance-leader/], [wish('add', 'evict-leader'), /the schedulers are/],
     [wish('add', 'evict-leader-01'), /the schedulers are/], [wish('add', 'balance-leader-1'), /the schedulers are/], [wish('add', 'all'), /the schedulers are/],
     [wish('add', 'scatter-range-"\n'), /the schedulers are/], [wish('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
-    [wish('add', 'grant-leader-1'), /contradicts evict-leader-1/], [wish('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
+    [wish('add', 'grant-leader-1'), /conflicts with evict-leader-1/], [wish('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
     [wish('add', 'scatter-range-b', { start: keyOf(2), end: keyOf(1) }), /must be above its start/],
     [wish('add', 'scatter-range-b', { start: new Uint8Array(1 << 20) }), /at most \d+ bytes/],
     [wish('add', 'shuffle-leader', { end: keyOf(1) }), /only scatter-range/], [wish('remove', 'all'), /there are evict-stopping-store/],
