@@ -1,7 +1,7 @@
 import type { RaftEnvelope, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import type { StoreId } from '../common/ids.js'
 
-/** Why a call has no answer. `sent: false` — certainly never reached the server; true — it may have been carried out. */
+/** Why a call got no response. With `sent: false` it never reached the server. With `sent: true` the server may have executed it. */
 export type CallFailure = {
   readonly kind: 'ConnectionLost' | 'Timeout' | 'Aborted' | 'QueueFull' | 'Refused' | 'Closed'
   readonly sent: boolean
@@ -16,19 +16,19 @@ export interface CallOptions {
   readonly signal?: AbortSignal
 }
 
-/** Calls to one address over a lazily dialled, self-reconnecting connection (back-off with jitter). */
+/** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
 export interface RpcChannel {
   readonly address: string
   readonly isConnected: boolean
-  /** Calls wait, and for half a second or more the other end has said nothing, not even to a ping. */
+  /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
   readonly isSilent?: boolean
-  /** Told once a second as long as that is so. */
+  /** Called once a second while `isSilent` is true. */
   onSilent?: (() => void) | undefined
-  /** Ends the connection as if it had broken: whatever was sent is open. The next call dials anew. */
+  /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
   breakOff?(reason: string): void
-  /** Never rejects. Calls of one turn leave as one message. */
+  /** Never rejects. Calls made in one event-loop iteration are sent together. */
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>
-  /** The same without a promise: for hot paths and pure loops. `done` runs exactly once, in a later turn or in an onMessage. */
+  /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
   send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void
   close(): void
 }
@@ -37,27 +37,27 @@ export interface RpcHandlerContext {
   readonly remote: string
   readonly role: 'client' | 'store' | 'pd'
   readonly nodeId: number
-  /** What it understands beyond its version (wire/features.ts). */
+  /** The feature bits that the sender supports (wire/features.ts). */
   readonly features: bigint
-  /** Monotonic ms of arrival. */
+  /** When the request arrived, on the monotonic clock. */
   readonly arrivedAtMs: number
-  /** An answer is written out before the handler's call of `respond` returns: it may lie in memory that is used again then. */
+  /** `respond` encodes the response before it returns, so the handler may reuse the response's memory afterwards. */
   readonly isWrittenAtOnce?: boolean
-  /** An async commit or 1PC that cannot be yet is refused (MaxTimestampNotSynced), and not carried out in two phases. */
+  /** While max_ts is not synced, async commit and 1PC fail with MaxTimestampNotSynced instead of falling back to two-phase commit. */
   readonly takesNoFallback?: boolean
 }
 
-/** Answers exactly once, now or later; responses of one turn leave as one message. */
+/** Must call `respond` exactly once, now or later. Responses from one event-loop iteration are sent together. */
 export type RpcHandler<N extends RpcName> =
   (request: Requests[N], respond: (result: RpcResult<N>) => void, context: RpcHandlerContext) => void
 
 export type RpcHandlers = { readonly [N in RpcName]?: RpcHandler<N> }
 
-/** Raft between stores: fire and forget, ordered per target while its connection lives, dropped when it does not. */
+/** Sends Raft messages without acknowledgement. They stay in order per target, and are dropped while the target is disconnected. */
 export interface RaftLinks {
-  /** Queued until flush(). @returns false when the target's queue is over its limit; the message was dropped. */
+  /** Queues a message until `flush`. @returns false when the target's queue is full and the message was dropped */
   send(to: StoreId, envelope: RaftEnvelope): boolean
-  /** End of a turn: one frame per target with everything queued for it. */
+  /** Sends the queued messages, batched per target. Call it at the end of a turn. */
   flush(): void
 }
 
