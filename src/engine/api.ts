@@ -5,7 +5,7 @@ import type { Result } from '../common/result.js'
 import type { PackedRows, Row } from '../common/rows.js'
 import type { Entry, HardState } from '../raft/types.js'
 
-/** Column families. `raft` holds each region's own state, written in the same batch as the data it speaks of. */
+/** Column families. `raft` holds each region's metadata and applied index, written in the same batch as its data. */
 export const Cf = { Default: 0, Lock: 1, Write: 2, Raft: 3 } as const
 export type Cf = (typeof Cf)[keyof typeof Cf]
 export const cfNames = ['default', 'lock', 'write', 'raft'] as const
@@ -22,61 +22,61 @@ export const batchRecordHeaderBytes = 12
 
 export interface ScanOptions {
   readonly cf: Cf
-  /** [start, end); empty end = no bound. Reverse scans walk the same range downwards from end. */
+  /** [start, end); an empty end is unbounded. A reverse scan covers the same range, starting from its end. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly rowsMax: number
   readonly bytesMax: number
   readonly reverse?: boolean
-  /** Of each value only the last so many bytes are answered (and weighed); 0: keys only. Default: all. */
+  /** Returns, and counts towards `bytesMax`, only this many bytes from the end of each value. 0: keys only. Default: whole values. */
   readonly valueTailBytes?: number
-  /** Of scanLater alone: nobody reads this again soon, so it is not cached; but see native/engine/checked_iterator.h. */
+  /** `scanLater` only: do not fill the block cache. For an exception, see native/engine/checked_iterator.h. */
   readonly isOnce?: boolean
-  /** Of tryScan alone: the rows may lie where the next call into the engine writes. For who passes them on at once. */
+  /** `tryScan` only: the rows may point into a buffer that the next engine call overwrites. Use them immediately. */
   readonly isBorrowed?: boolean
 }
 
 export type { Row }
 
-/** Rows are owned. `more`: the scan stopped at a limit, not at the end of the range. At least one row if there is one. */
+/** The caller owns the rows. There is at least one unless the range is empty. `more`: the scan stopped at a limit. */
 export interface ScanPage {
   readonly rows: readonly Row[]
-  /** The same rows in one piece, for who passes them on; it may write there, and has no use for `rows` afterwards. */
+  /** The same rows in one buffer, for forwarding. The caller may modify it, which invalidates `rows`. */
   readonly packed: PackedRows
   readonly more: boolean
   /**
-   * Of scanLater alone: so many deleted keys lay in the way that the page ended among them, with or without rows. The
-   * next page starts here (downwards: ends here, exclusive) and not behind the last row.
+   * `scanLater` only: set if the page, possibly empty, ended in a long run of deleted keys. The next page starts at this key instead of
+   * after the last row. In a reverse scan it is the next page's exclusive end.
    */
   readonly resume: Uint8Array | undefined
 }
 
-/** Values of a prefix of the keys that were asked, in their order: as many as fit into bytesMax, at least one. */
+/** The values of a prefix of the requested keys, in order: as many as fit into `bytesMax`, and at least one. */
 export interface ValuesPage {
   readonly values: readonly (Uint8Array | undefined)[]
   readonly more: boolean
 }
 
-/** What a read answers that never waits for a disk: the answer, or that part of it is in no cache. */
+/** The result of a non-blocking read, or 'cold' if it would need the disk. */
 export type Hot<T> = T | 'cold'
 
-/** Of a read on another thread. Codes of a failure: io, corruption, closed. @param blocksRead  from files, where there are any */
+/** The callback of an asynchronous read. Error codes: io, corruption, closed. @param blocksRead  blocks read from files, if any */
 export type ReadDone<T> = (result: Result<T, StorageError>, blocksRead?: number) => void
 
 export interface PendingRead {
-  /** `done` does not run any more. Idempotent, also after it ran. */
+  /** Prevents `done` from running. Safe to call repeatedly, or after `done` has run. */
   cancel(): void
 }
 
 /**
- * Every read in three forms.
+ * Each read has three forms:
  *
- * - `get`, `multiGet`, `scan` may wait for the disk: for start, recovery and tests.
- * - `try…` looks at memtables and block cache alone, and walks over a bounded number of deleted keys.
- * - `…Later` reads on another thread, at the state of the moment of the call (that of the snapshot): rows that are written
- *   or destroyed meanwhile change nothing. `done` runs once, in a later turn; undefined: enough reads wait already.
+ * - `get`, `multiGet` and `scan` may block on the disk. They are for start-up, recovery and tests.
+ * - `try…` uses only the memtables and caches, and skips a bounded number of deleted keys.
+ * - `…Later` runs on a read thread, and sees the state at the time of the call (or of the snapshot). `done` runs once, in a later turn.
+ *   The call returns undefined if the read queue is full.
  *
- * Bytes that are answered are owned. Limits hold inside: no read builds more than it may answer.
+ * The caller owns the returned bytes. Limits are enforced while a result is built, so they also bound memory use.
  */
 export interface EngineReader {
   get(cf: Cf, key: Uint8Array): Uint8Array | undefined
@@ -89,13 +89,13 @@ export interface EngineReader {
   getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined
   scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined
-  /** Undefined: who asks for records reads them one by one. */
+  /** If undefined, the caller reads MVCC records with single gets and scans. */
   readonly records?: RecordReader | undefined
 }
 
 /**
- * Reads of transactions' records, many keys or a page of rows in one call and of one state, in the same three forms. What the bytes
- * mean is between who asks and the engine's own code (src/mvcc/LAYOUT.md).
+ * Reads MVCC records for many keys, or a page of rows, in one call and from one state. It has the same three forms as `EngineReader`.
+ * src/mvcc/LAYOUT.md defines the requests and responses.
  */
 export interface RecordReader {
   read(request: Uint8Array): Uint8Array
@@ -108,7 +108,7 @@ export interface RecordReader {
 export const wholeValue = 0x7fff_ffff
 
 export interface EngineSnapshot extends EngineReader {
-  /** Idempotent. Reading after it is an assertion; reads that wait for another thread keep what they need. */
+  /** Idempotent. A later read fails an assertion. Asynchronous reads that have already started still complete. */
   release(): void
 }
 
@@ -117,20 +117,19 @@ export interface EngineStats {
   readonly memtableBytes: number
   readonly pendingCompactionBytes: number
   readonly stalled: boolean
-  /** Reads that wait for another thread, or for their turn to be told. */
+  /** Asynchronous reads that are queued, or whose callback has not run yet. */
   readonly readsWaiting: number
-  /** Range tombstones in memtables that are written to; bounded, because each read sorts them. */
+  /** Range tombstones in the active memtables. They are bounded, because each read sorts them. */
   readonly rangeTombstones: number
-  /** The disk is full: what could not be written is in memory, and is written when there is room again. */
+  /** The disk is full. Unflushed data stays in memory and is written when space is available. */
   readonly isOutOfSpace: boolean
-  /** How long calls into the engine kept the event loop; undefined where calls take no time (memory). */
+  /** How long engine calls have blocked the event loop. Undefined for the in-memory engine. */
   readonly calls: EngineCalls | undefined
 }
 
 /**
- * What the files of a range know of rows that end by themselves (ARCHITECTURE.md, Keys and values) without being read: whole
- * files each, so neighbours count, and what is not flushed does not. Rows may count as expired an eighth of their time late,
- * never early.
+ * An estimate of a range's expired rows (docs/design/apply.md), from table properties. It covers whole files, so it includes neighbouring
+ * keys and excludes unflushed rows. A row may be counted up to an eighth of its TTL late, but never early.
  */
 export interface ExpiryEstimate {
   /** All rows, expired or not. */
@@ -139,25 +138,25 @@ export interface ExpiryEstimate {
   readonly deletions: number
   readonly expiredRows: number
   readonly expiredBytes: number
-  /** Bytes that have expired since the other moment that was asked for. */
+  /** Bytes that have expired since `sinceMs`. */
   readonly freshBytes: number
 }
 
 /**
- * Old versions of transactional keys that compactions have come upon and leave to whoever writes: they neither write nor know what other
- * files hold.
+ * Old MVCC versions that compactions found but could not remove, because a compaction cannot write or see other files. The store deletes
+ * them.
  */
 export interface VersionGarbage {
-  /** A packed batch of deletes: of versions that nobody needs any more, each with its long value. */
+  /** A packed batch that deletes obsolete versions together with their long values. */
   readonly deletes: Uint8Array
-  /** Engine keys whose newest change is a Delete: it may go together with all that is older. */
+  /** Engine keys whose newest version is a Delete, which can be removed together with all older versions. */
   readonly ended: readonly Uint8Array[]
 }
 
 export interface EngineDamage {
   readonly cf: Cf
   readonly file: string
-  /** First and last key that may be in it. */
+  /** The smallest and largest key that the file may contain. */
   readonly smallest: Uint8Array
   readonly largest: Uint8Array
   readonly reason: string
@@ -166,52 +165,57 @@ export interface EngineDamage {
 /** Durations of calls on the event loop since the engine was opened. `counts[i]`: calls of [2^(i-1), 2^i) µs. */
 export interface EngineCalls {
   readonly counts: readonly number[]
-  /** Reads that left the loop. */
+  /** Reads that ran on a read thread. */
   readonly reads: number
   readonly sumMs: number
   readonly maxMs: number
 }
 
-/** Codes of a failure: invalid (the rows are not as they must be), noSpace, io. */
+/** Error codes: invalid (malformed or misplaced rows), noSpace, io. */
 export type StageDone = (error: StorageError | undefined) => void
 
 /**
- * Rows of one range that are written to files beside the engine, off the loop, and then become part of it without passing a memtable.
- * Each `done` runs in a later turn, in the order of calls, unless the engine closes. What is not ingested goes with the process.
+ * Rows of one range that a background thread writes to SST files, which are then ingested without passing through a memtable. Each `done`
+ * runs in a later turn, in call order, unless the engine closes. Rows that were not ingested are lost at a restart.
  */
 export interface StagedRows {
   /**
-   * After a failure all later calls fail. The caller bounds how many wait.
-   * @param batch  copied, and not trusted: packed puts within the range, not of CF raft, ascending by family and key over all batches
+   * After a failure, all later calls fail. The caller must limit the number of pending calls.
+   * @param batch  copied and validated: packed puts within the range, not for CF raft, ascending by column family and key across all
+   *   batches
    */
   add(batch: Uint8Array, done: StageDone): void
-  /** No more rows come. Afterwards they need no more room on the disk. */
+  /** Finishes the files. After this the rows need no more disk space. */
   seal(done: StageDone): void
   /**
-   * The sealed rows appear in all families at once, over those that are there. **They are outside the write order**: they may survive a
-   * crash that earlier writes do not, all of them or none; after the next flush they certainly do. May be tried again after a failure.
+   * Adds the sealed rows to all column families atomically, over existing rows. **An ingest is outside the write order**: it may survive a
+   * crash that earlier writes do not. It is certainly durable after the next flush. It can be retried after a failure.
    */
   ingest(done: StageDone): void
-  /** Instead of `ingest`. Idempotent. */
+  /** Drops the rows instead of ingesting them. Idempotent. */
   discard(): void
 }
 
 /**
- * One ordered store of bytes with four column families. Writes go without WAL: what is not flushed is lost by a
- * crash, and a crash leaves a *prefix of the write order* over all column families (atomic flush). The raft log
- * is the log. RocksEngine and MemEngine pass one contract suite.
+ * An ordered key-value store with four column families. It has no WAL, because the Raft log serves as one: a crash loses unflushed writes,
+ * and leaves a *prefix of the write order* across all column families (atomic flush). RocksEngine and MemEngine pass the same contract
+ * tests.
  */
 export interface Engine extends EngineReader {
   /** Applies one packed batch atomically, on the calling thread. Must not be used while submits are pending. */
   write(batch: Uint8Array): void
-  /** Applies a small batch atomically inside the call, when nothing is queued before it and the engine would not make us
-   *  wait. @returns false: nothing was done; submit it. */
+  /**
+   * Applies a small batch atomically during the call, if nothing is queued and the engine would not stall.
+   * @returns false if nothing was written; use `submit` then
+   */
   tryWrite(batch: Uint8Array): boolean
-  /** Applies batches in the order of calls; small ones inline, large ones on the apply thread. `onDone` never runs
-   *  inside the call; it runs in a later turn, in the order of calls. Copies the batch. */
+  /**
+   * Copies a batch and applies it in call order: a small one inline, a large one on the apply thread. `onDone` runs in a later turn, in
+   * call order.
+   */
   submit(batch: Uint8Array, onDone: () => void): void
   snapshot(): EngineSnapshot
-  /** For rows of [start, end); empty end = no bound. */
+  /** Starts staging rows for [start, end); an empty end is unbounded. */
   stage(start: Uint8Array, end: Uint8Array): StagedRows
   /** Makes everything written or submitted so far survive a crash. `onDone` runs in a later turn. */
   flush(onDone: () => void): void
@@ -219,41 +223,44 @@ export interface Engine extends EngineReader {
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined
   /** Rough; data in memtables may be missing. */
   approximateBytes(cf: Cf, start: Uint8Array, end: Uint8Array): number
-  /** As rough; with all versions, and what marks deleted ones. */
+  /** Rough, like `approximateBytes`. It counts all versions and tombstones. */
   approximateRows(cf: Cf, start: Uint8Array, end: Uint8Array): number
   /** Some key that splits the range's data in about two halves; undefined when it has too little data. */
   middleKey(cf: Cf, start: Uint8Array, end: Uint8Array): Uint8Array | undefined
-  /** Of CF default: rows that have expired at `untilMs`, and since `sinceMs`; 0: ever. Wall time. */
+  /** Estimates the rows of CF default that have expired by `untilMs`, and since `sinceMs` (0: at any time). Both are wall times. */
   estimateExpired(start: Uint8Array, end: Uint8Array, sinceMs: number, untilMs: number): ExpiryEstimate
-  /** Asks for a range to be rewritten, so that what was deleted gives its space back: in the background, one range at a time.
-   *  @returns false: enough ranges wait */
+  /**
+   * Queues a background compaction of a range, to reclaim the space of deleted rows. Ranges are compacted one at a time.
+   * @returns false if the queue is full
+   */
   compact(cf: Cf, start: Uint8Array, end: Uint8Array): boolean
   /**
-   * From now on commit records may go, at any moment and whatever snapshots there are, that nobody needs who reads at `horizon` or above
-   * (mvcc/gc.ts). Whoever reads below must know before. Never goes back; a new life of the engine begins without.
+   * Allows compactions to drop commit records that no read at or above `horizon` needs (mvcc/gc.ts), regardless of engine snapshots. Reads
+   * below it must already be refused. The horizon never decreases, and is unset after the engine is reopened.
    */
   setHorizon(horizon: Ts): void
-  /** What has been found since; undefined: nothing. What is not deleted is found again. */
+  /** The garbage found since the last call, or undefined. Garbage that the caller does not delete is found again. */
   takeGarbage(): VersionGarbage | undefined
   /**
-   * Has files rewritten in the background that old versions and their deletes make worth it. @param restMs  a file that is younger has its
-   * turn later @returns false: it is still at it
+   * Starts background compactions of files with many old versions or tombstones.
+   * @param restMs  files younger than this are skipped
+   * @returns false if the previous run is still in progress
    */
   tidy(restMs: number): boolean
   stats(): EngineStats
-  /** Files that were found damaged since the last call: whoever has rows in them reads `corruption`, all others do not. */
+  /** Files found damaged since the last call. Reads of their rows fail with `corruption`; other reads are not affected. */
   damages(): readonly EngineDamage[]
-  /** Forgets whole files of [start, end], damaged ones too: when nobody has rows there any more. */
+  /** Deletes the files that lie entirely in [start, end], including damaged ones. No replica may have rows there. */
   dropFiles(cf: Cf, start: Uint8Array, end: Uint8Array): void
   /** Drains submits, flushes, closes. Idempotent. */
   close(): Promise<void>
 }
 
-/** Small records that ride in the same group commit as entries. */
+/** Kinds of small state records, which are written in the same group commit as entries. */
 export const LogStateKind = { Region: 1, Store: 2, SafePoint: 3, PdPosition: 4 } as const
 export type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind]
 
-/** What the log knows of one region when it is opened. Entries are (truncatedIndex, lastIndex]. */
+/** The log's state for one region. It has the entries (truncatedIndex, lastIndex]. */
 export interface RegionLog {
   readonly regionId: RegionId
   readonly truncatedIndex: LogIndex
@@ -263,16 +270,16 @@ export interface RegionLog {
   readonly hardState: HardState | undefined
 }
 
-/** One group of changes, durable together and in order. Built, handed to append, never reused. */
+/** Changes that become durable together, in order. A batch is appended once and never reused. */
 export interface LogBatch {
   /** Consecutive entries. The first may be at or below lastIndex: everything from it on is replaced. */
   entries(regionId: RegionId, entries: readonly Entry[]): void
   hardState(regionId: RegionId, hardState: HardState): void
   /** A small record of a region (or of the store: regionId 0). Empty bytes remove it. */
   state(regionId: RegionId, kind: LogStateKind, bytes: Uint8Array): void
-  /** Forget entries <= index (log GC). The entries above stay. */
+  /** Discards the entries up to and including `index` (log GC). */
   compact(regionId: RegionId, index: LogIndex, term: Term): void
-  /** The log restarts behind a snapshot: all entries are dropped, the next one is index + 1. */
+  /** Restarts the log after a snapshot: all entries are dropped, and the next one is index + 1. */
   reset(regionId: RegionId, index: LogIndex, term: Term): void
   /** All entries, the HardState and truncation of a region are dropped; `state` records stay. */
   remove(regionId: RegionId): void
@@ -280,26 +287,28 @@ export interface LogBatch {
   readonly bytes: number
 }
 
-/** How much room a log takes, in three senses that must not be mixed up. */
+/** The log's disk usage. */
 export interface LogSpace {
-  /** For the operator: all its files, with what is written ahead and files kept to be used again. */
+  /** All its files, including preallocated space and spare segments. */
   readonly diskBytes: number
   /** Entries, HardStates and state records that are still needed, as they are on disk. */
   readonly liveBytes: number
-  /** Written in segments that the log has left behind and that something alive still keeps: what log GC can win. */
+  /** Bytes in closed segments that live records still pin. Log GC can free at most this much. */
   readonly pinnedBytes: number
-  /** Asked to be appended since the log was opened, as `LogBatch.bytes` counts. */
+  /** Bytes appended since the log was opened, as counted by `LogBatch.bytes`. */
   readonly appendedBytes: number
 }
 
 /**
- * Append-only log of all regions of a store. Batches become durable in the order of append: whoever finds batch n
- * after a crash finds all before it. A write or sync error stops the process (onError), it is never retried.
+ * The append-only log of all regions of a store. Batches become durable in append order: if batch n survives a crash, so do all earlier
+ * ones. A write or sync error stops the process (`onError`) and is never retried.
  */
 export interface RaftLog {
   batch(): LogBatch
-  /** Visible to readers at once; durable when onDurable runs (a later turn, in order).
-   *  @param sync false: no sync is forced for this batch; it becomes durable with the next one that is. */
+  /**
+   * The batch is readable immediately, and durable when `onDurable` runs (in a later turn, in order).
+   * @param sync  if false, the batch becomes durable with the next one that is synced
+   */
   append(batch: LogBatch, sync: boolean, onDurable: () => void): void
   regions(): readonly RegionLog[]
   region(regionId: RegionId): RegionLog | undefined
@@ -308,9 +317,9 @@ export interface RaftLog {
   term(regionId: RegionId, index: LogIndex): Term | undefined
   /** [low, high): at least one entry, then while they fit into bytesMax. All must be present. */
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[]
-  /** Of a region that has a log: from this index on `entries` reads no file. */
+  /** The first index from which `entries` needs no file read. The region must have a log. */
   firstCached(regionId: RegionId): LogIndex
-  /** Keeps consecutive entries in memory as if they were new, if they are still the log's and reach up to `firstCached`. */
+  /** Adds consecutive entries to the cache, if they are still in the log and reach up to `firstCached`. */
   cache(regionId: RegionId, entries: readonly Entry[]): void
   /** Regions whose entries keep the oldest segments alive, oldest first: for log GC. */
   oldestRegions(limit: number): readonly RegionId[]

@@ -42,7 +42,7 @@ export interface MemEngineOptions {
 const rawMode = 0x72
 const hasExpiry = 1
 
-/** When a raw row ends (ARCHITECTURE.md, Keys and values); the twin is native/engine/expiry.cc. */
+/** When a raw row ends (docs/design/apply.md); the twin is native/engine/expiry.cc. */
 function expiryMs(key: Uint8Array, value: Uint8Array): number | undefined {
   const at = value.length - 9
   if (key[0] !== rawMode || at < 0 || (value[at + 8]! & hasExpiry) === 0) return undefined

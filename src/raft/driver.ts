@@ -21,7 +21,7 @@ const lastWordsTicks = 2
 
 /**
  * What the owner of a RawNode owes it, whatever the group replicates: rounds of ReadIndex and the lease that follows from them
- * (ARCHITECTURE.md, Time), and a campaign that does not wait for the election timeout when the leader seems gone. The owner
+ * (docs/design/leases.md), and a campaign that does not wait for the election timeout when the leader seems gone. The owner
  * writes, sends and applies, and steps what comes from outside through `node.receive`.
  */
 export class Driver {

@@ -82,7 +82,7 @@ export class ReadRounds {
 
 /**
  * Until when a leader may read alone: `leaseMs` from the moment at which it *sent* what a quorum has answered, on its
- * monotonic clock. Voters keep quiet for longer than that (ARCHITECTURE.md, Time).
+ * monotonic clock. Voters keep quiet for longer than that (docs/design/leases.md).
  */
 export class Lease {
   #term: Term | undefined

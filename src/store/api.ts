@@ -16,20 +16,20 @@ import type {
   PeerInfo, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, SplitIds, StoreStats,
 } from '../wire/messages.js'
 
-/** Ops of the state machine that are resolved at apply; numbers continue engine/api BatchOp. */
+/** State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). */
 export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18 } as const
 
 /**
- * Room in front of packed records: who allocates them with allocateRecords saves the store a copy, which it would make to
- * put the header of an entry there. Worth it for large values.
+ * Space for the entry header in front of packed records. Records from `allocateRecords` have it, which saves the store a copy. That
+ * matters for large values.
  */
 export const recordsHeadroomBytes = 20
 export const allocateRecords = (bytes: number): Uint8Array =>
   new Uint8Array(recordsHeadroomBytes + bytes).subarray(recordsHeadroomBytes)
 
-/** Decides one conditional operation at apply. Pure and deterministic: same input, same output on every replica. */
+/** Evaluates one conditional operation at apply. It must be pure, so that every replica computes the same result. */
 export interface ApplyEvaluator {
-  /** Does the operation not look at the stored value? Then it is not read. */
+  /** True if the operation ignores the stored value, which is then not read. */
   isBlind(op: number): boolean
   /**
    * @param op       one of ApplyOp (not Section)
@@ -41,18 +41,18 @@ export interface ApplyEvaluator {
     { readonly effect: 'put' | 'delete' | 'keep'; readonly bytes: Uint8Array; readonly result: Uint8Array }
 }
 
-/** Which rows of CF default end by themselves, for whoever takes them away. */
+/** Describes the rows of CF default that have a TTL, for the expiry sweeper. */
 export interface ExpiringRows {
-  /** All of them are in [start, end). */
+  /** All such rows are in [start, end). */
   readonly start: Uint8Array
   readonly end: Uint8Array
-  /** So much of a value's end says when the row does. */
+  /** The number of bytes at the end of a value that hold its expiry time. */
   readonly tailBytes: number
   /** @param row  its value may be cut to the last `tailBytes` */
   isExpired(row: Row, nowMs: number): boolean
 }
 
-/** The time by which TTLs begin and end (server/store/cluster-clock.ts). */
+/** The clock for setting and checking TTLs (server/store/cluster-clock.ts). */
 export interface TtlClock {
   /** Another node's clock has been read. Until then nothing may be deleted or overwritten because it has expired. */
   readonly isConfirmed: boolean
@@ -65,11 +65,14 @@ export interface TtlClock {
 /** Trusts the local wall clock. */
 export const localTtlClock = ({ clock }: Env): TtlClock => ({ isConfirmed: true, nowMs: () => clock.wallMs(), paddingSeconds: () => 0 })
 
-/** Rows with versions, of which old ones go (mvcc/gc.ts). */
+/** The GC rules for MVCC versions (mvcc/gc.ts). */
 export interface VersionedRows {
-  /** Where CF write has the versions of a key at the horizon and below. */
+  /** The range of CF write that holds a key's versions at or below the horizon. */
   versionsAt(engineKey: Uint8Array, horizon: Ts): { readonly start: Uint8Array; readonly end: Uint8Array }
-  /** @param isAll  these are all of them, or only the first @returns what may go of them, in one batch */
+  /**
+   * @param isAll  whether `rows` is that whole range or only its beginning
+   * @returns the rows that can be deleted, in one batch
+   */
   garbageOf(rows: readonly Row[], horizon: Ts, isAll: boolean): readonly { readonly cf: Cf; readonly key: Uint8Array }[]
 }
 
@@ -79,10 +82,12 @@ export interface VersionedRows {
  */
 export interface RegionStore {
   /**
-   * Proposes packed records (engine BatchOp or ApplyOp, CF default) to one region. All keys must be inside
-   * [start, end] given here: they are checked against the region now and again at apply.
-   * `done` runs once, in a later turn: the results of the conditional operations in order, a RegionError (certainly not
-   * applied), or Undetermined (leadership was lost while it was in flight, or it took too long).
+   * Proposes packed records (`BatchOp` or `ApplyOp`) to one region. All keys must be inside `range`, which is checked against the region
+   * now and again at apply.
+   * `done` runs once, in a later turn, with one of:
+   * - the results of the conditional operations, in order;
+   * - a region error: the write was certainly not applied;
+   * - `Undetermined`: leadership was lost while the write was in flight, or it timed out.
    */
   write(context: RequestContext, range: KeyRange, records: Uint8Array,
     done: (result: Result<readonly Uint8Array[], ServerError>) => void, options?: WriteOptions): void
@@ -92,31 +97,31 @@ export interface RegionStore {
    */
   deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void
   /**
-   * Linearizable view of one region: by lease when it holds (then `done` runs before read returns), else after ReadIndex.
-   * The reader is valid during `done` only; what it is asked for in there to be read later is read as of then.
+   * Gets a linearizable view of one region. With a valid lease, `done` runs before `read` returns; otherwise after a ReadIndex round. The
+   * view's reader is valid only during `done`. An asynchronous read that starts there sees the state at that moment.
    */
   read(context: RequestContext, range: KeyRange, done: (result: Result<RegionView, ServerError>) => void): void
   /**
-   * A view of whatever replica is here, as soon as it has everything up to `index`: where a leader said so after the read began, it shows
-   * what that leader would. One that is far behind refuses.
+   * Gets a view of the local replica once it has applied `index`. The view is linearizable if the leader supplied `index` after the read
+   * began. A replica that is far behind returns an error.
    */
   readReplica(context: RequestContext, range: KeyRange, index: LogIndex, done: (result: Result<RegionView, ServerError>) => void): void
-  /** Who leads the region of a request that came here, as far as its replica here knows; undefined: this store does. */
+  /** The leader of the request's region, as far as the local replica knows. Undefined if this store is the leader. */
   leaderOf(context: RequestContext, range: KeyRange): Result<PeerRef | undefined, ServerError>
-  /** The newest term that the replica here has heard of; undefined: there is none. */
+  /** The latest term that the local replica has seen. Undefined if there is no local replica. */
   termOf(regionId: RegionId): Term | undefined
-  /** The region of which a replica here holds the key. */
+  /** The region of the local replica that contains the key. */
   regionAt(engineKey: Uint8Array): Region | undefined
-  /** Does every replica understand it? Whatever came with a feature is proposed only then. Once true, true for ever. */
+  /** Whether every node supports a feature. Check it before proposing anything that needs the feature. Once true, it stays true. */
   supports(feature: Feature): boolean
   /**
-   * Of what was there at older timestamps some may have gone. To be looked at *after* something was read, and in the same turn: it is known
-   * here before anything goes.
+   * The GC safe point: older versions may have been deleted. Check it *after* a read, in the same turn. It advances before any version is
+   * deleted.
    */
   readonly safePoint: Ts
-  /** Rough load figure for refusing early. */
+  /** A rough overload signal, for rejecting requests early. */
   readonly isBusy: boolean
-  /** Hears from now on what regions go through, and at once which ones are led here. */
+  /** Registers an observer, and immediately calls its `onLeading` for the regions that this store leads. */
   observe(observer: RegionObserver): void
 }
 
@@ -132,80 +137,77 @@ export interface RowDeletes {
 export type BeforeEvent = 'transfer' | 'stop' | 'split' | 'merge'
 
 /**
- * For who keeps something in memory that belongs to the leader of a region: what becomes of it. All calls come from inside the
- * store's turn: whoever has something to ask of the store then does it later (`env.defer`).
+ * Region events, for services that keep leader-only state in memory. All calls come from inside the store's turn, so an observer must
+ * defer its own calls to the store (`env.defer`).
  */
 export interface RegionObserver {
   /**
-   * This store leads the region, and knows all that earlier leaders wrote. A new term of the same leader is another leadership, and so is
-   * one in the same term over a region that has taken its neighbour.
-   * @param applied  entries up to there are not told by `onApplied`
+   * This store leads the region and has applied all writes of earlier leaders. It is called again for a new term of the same leader, and
+   * after the region has absorbed a neighbour.
+   * @param applied  `onApplied` reports only entries after this index
    */
   onLeading?(region: Region, term: Term, applied: LogIndex): void
-  /** That leadership is over; another may follow at once. What only it knew is lost to the region. */
+  /** The leadership has ended, and its in-memory state is lost. A new one may begin immediately. */
   onFollowing?(regionId: RegionId): void
   /**
-   * Of a region that is led here: an entry is committed and on its way to the engine, in order, before anybody hears that it is visible.
-   * @param records  packed (engine/api.ts), as they were proposed: of CF default some may be conditional (ApplyOp); borrowed
+   * Leader only: a committed entry is being written to the engine. Called in log order, before the entry is reported as visible.
+   * @param records  packed records (engine/api.ts) as proposed, including conditional operations (`ApplyOp`); borrowed
    */
   onApplied?(regionId: RegionId, index: LogIndex, records: Uint8Array): void
   /**
-   * Left to right; the last has the id of the region that was cut. Told by every replica. A child's leader is elected after this.
-   * @param index  of the entry, in the log of the region that was cut
+   * Called on every replica, before the new regions elect leaders. The regions are in key order, and the last keeps the parent's id.
+   * @param index  of the split entry in the parent's log
    */
   onSplit?(regions: readonly Region[], index: LogIndex): void
-  /** Of a region that is led here: a split, or the beginning of its merge, is in the log and not applied. It may come to nothing. */
+  /** Leader only: a split or PrepareMerge is in the log but not yet applied. It may never take effect. */
   onReshaping?(regionId: RegionId, index: LogIndex): void
-  /** Others are members of the region, or in other roles. Told by every replica. */
+  /** The region's peers or their roles have changed. Called on every replica. */
   onMembers?(region: Region): void
-  /** The replica here has heard of a newer term, and has told nobody yet. */
+  /** The local replica has seen a newer term. Called before it sends any message in that term. */
   onTerm?(regionId: RegionId, term: Term): void
-  /** A raft snapshot has taken the place of all rows. */
+  /** A Raft snapshot has replaced all rows of the replica. */
   onInstalled?(region: Region): void
-  /** The replica is gone, and its rows go. */
+  /** The replica was destroyed, and its rows are being deleted. */
   onDestroyed?(regionId: RegionId): void
   /**
-   * A leader is about to give its region away, to stop, to cut it, or to make it one with its neighbour: what the next leader must know
-   * goes through raft now. The event waits for `ready`, for a bounded time. It may fail, and the leadership go on.
+   * The leader is about to transfer leadership, stop, split or merge. The observer should replicate what the next leader needs, and then
+   * call `ready`. The store waits for a bounded time. The event may still fail, in which case the leadership continues.
    */
   before?(event: BeforeEvent, region: Region, term: Term, ready: () => void): void
 }
 
-/** Which entry of a region's log a write went into. Of two with one index, that of the higher term is there. */
+/** The log position of a write. If two have the same index, the one with the higher term has replaced the other. */
 export interface EntryPlace {
   readonly index: LogIndex
   readonly term: Term
 }
 
 /**
- * A write goes through three stages: it is *proposed*, *committed*, and *visible*, of which `done` tells. Who need not wait for all of
- * them is told of the others, from inside the store's turn: whoever has something to ask of the store then does it later (`env.defer`).
+ * A write is first *proposed*, then *committed*, then *visible*. `done` reports the last stage, and these callbacks the earlier ones. They
+ * run inside the store's turn, so they must defer their own calls to the store (`env.defer`).
  */
 export interface WriteOptions {
-  /**
-   * The leader's log has it: this leadership applies it behind all that was proposed before, and before all that will be. Another
-   * leader may never have heard of it.
-   */
+  /** The write is in the leader's log, and this leader applies its log in order. A later leader may not have the write. */
   readonly onProposed?: ((at: EntryPlace) => void) | undefined
   /**
-   * A majority has it: it is applied on every replica, whoever leads, whatever `done` says (a store that stops says Undetermined).
-   * Those who read may not see it yet. Of a conditional operation only `done` tells the outcome.
+   * A majority has the write, so every replica will apply it, even if `done` reports `Undetermined` because the store stops. Readers may
+   * not see it yet. Only `done` reports the result of a conditional operation.
    */
   readonly onCommitted?: ((at: EntryPlace) => void) | undefined
   /**
-   * Runs once a write that was let in can no longer be applied by this leader: before `done`, or, after an Undetermined, when
-   * its entry is applied after all or another term leads. What belongs to the write is not free before. Of a write that was not let in only
-   * `done` is heard.
+   * Runs when an admitted write is visible or can no longer be applied by this leader. That is before `done`, except after `Undetermined`:
+   * then it is when the entry is applied or a new term begins. Hold the write's latches and other resources until then. It does not run
+   * for a write that was rejected at admission.
    */
   readonly onSettled?: (() => void) | undefined
-  /** Of the view on which it was decided: a leadership that was lost and won again in between is StaleCommand. */
+  /** The term of the view that the write was computed from. In any other term the write fails with `StaleCommand`. */
   readonly term?: Term
   /**
    * Together with `term`: the write fails with StaleCommand if a transaction's write follows this index in the region's log. A
    * transaction's write is one that has `term` and lacks this option.
    */
   readonly noTxnWriteAfter?: LogIndex
-  /** It ends something that takes up space, or keeps others waiting: also an almost full disk takes it. */
+  /** The write frees space or unblocks other requests, so it may use the disk reserve. */
   readonly isRelief?: boolean
 }
 
@@ -214,51 +216,50 @@ export type { KeyRange }
 export interface RegionView {
   readonly reader: EngineReader
   /**
-   * What the engine has now, for who asks it more than one question, or later. To be asked for as long as the reader is valid, and
-   * released when the last answer is there.
+   * Pins the engine's current state, for several reads or for reads in later turns. Call it while `reader` is valid, and release the pin
+   * after the last read.
    */
   pin(wish: PinWish): Result<Pin, ServerError>
   /**
-   * To be asked when a read that left the event loop has its answer: the rows may have gone meanwhile in a way that does not look
-   * at readers. @returns what the caller is told instead
+   * Call it when an asynchronous read completes: its rows may meanwhile have been removed in a way that ignores engine snapshots.
+   * @returns the error to send instead of the result
    */
   ended(readTs?: Ts): ServerError | undefined
-  /** A client's read is answered with so many bytes: for the heat map. */
+  /** Records the size of a client's read, for the heat map. */
   countRead(bytes: number): void
-  /** `visibleIndex`, for a follower that will wait for it: followers hear of commits at once from now on. */
+  /** Returns `visibleIndex` for a follower read. From then on the leader sends new commit indexes to followers without delay. */
   indexForReplica(): LogIndex
   readonly region: Region
-  /** The reader has everything up to this entry; perhaps some more. */
+  /** The reader sees all entries up to this index, and possibly later ones. */
   readonly visibleIndex: LogIndex
-  /** Of this leadership, for what is written in the light of what was read. */
+  /** The leader's term. Pass it as `WriteOptions.term` with a write that depends on this read. */
   readonly term: Term
-  /** Of the request that reads. */
+  /** The trace of the request. */
   readonly trace?: RequestTrace | undefined
   /** `TtlClock.nowMs`, by which this read treats rows as expired. */
   readonly nowMs: number
-  /** The reader failed, at once or later: the store acts on it. @returns what the caller is told */
+  /** Reports a read failure to the store. @returns the error for the client */
   failed(regionId: RegionId, error: StorageError): ServerError
 }
 
 export interface PinWish {
-  /** What is read of the region, in engine keys. Absent: all of it. */
+  /** The part of the region that is read, in engine keys. Default: the whole region. */
   readonly range?: { readonly start: Uint8Array; readonly end: Uint8Array }
-  /** Versions that a reader at this timestamp needs stay, as long as the pin stands. Absent: what has no versions is read. */
+  /** GC keeps the versions that a read at this timestamp needs while the pin is held. Omit it for unversioned rows. */
   readonly readTs?: Ts
-  /** At most storeLimits.pinMsMax. Absent: as long as the request has time. */
+  /** At most `storeLimits.pinMsMax`. Default: the request's remaining time. */
   readonly forMs?: number
 }
 
 /**
- * A state of the engine that stays as it is while somebody reads in it. It ends by itself when its time is over, and before rows that
- * it covers are taken away without regard to readers: from then on every read fails with PinEndedError (thrown, or as its answer), those
- * under way as well.
+ * A stable view of the engine. The store ends a pin when it times out, and before it removes the pin's rows in a way that ignores engine
+ * snapshots. All reads, including those in progress, then fail with `PinEndedError` (thrown, or passed to the callback).
  */
 export interface Pin extends EngineReader {
   readonly region: Region
-  /** Everything up to this entry of the region is in it; perhaps some more. */
+  /** The pin includes all entries of the region up to this index, and possibly later ones. */
   readonly visibleIndex: LogIndex
-  /** It gets on: its time begins anew. */
+  /** Restarts the pin's timeout. */
   renew(forMs?: number): void
   /** Idempotent. */
   release(): void
@@ -271,10 +272,10 @@ export class RefusedReadError extends StorageError {
 
 /** A pinned state was released during a read. */
 export class PinEndedError extends RefusedReadError {
-  constructor(refusal: ServerError) { super(refusal, `a pinned state was let go: ${refusal.kind}`) }
+  constructor(refusal: ServerError) { super(refusal, `the engine snapshot of a read was released: ${refusal.kind}`) }
 }
 
-/** Reports a failed read to the store. @returns the error for the client @throws what is no StorageError */
+/** Reports a failed read to the store. @returns the error for the client @throws `thrown`, if it is not a StorageError */
 export function readFailure(view: RegionView, thrown: unknown): ServerError {
   if (thrown instanceof RefusedReadError) return thrown.refusal
   if (!(thrown instanceof StorageError)) throw thrown
@@ -291,35 +292,35 @@ export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => Pen
     else if (result.ok) take(result.value)
     else fail(err(readFailure(view, result.error)))
   })
-  if (pending === undefined) fail(err({ kind: 'ServerIsBusy', reason: 'too many reads wait for the disk', backoffMs: 20 }))
+  if (pending === undefined) fail(err({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 }))
 }
 
 export type BeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolean | undefined) => void
 
-/** What a store asks of PD. Fire and forget with callbacks in later turns; undefined = PD not reachable. */
+/** The store's requests to PD. Callbacks run in a later turn, and get undefined if PD is unreachable. */
 export interface StorePd {
   allocIds(count: number, done: (first: number | undefined) => void): void
   askSplit(region: Region, count: number, done: (ids: readonly SplitIds[] | undefined) => void): void
   reportSplit(regions: readonly Region[]): void
   /**
-   * @param led  of a store that has told of all regions it leads: asked for when the last of `beats` leaves
-   * @param done  isKnown: is that what PD knows? undefined: nobody asked it
+   * @param led  summarizes the regions that this store leads, once all have been reported; called when the last of `beats` is sent
+   * @param done  `isKnown` is whether the summary matches PD's state; undefined if none was compared
    */
   regionHeartbeat(beats: readonly RegionBeat[], done: BeatsDone, led?: () => LedSummary): void
   storeHeartbeat(stats: StoreStats): void
-  /** Is this peer still a member, as far as PD knows? For stale-peer cleanup. */
+  /** For stale peer cleanup: PD's view of the region, which shows whether a peer is still a member. */
   getRegionById(regionId: RegionId, done: (region: Region | undefined) => void): void
-  /** Who has this key now? */
+  /** The region that currently contains the key. */
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void
 }
 
-/** CRC-32C. @param before  that of the bytes before these; 0 at the start */
+/** CRC-32C. @param before  the checksum of the preceding bytes; 0 at the start */
 export type Checksum = (bytes: Uint8Array, before: number) => number
 
 export interface DiskTimes {
-  /** A synced append to the raft log has ended. @param isDiskSlow  all of them are slow, for seconds now */
+  /** A synced append to the Raft log has completed. @param isDiskSlow  all syncs have been slow for several seconds */
   onLogSynced(ms: number, isDiskSlow: boolean): void
-  /** A batch goes to the engine. @returns to be called when the engine has it */
+  /** A batch is sent to the engine. @returns a function to call when it has been written */
   onEngineWrite(): (() => void) | undefined
 }
 
@@ -332,52 +333,52 @@ export interface StoreDependencies {
   /** A bulk connection to another store (snapshots), undefined while its address is unknown. */
   readonly bulkChannel: (to: StoreId) => RpcChannel | undefined
   readonly pd: StorePd
-  /** Of raft snapshots. Absent: wire/crc32c.ts, which is several times slower. */
+  /** The checksum for Raft snapshots. Default: wire/crc32c.ts, which is several times slower than the addon's. */
   readonly checksum?: Checksum | undefined
   readonly evaluator: ApplyEvaluator
-  /** Absent: every row stays until it is deleted. */
+  /** If omitted, expired rows are not swept. */
   readonly expiring?: ExpiringRows
-  /** Absent: `localTtlClock`. */
+  /** Default: `localTtlClock`. */
   readonly ttlClock?: TtlClock
-  /** Absent: versions stay for ever. */
+  /** If omitted, old versions are not collected. */
   readonly versions?: VersionedRows
   readonly config: StoreConfig
-  /** The process must end: a broken invariant or a broken disk. Never returns to normal work. */
+  /** Called for a broken invariant or a disk failure. The process must exit: the store does not resume. */
   readonly onFatal: (error: Error) => void
-  /** Absent: the disk's work is not timed. */
+  /** If omitted, disk latencies are not measured. */
   readonly diskTimes?: DiskTimes | undefined
-  /** Of the disk the store writes to; asked about once a second. Absent: nobody knows, and it is never full. */
+  /** The space on the store's disk, polled about once a second. If omitted, the disk is never considered full. */
   readonly diskSpace?: () => { readonly capacityBytes: number; readonly availableBytes: number; readonly heldBackBytes?: number }
-  /** What is wrong with a key as a boundary of regions? Absent: any key will do. */
+  /** Returns why a key is not a valid region boundary. Default: every key is valid. */
   readonly boundaryMistake?: (key: Uint8Array) => string | undefined
-  /** The key of a row, as a boundary: without what stands behind it. undefined: there can be none. Absent: as it is. */
+  /** Converts a row's key to a region boundary by removing its timestamp; undefined if it cannot be one. Default: the key itself. */
   readonly boundaryOf?: (row: Uint8Array) => Uint8Array | undefined
 }
 
-/** Outside names are TiKV's (`raftstore.*`); times in ms, sizes in bytes. Defaults in store/config.ts. */
+/** Times are in ms and sizes in bytes; the defaults are in store/config.ts. The config file uses TiKV's names (`raftstore.*`). */
 export interface StoreConfig {
   readonly tickMs: number
   readonly heartbeatTicks: number
   readonly electionTicksMin: number
-  /** Vote guard, see ARCHITECTURE.md "Time". */
+  /** The length of the vote guard (docs/design/leases.md). */
   readonly leaseTicks: number
   readonly leaseMs: number
   readonly raftMessageBytesMax: number
   readonly raftInflightMessagesMax: number
   readonly uncommittedBytesMax: number
   readonly proposalsPendingMax: number
-  /** Committed bytes, over all regions, that the engine has not got yet; beyond it raft hands out no more. */
+  /** Limit on committed bytes, over all regions, that are waiting for the engine. Above it, no more entries are taken from Raft. */
   readonly applyPendingBytesMax: number
-  /** Bytes, over all regions, of client writes that may still be applied: beyond it, writes get ServerIsBusy. */
+  /** Limit on the bytes of unsettled client writes, over all regions. Above it, writes get `ServerIsBusy`. */
   readonly writesPendingBytesMax: number
-  /** At so much in memtables, or in debt to compaction, the engine is behind: writes get ServerIsBusy. */
+  /** Limits on memtable size and pending compaction bytes. Above either, writes get `ServerIsBusy`. */
   readonly memtableBytesMax: number
   readonly compactionBytesMax: number
   readonly logGcTickMs: number
   /** Entries kept for slow followers before they need a snapshot. */
   readonly logGcCountLimit: number
   readonly logGcBytesLimit: number
-  /** A quiet engine is flushed after this time, so that no region pins the log. */
+  /** An idle engine is flushed after this time, so that the Raft log can be truncated. */
   readonly idleFlushMs: number
   readonly snapshotChunkBytes: number
   readonly snapshotBytesPerSecond: number
@@ -385,23 +386,23 @@ export interface StoreConfig {
   readonly regionHeartbeatMs: number
   readonly storeHeartbeatMs: number
   readonly peerStaleMs: number
-  /** A region that nobody reads or writes for so long sleeps, replicas and all (hibernation.ts). */
+  /** A region without reads or writes for this long hibernates (peer/hibernation.ts). */
   readonly hibernateAfterMs: number
-  /** A store that stops stays until no request for another store has come for so long. */
+  /** A stopping store exits when it has had no request to redirect for this long. */
   readonly stopQuietMs: number
   readonly reserveDiskBytes: number
-  /** A region that holds more than `Max` of either is cut into parts of about `Split` (split-checker.ts). */
+  /** A region above either `Max` limit is split into parts of about the `Split` size (split/split-checker.ts). */
   readonly regionSplitBytes: number
   readonly regionMaxBytes: number
   readonly regionSplitKeys: number
   readonly regionMaxKeys: number
   readonly splitCheckMs: number
-  /** A region that gets so many requests a second, for so many seconds, is cut where half of them go (load-splits.ts). */
+  /** A region with this many requests a second for `splitDetectSeconds` is split to halve its load (split/load-splits.ts). */
   readonly splitRequestsMin: number
   readonly splitDetectSeconds: number
-  /** How often a store looks for expired rows whose space is worth having back. */
+  /** How often the store checks for expired rows that are worth sweeping. */
   readonly ttlCheckMs: number
-  /** How often a store sees to old versions that may go. */
+  /** How often the store checks for old versions to collect. */
   readonly gcCheckMs: number
 }
 
@@ -409,10 +410,10 @@ export interface StoreConfig {
 export interface CheckPoint {
   readonly region: Region
   readonly index: LogIndex
-  /** What only a reader below this timestamp would see is not compared, nor what has expired by `wallMs`. */
+  /** Versions that are visible only below this timestamp are not compared, nor are rows that have expired by `wallMs`. */
   readonly horizon: Ts
   readonly wallMs: number
-  /** Its rows at exactly that entry, for the listener to release; or why they cannot be compared. */
+  /** The replica's rows at exactly that entry, or the reason why they cannot be compared. The listener must release the pin. */
   readonly pin: Result<Pin, ServerError>
 }
 
@@ -426,9 +427,9 @@ export interface SuspectReplica {
 }
 
 export interface StoreChecks {
-  /** At the leader. `done` runs when its own listener has had the point. */
+  /** Proposes a consistency check on the leader. `done` runs after the local listener has received the check point. */
   propose(context: RequestContext, safePoint: Ts, done: (result: Result<Pick<CheckPoint, 'region' | 'index'>, ServerError>) => void): void
-  /** Of each such entry that is applied here; not of those that a restart replays or a raft snapshot passes. */
+  /** Registers the listener for check entries applied on this store. Entries replayed at restart or skipped by a snapshot are omitted. */
   listen(listener: (point: CheckPoint) => void): void
   /** Registers the listener for reads that found a bad record. It may compare the replicas and call `markDamaged`. */
   onBadRecord(listener: (suspect: SuspectReplica) => void): void
@@ -436,24 +437,24 @@ export interface StoreChecks {
   markDamaged(suspect: SuspectReplica): void
 }
 
-/** The public face of a store for server/ and sim/. */
+/** The store's interface for server/ and sim/. */
 export interface StoreApi extends RegionStore {
-  /** Recovers from engine and log (replay), then ticks. Synchronous; throws StorageError. */
+  /** Recovers from the engine and the Raft log, and starts ticking. Synchronous. @throws StorageError */
   start(): void
-  /** First store of a fresh cluster: writes the first region with this store as its only voter. Before start(). */
+  /** Creates a new cluster's first region, with this store as its only voter. Call it before `start`. */
   bootstrapRegion(region: Region): void
   onRaft(envelope: RaftEnvelope): void
   onLinkDown(storeId: StoreId): void
   onLinkUp(storeId: StoreId): void
-  /** PD tells whose disks are full, and whose may soon be. */
+  /** PD's list of stores whose disks are full or nearly full. */
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void
-  /** PD has a new leader, or a new store: it hears again of the regions that are led here, by and by if it knows them. */
+  /** PD has a new leader or a new store. The store reports the regions that it leads again, gradually if PD already knows them. */
   onPdForgot(): void
-  /** PD tells up to where old versions may go. */
+  /** PD's current GC safe point. */
   onSafePoint(safePoint: Ts): void
-  /** PD tells what every node of the cluster understands. */
+  /** The features that every node supports, according to PD. */
   onFeatures(features: bigint): void
-  /** This replica is about to lead, and a follower lacks its entries from `fromIndex` on: they are read into memory, within a limit. */
+  /** Before a leader transfer to this replica: loads the entries from `fromIndex` on, which a follower lacks, into the log cache. */
   warmLog(regionId: RegionId, fromIndex: number, done: () => void): void
   /** Incoming raft snapshot stream (handlers of the Snapshot* RPCs). */
   readonly snapshots: {
@@ -462,8 +463,8 @@ export interface StoreApi extends RegionStore {
     end(snapshotId: string, chunks: number, crc32c: number, done: (error: ServerError | undefined) => void): void
   }
   /**
-   * Here as with writes: a RegionError is certainly not done, now or later; Undetermined may be.
-   * @param keys  engine keys, ascending, each the end of a new region; none: in about two halves
+   * Splits a region. As with writes, a region error means that the split will not happen, and `Undetermined` that it may.
+   * @param keys  ascending engine keys, each the end of a new region; if empty, the region is split roughly in half
    */
   splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
@@ -473,8 +474,8 @@ export interface StoreApi extends RegionStore {
   peers(regionId: RegionId | 0): readonly PeerInfo[]
   stats(): StoreStats
   readonly traffic: TrafficMeter
-  /** Hands leaderships over, at most for timeoutMs; then stops ticking, drains applies. The engine and log stay open. */
+  /** Transfers leaders for at most `timeoutMs`, then stops ticking and drains applies. The engine and the log stay open. */
   stop(timeoutMs: number, done: () => void): void
-  /** Figures for /metrics: plain counters and gauges by metric name. */
+  /** Counters and gauges for /metrics, by metric name. */
   metrics(): Readonly<Record<string, number>>
 }
