@@ -26,7 +26,7 @@ const exceeded = (limit: string, actual: number, max: number): RequestError =>
 
 /** @param key a wire key. The empty user key is refused: it would be told apart from "no bound" nowhere. */
 export function checkKey(key: Uint8Array): RequestError | undefined {
-  if (spaceEnd(key) === undefined) return invalid('a raw key starts with `r` and a keyspace of 3 bytes')
+  if (spaceEnd(key) === undefined) return invalid('a raw key must start with `r` and a keyspace of 3 bytes')
   if (key.length === wirePrefixBytes) return invalid('the empty key cannot be stored')
   const userBytes = key.length - wirePrefixBytes
   return userBytes > limits.keyBytesMax ? exceeded('keyBytesMax', userBytes, limits.keyBytesMax) : undefined
@@ -48,11 +48,11 @@ export function checkKeys({ bytes, length }: PackedKeys): RequestError | undefin
 /** [start, end) within one keyspace; `start` may be the bare prefix, `end` empty or the next keyspace's prefix. */
 export function checkRange(start: Uint8Array, end: Uint8Array): RequestError | undefined {
   const last = spaceEnd(start)
-  if (last === undefined) return invalid('a range starts with `r` and a keyspace of 3 bytes')
+  if (last === undefined) return invalid('a range must start with `r` and a keyspace of 3 bytes')
   const longest = Math.max(start.length, end.length) - wirePrefixBytes
   if (longest > boundBytesMax) return exceeded('keyBytesMax', longest, limits.keyBytesMax)
   if (end.length === 0) return undefined
-  if (compareBytes(end, last) > 0) return invalid('a range ends within the keyspace it starts in')
+  if (compareBytes(end, last) > 0) return invalid('a range must end within the keyspace it starts in')
   return undefined
 }
 
@@ -67,12 +67,12 @@ export function checkEntry(bytes: number): RequestError | undefined {
 }
 
 export function checkBatch(keys: number): RequestError | undefined {
-  if (keys === 0) return invalid('an empty batch')
+  if (keys === 0) return invalid('the batch is empty')
   return keys > limits.batchKeysMax ? exceeded('batchKeysMax', keys, limits.batchKeysMax) : undefined
 }
 
 export function checkRows(rowsMax: number): RequestError | undefined {
-  if (!Number.isInteger(rowsMax) || rowsMax < 1) return invalid('rowsMax is a whole number from 1 on')
+  if (!Number.isInteger(rowsMax) || rowsMax < 1) return invalid('rowsMax must be a whole number of at least 1')
   return rowsMax > limits.scanRowsMax ? exceeded('scanRowsMax', rowsMax, limits.scanRowsMax) : undefined
 }
 

@@ -22,7 +22,7 @@ type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 const done = ok({})
 const late: Result<never, ServerError> = err({ kind: 'DeadlineExceeded' })
 const busy: Result<never, ServerError> =
-  err({ kind: 'ServerIsBusy', reason: 'too many proposals under way', backoffMs: 20 })
+  err({ kind: 'ServerIsBusy', reason: 'too many proposals are in progress', backoffMs: 20 })
 const unconfirmed: Result<never, ServerError> =
   err({ kind: 'ServerIsBusy', reason: 'the store has not yet compared its clock with that of PD or another store', backoffMs: 20 })
 

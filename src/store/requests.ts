@@ -53,7 +53,7 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
 function addressMistake({ storeId, apiVersion: asked }: RequestExtras, actualStoreId: StoreId): ServerError | undefined {
   if (storeId !== 0 && storeId !== actualStoreId) return { kind: 'StoreNotMatch', requestStoreId: storeId, actualStoreId }
   if (asked === 0 || asked === apiVersion) return undefined
-  return { kind: 'InvalidArgument', reason: `keys here are of API version ${apiVersion}, not ${asked}` }
+  return { kind: 'InvalidArgument', reason: `this store uses API version ${apiVersion}, not ${asked}` }
 }
 
 /** No old state is known to be whole before there are timestamps up to which it is. */

@@ -188,7 +188,7 @@ class Store implements StoreApi {
     }
     for (const { regionId, peerId } of recovered.lost) {
       this.#shared.lost.set(regionId, peerId)
-      env.log('error', 'peer.lost', { region: regionId, peer: peerId, advice: 'its records are damaged: it is silent, and PD replaces it' })
+      env.log('error', 'peer.lost', { region: regionId, peer: peerId, advice: 'its metadata is damaged: offline until PD replaces it' })
     }
     for (const start of recovered.peers) {
       const peer = new Peer(this.#context, start)
@@ -282,7 +282,7 @@ class Store implements StoreApi {
       end: () => {
         this.#sender.stop()
         this.#receiver.stop()
-        for (const peer of this.#shared.peers.values()) this.#lifecycle.abandon(peer, 'the store stops')
+        for (const peer of this.#shared.peers.values()) this.#lifecycle.abandon(peer, 'the store is shutting down')
         for (const answer of this.#turn.answers.splice(0)) answer()
       },
     }, done)
@@ -296,10 +296,10 @@ class Store implements StoreApi {
   /** @param share  of the limits that the writer may make use of */
   #tooMuchUnderWay(bytes: number, share: number): string | undefined {
     const { ledger, config } = this.#shared
-    if (ledger.count >= config.proposalsPendingMax * share) return 'too many writes under way'
+    if (ledger.count >= config.proposalsPendingMax * share) return 'too many writes are in progress'
     // A write that is larger than all that may be under way goes alone.
     const isFull = ledger.count > 0 && ledger.bytes + bytes > config.writesPendingBytesMax * share
-    return isFull ? 'too many bytes of writes under way' : undefined
+    return isFull ? 'too many bytes of writes are in progress' : undefined
   }
 
   // hot path: bench put
@@ -328,7 +328,7 @@ class Store implements StoreApi {
   }
 
   #refusal(peer: Peer, records: Uint8Array, isRelief: boolean, share: number): ServerError | undefined {
-    if (this.#shared.isStopped) return { kind: 'ServerIsBusy', reason: 'the store stops', backoffMs: 100 }
+    if (this.#shared.isStopped) return { kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }
     if (peer.isStuck) return stuckError
     const reason = this.#tooMuchUnderWay(records.length, share)
     if (reason !== undefined) return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
@@ -353,7 +353,7 @@ class Store implements StoreApi {
       done(ok(this.#view(peer, context)))
       return
     }
-    if (this.#shared.isStopped) return done(err({ kind: 'ServerIsBusy', reason: 'the store stops', backoffMs: 100 }))
+    if (this.#shared.isStopped) return done(err({ kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }))
     if (peer.isStuck) return done(err(stuckError))
     peer.driver.rounds.add({ sinceMs: now, resume: isSafe => { this.#resume(isSafe, peer, context, range, done) } })
     this.#turn.markDirty(peer)
@@ -441,7 +441,7 @@ class Store implements StoreApi {
     this.#shared.table.set(peer.region!)
     peer.onMembers()
     peer.isDamaged = peer.isStuck = false
-    peer.pending.giveUp('a snapshot took the place of the log', this.#turn.answers)
+    peer.pending.giveUp('a Raft snapshot replaced the log', this.#turn.answers)
     this.#shared.observers.installed(peer.region!)
     this.#lifecycle.onSwallowed(peer)
     this.#merges.look(peer)
@@ -486,5 +486,5 @@ class Store implements StoreApi {
 }
 
 const stuckError: ServerError = {
-  kind: 'ServerIsBusy', reason: 'rows of this replica are damaged: it waits for another to lead', backoffMs: 200,
+  kind: 'ServerIsBusy', reason: 'rows of this replica are damaged: waiting for another replica to lead', backoffMs: 200,
 }

@@ -313,7 +313,7 @@ export class Turn {
 
   /**
    * What follows from a committed split or change of members may not reach the log before the HardState that proves the
-   * commit (ARCHITECTURE.md, Durability): the log is durable in order. Synced all the same: a voter that was removed is gone
+   * commit (docs/design/recovery.md): the log is durable in order. Synced all the same: a voter that was removed is gone
    * soon, and a leader of two that forgot the commit would need its vote.
    */
   saveCommit(peer: Peer): void {

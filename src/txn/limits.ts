@@ -19,10 +19,10 @@ export const queueWaitersMax = 16
 const over = (limit: LimitName, actual: number, max: number): RequestError => ({ kind: 'LimitExceeded', limit, actual, max })
 
 export function checkKeys(keys: readonly Uint8Array[]): RequestError | undefined {
-  if (keys.length === 0) return { kind: 'InvalidArgument', reason: 'no keys' }
+  if (keys.length === 0) return { kind: 'InvalidArgument', reason: 'the request has no keys' }
   if (keys.length > limits.batchKeysMax) return over('batchKeysMax', keys.length, limits.batchKeysMax)
   for (const key of keys) {
-    if (key.length === 0) return { kind: 'InvalidArgument', reason: 'an empty key' }
+    if (key.length === 0) return { kind: 'InvalidArgument', reason: 'a key is empty' }
     if (key.length > keyBytesMax) return over('keyBytesMax', key.length, keyBytesMax)
   }
   return undefined

@@ -65,7 +65,7 @@ interface Held {
   isDecided: boolean
 }
 
-const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions under way', backoffMs: 20 })
+const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are in progress', backoffMs: 20 })
 const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** Commands that wait for a latch or for raft. */

@@ -280,7 +280,7 @@ class TxnService {
 
   resolveLock(request: Requests['KvResolveLock'], respond: Respond<'KvResolveLock'>, rpc: RpcHandlerContext): void {
     const { context, fates, keys } = request
-    if (fates.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'no transaction' }))
+    if (fates.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request names no transaction' }))
     if (keys.length > 0) {
       const [fate] = fates
       const locks = keys.map(key => ({ key, startTs: fate!.startTs, commitTs: fate!.commitTs }))

@@ -202,7 +202,7 @@ t.test('too many reads under way are told so; damage is told to the store and co
   await put('a', 'A')
   store.reader.isCold = true
   store.reader.isCrowded = true
-  const busy = { error: { kind: 'ServerIsBusy', reason: 'too many reads wait for the disk' } }
+  const busy = { error: { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk' } }
   t.match(await call('RawGet', { context, key: k('a') }), busy)
   t.match(await call('RawGetTtl', { context, key: k('a') }), busy)
   t.match(await call('RawBatchGet', { context, keys: packed([k('a')]), prefixWelcome: false }), busy)

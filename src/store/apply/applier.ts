@@ -349,7 +349,7 @@ export class Applier {
   #merge(state: ReplicaState, entry: Entry, source: ReplicaState | undefined): Applied {
     const header = readEntryHeader(entry.data)
     if (takes(state, entry) && !isAttempt(source, entry)) {
-      return { kind: 'unreadable', error: new StorageError('corruption', 'the region that this one takes is not here as it should be') }
+      return { kind: 'unreadable', error: new StorageError('corruption', 'the source region of a merge is missing or in the wrong state') }
     }
     const next = reshaped(state, entry, header, source)
     if (next === undefined) return { kind: 'stale' }

@@ -32,11 +32,11 @@ export class CheckPoints implements StoreChecks {
   propose(context: RequestContext, safePoint: Ts, done: Parameters<StoreChecks['propose']>[2]): void {
     const shared = this.#shared
     const busy = (reason: string): void => { done(err({ kind: 'ServerIsBusy', reason, backoffMs: 100 })) }
-    if (!shared.supports('consistencyCheck')) return busy('not every node has said that its version can check regions')
+    if (!shared.supports('consistencyCheck')) return busy('not every node has reported support for consistency checks')
     const found = leaderFor(shared, context, { start: emptyBytes, end: emptyBytes, single: false, isWhole: true })
     if (!found.ok) return done(found)
     const peer = found.value
-    if (shared.isStopped || peer.isHandingOver) return busy('the region is changing hands')
+    if (shared.isStopped || peer.isHandingOver) return busy('a leader transfer is in progress')
     const data = new Uint8Array(entryHeaderBytes + tsBytes)
     writeEntryHeader(data, { kind: EntryKind.Check, flags: 0, requests: 1, epoch: peer.region!.epoch, wallMs: shared.ttlClock.nowMs() })
     writeTs(data, entryHeaderBytes, laterTs(safePoint, shared.safePoint.ts))

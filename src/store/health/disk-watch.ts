@@ -73,9 +73,9 @@ export class DiskWatch {
     const voters = region.peers.filter(votes).length
     const isOwn = this.isFull
     if ((!isOwn && voters - full.length > voters / 2) || isAllDeletes(records)) return undefined
-    const reason = this.#isEngineFull ? 'the engine finds no room on its disk; free some, and writes go on by themselves'
+    const reason = this.#isEngineFull ? 'the disk is full; free some space, and writes resume automatically'
       : isOwn ? `${this.space.availableBytes} bytes are free, ${this.#reserveBytes} are kept in reserve`
-      : `${full.length} of the ${voters} stores that must keep it have no more than their reserve free`
+      : `${full.length} of the ${voters} stores with a voter of this region are down to their disk reserve`
     return { kind: 'DiskFull', storeIds: full, reason }
   }
 

@@ -52,7 +52,7 @@ export class Quarantine {
   readFailed(regionId: RegionId, error: StorageError): ServerError {
     this.#failedReads++
     if (error instanceof BadRecordError) return this.#badRecord(regionId, error.message)
-    if (error.code === 'closed') return { kind: 'ServerIsBusy', reason: 'the store stops', backoffMs: 100 }
+    if (error.code === 'closed') return { kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }
     this.#shared.env.log('error', 'store.read-failed', { region: regionId, code: error.code, reason: error.message })
     if (isUnreadable(error)) this.take(this.#shared.peers.get(regionId), error.message)
     return { kind: 'ServerIsBusy', reason: `rows of this replica cannot be read (${error.code})`, backoffMs: 500 }
@@ -100,8 +100,8 @@ export class Quarantine {
     peer.isDamaged = true
     this.#damaged.add(peer)
     const copies = peer.region?.peers.filter(votes).length ?? 0
-    const advice = copies > 1 ? 'it is replaced by a copy of the others'
-      : 'it is the only copy: what can be read is served; copy it out with `karst kv scan`, or restore a backup'
+    const advice = copies > 1 ? 'PD replaces it with a copy of an intact replica'
+      : 'it is the only copy: readable rows are still served; copy them out with `karst kv scan`, or restore a backup'
     this.#shared.env.log('error', 'peer.damaged', { region: peer.regionId, peer: peer.peerId, reason, advice })
     this.treat(peer)
     this.#shared.timetable.plan(peer)

@@ -21,7 +21,7 @@ export function operatorMistake(peer: Peer, operator: Operator, nowMs: number, s
 export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady): string | undefined {
   if (operator.kind === 'splitRegion' || operator.kind === 'mergeRegion') return undefined
   const { peers } = peer.region!
-  if (isJoint(peers)) return 'a joint change of members is under way'
+  if (isJoint(peers)) return 'a joint membership change is in progress'
   if (operator.kind === 'changePeers') return jointMistake(peer, operator, isReady)
   const subject = peers.find(one => one.peerId === operator.peer.peerId)
   const voters = peers.filter(votes)
@@ -30,7 +30,7 @@ export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady)
     case 'transferLeader': return undefined
     case 'addLearner': {
       const there = peers.find(one => one.storeId === operator.peer.storeId)
-      return there === undefined && subject === undefined ? undefined : 'the store, or the region, has such a peer already'
+      return there === undefined && subject === undefined ? undefined : 'the region already has this peer, or a peer on that store'
     }
     case 'promoteLearner': {
       const mistake = promotionMistake(subject, isReady)
@@ -41,7 +41,7 @@ export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady)
       const rest = voters.filter(one => one !== subject)
       if (rest.length === 0) return 'it is the last copy'
       // What is rotten here may be whole there.
-      if (peer.isDamaged && !isForced) return 'rows of the leader are damaged: no other copy goes'
+      if (peer.isDamaged && !isForced) return 'the leader is damaged, so other voters must stay'
       return isForced ? undefined : minorityText(rest, isReady)
     }
   }
@@ -68,30 +68,30 @@ function jointMistake(
   for (const { peerId, role } of wanted) {
     const subject = peers.find(one => one.peerId === peerId)
     const mistake = role === 'voter' ? promotionMistake(subject, isReady)
-      : subject?.role === 'voter' ? undefined : 'who shall not vote does not'
+      : subject?.role === 'voter' ? undefined : 'the peer to demote is not a voter'
     if (mistake !== undefined) return mistake
     if (role === 'voter') next.add(subject!)
     else next.delete(subject!)
   }
-  if (next.size === 0) return 'nobody would vote'
-  if (peer.isDamaged && isForced !== true && wanted.some(one => !votes(one))) return 'rows of the leader are damaged: no other copy goes'
+  if (next.size === 0) return 'no voter would remain'
+  if (peer.isDamaged && isForced !== true && wanted.some(one => !votes(one))) return 'the leader is damaged, so other voters must stay'
   return isForced === true ? undefined : minorityText([...next], isReady) ?? minorityText(peers.filter(votes), isReady)
 }
 
 function promotionMistake(subject: PeerRef | undefined, isReady: IsReady): string | undefined {
-  if (subject?.role !== 'learner') return 'it is no learner'
-  return isReady(subject) ? undefined : 'the learner does not answer, or has not caught up'
+  if (subject?.role !== 'learner') return 'the peer is not a learner'
+  return isReady(subject) ? undefined : 'the learner is not responding, or has not caught up'
 }
 
 function minorityText(voters: readonly PeerRef[], isReady: IsReady): string | undefined {
   const left = voters.filter(isReady).length
-  return left >= majorityOf(voters.length) ? undefined : `of ${voters.length} voters ${left} would answer`
+  return left >= majorityOf(voters.length) ? undefined : `only ${left} of ${voters.length} voters would be available`
 }
 
 export function transferMistake(peer: Peer, to: PeerId, nowMs: number, silentMsMax: number): string | undefined {
   const target = peer.region?.peers.find(one => one.peerId === to)
-  if (target === undefined || !keepsVote(target)) return 'the target does not vote, or soon will not'
-  return peer.answers(to, nowMs, silentMsMax) ? undefined : 'the target does not answer'
+  if (target === undefined || !keepsVote(target)) return 'the target is not a voter, or is being demoted'
+  return peer.answers(to, nowMs, silentMsMax) ? undefined : 'the target is not responding'
 }
 
 function isCaughtUp(peer: Peer, id: PeerId): boolean {

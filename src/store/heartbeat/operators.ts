@@ -32,7 +32,7 @@ export class Operators {
 
   carryOut(operator: ReceivedOperator): void {
     if (operator.kind === 'other') {
-      const reason = 'this version of karst does not know its kind'
+      const reason = 'this version of karst does not support this kind of operator'
       this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, reason })
       const asked = this.#shared.peers.get(operator.regionId)
       if (asked !== undefined) {
@@ -58,7 +58,7 @@ export class Operators {
   #whenAnswered(peer: Peer, operator: Operator): void {
     if (peer.isCountingVotes) return
     const mark = peer.proposeMark()
-    if (mark === undefined) return this.#refused(operator, 'the leader takes no proposals now')
+    if (mark === undefined) return this.#refused(operator, 'the leader is not accepting proposals')
     peer.isCountingVotes = true
     this.#tools.turn.markDirty(peer)
     const deadlineMs = this.#shared.env.clock.monotonicMs() + this.#tools.handOver.silentMsMax
@@ -97,9 +97,9 @@ export class Operators {
 
   #mistake(peer: Peer, operator: Operator): string | undefined {
     // PD asks for it only when all know it; a wish of people may be faster.
-    if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers')) return 'some node of the cluster is too old for it'
+    if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers')) return 'not every node supports joint consensus'
     // It would come to nothing, after writes have waited for it.
-    if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer)) return 'its neighbour becomes part of it just now'
+    if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer)) return 'the region is the target of a merge in progress'
     return operatorMistake(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
   }
 

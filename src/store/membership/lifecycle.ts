@@ -118,8 +118,8 @@ export class Lifecycle {
     if (envelope.to.peerId !== peer.peerId || peer.isInstalling || envelope.epoch.confVer <= peer.confVerKnown) return
     const { type, context } = envelope.message
     // Older versions send a vote back as it came, and that of a transfer has a context.
-    if (context.length === 0 || votes.has(type)) this.destroy(peer, 'told that it was removed')
-    else if (this.#ghosts.isFree(peer, context)) this.destroy(peer, 'told that its region is part of another')
+    if (context.length === 0 || votes.has(type)) this.destroy(peer, 'another peer reported that it was removed')
+    else if (this.#ghosts.isFree(peer, context)) this.destroy(peer, 'another peer reported that its region was merged')
   }
 
   #birth(envelope: RaftEnvelope, isFree: boolean): Peer | undefined {
@@ -282,7 +282,7 @@ export class Lifecycle {
     peers.delete(id)
     leaving.add(id)
     table.delete(id)
-    this.abandon(peer, 'the region is part of another now')
+    this.abandon(peer, 'the region was merged')
     observers.destroyed(id)
     return peer
   }
@@ -333,7 +333,7 @@ export class Lifecycle {
     if (current === undefined) return this.#ghosts.ask(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)
     // What PD knows may be older than we are.
-    if (!isMember && current.epoch.confVer > peer.confVerKnown) this.destroy(peer, 'PD says so')
+    if (!isMember && current.epoch.confVer > peer.confVerKnown) this.destroy(peer, 'PD reports that it is no longer a member')
   }
 
   // --- death --------------------------------------------------------------------------------------------------------

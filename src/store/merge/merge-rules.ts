@@ -85,8 +85,8 @@ export function mergeFateOfHeir({ target }: Merging, source: RegionId, { merge }
 
 /** Why these two regions cannot become one now; undefined: as far as their records say, they can. */
 export function unequalText(source: Region, target: Region): string | undefined {
-  if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is no neighbour`
-  if (isJoint(source.peers) || isJoint(target.peers)) return 'members are being changed'
+  if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is not adjacent`
+  if (isJoint(source.peers) || isJoint(target.peers)) return 'a membership change is in progress'
   const homesOf = ({ peers }: Region): string => peers.map(({ storeId, role }) => `${storeId} ${role}`).sort().join()
   return homesOf(source) === homesOf(target) ? undefined : 'their replicas are not on the same stores'
 }

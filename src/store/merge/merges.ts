@@ -35,7 +35,7 @@ interface Frozen {
 }
 
 /**
- * Makes a region part of its neighbour (ARCHITECTURE.md, Merge). Both have a replica on each of the same stores, so nobody sends for rows:
+ * Makes a region part of its neighbour (docs/design/membership-and-merge.md). Both have replicas on the same stores, so no rows move:
  *
  *   leader of the source    writes wait ─► all replicas have all entries ─► PrepareMerge ─► frozen
  *   leader of the target    has a frozen replica beside it ─► CommitMerge, with that entry in it
@@ -60,7 +60,7 @@ export class Merges {
     const { epoch } = source.region!
     // Writes do not wait for somebody who will not answer.
     const isSilent = source.region!.peers.some(one => !source.answers(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax))
-    const mistake = isSilent ? 'a replica does not answer' : this.#mistake(source, target, epoch)
+    const mistake = isSilent ? 'a replica is not responding' : this.#mistake(source, target, epoch)
     if (mistake !== undefined) return done(mistake)
     this.#ports.shared.observers.before('merge', source, () => { this.#freeze(source, target, epoch, done) })
   }
@@ -68,13 +68,13 @@ export class Merges {
   #mistake(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
     const { shared } = this.#ports
     const target = shared.peers.get(targetId)
-    if (!shared.supports('merge')) return 'some node of the cluster is too old for it'
+    if (!shared.supports('merge')) return 'not every node supports merges'
     if (source.isRemoved || !source.isLeader || !sameEpoch(source.region!.epoch, epoch)) return 'the region has changed'
-    if (target?.region === undefined || target.isInstalling) return `region ${targetId} has no replica here`
-    if (source.isMerging || target.isMerging) return 'one of the two becomes part of another'
-    if (this.isAwaited(source)) return 'it takes another region just now'
+    if (target?.region === undefined || target.isInstalling) return `region ${targetId} has no replica on this store`
+    if (source.isMerging || target.isMerging) return 'one of the two regions is already being merged'
+    if (this.isAwaited(source)) return 'the region is the target of another merge'
     if (source.isDamaged || target.isDamaged || source.damaged.size > 0) return 'rows of a replica are damaged'
-    if (source.isChanging) return 'its range or its members are being changed'
+    if (source.isChanging) return 'a split, merge or membership change is in progress'
     return unequalText(source.region!, target.region)
   }
 
@@ -87,7 +87,7 @@ export class Merges {
       const mistake = this.#mistake(source, target, epoch)
       const isLate = this.#nowMs >= deadlineMs
       if (mistake === undefined && !isLate && !hasAllEverywhere(source)) return shared.later(storeLimits.mergePollMs, look)
-      const refusal = mistake ?? (isLate ? 'a replica does not keep up' : this.#prepare(source, target))
+      const refusal = mistake ?? (isLate ? 'a replica is lagging' : this.#prepare(source, target))
       if (refusal !== undefined) this.#thaw(source)
       done(refusal)
     }
@@ -98,7 +98,7 @@ export class Merges {
     const { shared: { peers, env, observers }, turn } = this.#ports
     const wish = { target: targetId, epoch: peers.get(targetId)!.region!.epoch }
     const data = encodePrepareMerge(wish, source.region!.epoch, Math.floor(env.clock.wallMs()))
-    if (!source.proposeShape(data, () => { this.#thaw(source) })) return 'the leader takes no proposals now'
+    if (!source.proposeShape(data, () => { this.#thaw(source) })) return 'the leader is not accepting proposals'
     observers.reshaping(source)
     env.log('info', 'merge.prepare', { region: source.regionId, target: targetId })
     turn.markDirty(source)
@@ -215,7 +215,7 @@ export class Merges {
     this.#ports.shared.later(isFresh ? storeLimits.mergePollMs : storeLimits.mergeFreshMs, this.#run)
   }
 
-  #bury(source: Peer): void { this.#ports.lifecycle.destroy(source, 'its region is part of another') }
+  #bury(source: Peer): void { this.#ports.lifecycle.destroy(source, 'its region was merged') }
 
   #drive(source: Peer, merging: Merging, frozen: Frozen): void {
     const fate = this.#fateOf(source, merging)

@@ -48,9 +48,9 @@ export class HandOver {
     const look = (): void => {
       const outcome = transferOutcome(peer, target.peerId, askedIn)
       if (outcome === 'done') return done(undefined)
-      if (outcome === 'failed') return done({ kind: 'ServerIsBusy', reason: 'the target did not take over', backoffMs: 100 })
+      if (outcome === 'failed') return done({ kind: 'ServerIsBusy', reason: 'the target did not become the leader', backoffMs: 100 })
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
-      if (isLate || peer.isRemoved) return done({ kind: 'Undetermined', reason: 'nobody knows yet whether the target takes over' })
+      if (isLate || peer.isRemoved) return done({ kind: 'Undetermined', reason: 'the outcome of the leader transfer is not known yet' })
       this.#shared.later(5, look)
     }
     this.#shared.later(5, look)

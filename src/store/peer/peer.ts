@@ -378,7 +378,7 @@ export class Peer {
 
   dropReason(): ServerError {
     if (!this.isLeader) return this.notLeader()
-    const reason = this.node.leadTransferee !== 0 ? 'the leader is being transferred' : 'too many bytes are not committed yet'
+    const reason = this.node.leadTransferee !== 0 ? 'a leader transfer is in progress' : 'too many bytes are not committed yet'
     return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
   }
 

@@ -37,7 +37,7 @@ interface Holder {
   readonly engine: Pick<Engine, 'snapshot'>
 }
 
-const crowded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads hold on to a state of the engine', backoffMs: 20 }
+const crowded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads are holding engine snapshots', backoffMs: 20 }
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** Nobody remembers what went since: the reader looks again. */
 const forgotten: ServerError = { kind: 'StaleCommand' }

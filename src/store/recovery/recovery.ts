@@ -86,7 +86,7 @@ export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Reg
 }
 
 /**
- * Brings engine and log of a store together after any end (ARCHITECTURE.md, Durability and recovery): finishes raft
+ * Brings engine and log of a store together after any end (docs/design/recovery.md): finishes raft
  * snapshots whose rows are all there, then replays each region from its applied index to the commit index that its
  * HardState knows. Splits on the way make their children again, which are replayed in turn. Last, half-written snapshots go.
  */

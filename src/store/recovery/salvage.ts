@@ -42,7 +42,7 @@ const actions = ['replay', 'drop', 'refound', 'fill']
 const reportsPerAnswer = 2_048
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 
-/** A store's part of unsafe recovery (ARCHITECTURE.md): it reports its replicas, and carries out single steps on those without a leader. */
+/** A store's part of unsafe recovery (docs/design/recovery.md): reports its replicas, and runs single steps on leaderless ones. */
 export class Salvage {
   readonly #ports: SalvagePorts
   readonly #shared: StoreShared
@@ -93,7 +93,7 @@ export class Salvage {
     if (step.bounds.length === 0) return shared.guarded(() => { this.#act(step, [], respond) })
     const bounds = step.bounds.map(copyBytes)
     shared.deps.pd.allocIds(bounds.length, first => {
-      if (first === undefined) return respond(err(busy('PD gives no ids')))
+      if (first === undefined) return respond(err(busy('PD did not allocate ids')))
       const regions = Array.from({ length: bounds.length / 2 }, (_, at): Region => ({
         regionId: regionId(first + 2 * at), startKey: bounds[2 * at]!, endKey: bounds[2 * at + 1]!,
         epoch: { confVer: 1, version: step.version },
@@ -118,7 +118,7 @@ export class Salvage {
     const peer = step.action === 'fill' ? undefined : peers.get(step.regionId)
     const isTaken = (one: Region): boolean => table.overlapping(one.startKey, one.endKey).length > 0 || this.#ports.installer.isBusyIn(one)
     const refusal = step.action !== 'fill' ? this.#refusal(peer, step, regions)
-      : regions.some(isTaken) ? busy('a replica here has some of these keys') : undefined
+      : regions.some(isTaken) ? busy('a replica on this store overlaps this range') : undefined
     if (refusal !== undefined) return done(err(refusal))
     env.log('warn', 'region.salvage', { region: step.regionId, action: step.action, new: regions.map(one => one.regionId).join() })
     if (peer === undefined || step.action === 'refound') return this.#found(regions, peer, done)

@@ -33,7 +33,7 @@ interface Incoming extends ArrivedSnapshot {
 const snapshotIdLengthMax = 80
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
-const unknown = invalid('no such snapshot is under way')
+const unknown = invalid('no such snapshot is in progress')
 
 /** Raft snapshots on their way in. Their rows are staged beside the engine until all are here and raft wants them. */
 export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | 'chunk' | 'end'> {
@@ -58,7 +58,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (snapshotId.length > snapshotIdLengthMax) return done(invalid(`a snapshot id has at most ${snapshotIdLengthMax} characters`))
     const data = envelope.message.snapshot && decodeSnapshotData(envelope.message.snapshot.data)
     if (data === undefined || envelope.message.type !== MessageType.Snapshot || data.snapshotId !== snapshotId
-      || data.region.regionId !== envelope.regionId) return done(invalid('not the beginning of a raft snapshot'))
+      || data.region.regionId !== envelope.regionId) return done(invalid('the request does not begin a Raft snapshot of this region'))
     if (envelope.to.storeId !== deps.storeId) {
       return done({ kind: 'StoreNotMatch', requestStoreId: envelope.to.storeId, actualStoreId: deps.storeId })
     }
@@ -67,7 +67,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     const claimed = this.#arrivingIn(data.region)
     if (claimed !== undefined) return done({ kind: 'EpochNotMatch', currentRegions: [claimed] })
     if (this.#incoming.size >= config.snapshotConcurrencyMax) {
-      return done({ kind: 'ServerIsBusy', reason: 'too many snapshots under way', backoffMs: 500 })
+      return done({ kind: 'ServerIsBusy', reason: 'too many snapshots are in progress', backoffMs: 500 })
     }
     // What others that are under way still bring is counted as if it were here.
     const refusal = this.#refusal(totalBytes + this.#bytesToCome(), envelope)
@@ -101,7 +101,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     // Its answer was lost with a connection. The checksum of the whole says whether it was the same.
     if (sequence < incoming.chunks) return done(undefined)
     const { checksum } = this.#shared
-    const refusal = sequence !== incoming.chunks ? invalid(`chunk ${sequence} instead of ${incoming.chunks}`)
+    const refusal = sequence !== incoming.chunks ? invalid(`received chunk ${sequence} instead of ${incoming.chunks}`)
       : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#noRoomFor(incoming, rows.length)
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     incoming.chunks++
@@ -113,7 +113,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   /** A sender may not wait for answers, and may bring more than it said. */
   #noRoomFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
     if (this.#unwritten >= storeLimits.snapshotUnwrittenMax * this.#shared.config.snapshotConcurrencyMax) {
-      return { kind: 'ServerIsBusy', reason: 'too many chunks wait for the disk', backoffMs: 500 }
+      return { kind: 'ServerIsBusy', reason: 'too many snapshot chunks are waiting for the disk', backoffMs: 500 }
     }
     return bytes + moreBytes > totalBytes ? this.#refusal(moreBytes + this.#bytesToCome()) : undefined
   }
@@ -121,7 +121,9 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   end(snapshotId: string, chunks: number, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
     if (incoming?.phase !== 'arriving') return done(unknown)
-    if (incoming.chunks !== chunks || incoming.crc !== crc) return this.#refuse(snapshotId, invalid('the snapshot is not whole'), done)
+    if (incoming.chunks !== chunks || incoming.crc !== crc) {
+      return this.#refuse(snapshotId, invalid('the snapshot is incomplete or damaged'), done)
+    }
     incoming.phase = 'sealing'
     incoming.staged.seal(this.#whenWritten(snapshotId, done, () => {
       const { region, bytes, envelope } = incoming
@@ -152,7 +154,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   /** A disk that fills up, or fails, under a snapshot costs the snapshot. */
   #refusalOf({ code, message }: StorageError): ServerError {
     if (code === 'invalid') return invalid(message)
-    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no room for a snapshot: ${message}` }
+    return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no disk space for a snapshot: ${message}` }
   }
 
   #refuse(snapshotId: string, refusal: ServerError, done: Done): void {

@@ -166,13 +166,13 @@ export class SnapshotSender {
       prepared.view.release()
       this.#prepared.delete(id)
     }
-    for (const job of this.#jobs) if (job.peer.isRemoved || !job.peer.isLeader) job.abort('the leadership is gone')
+    for (const job of this.#jobs) if (job.peer.isRemoved || !job.peer.isLeader) job.abort('leadership was lost')
   }
 
   stop(): void {
     for (const prepared of this.#prepared.values()) prepared.view.release()
     this.#prepared.clear()
-    for (const job of this.#jobs) job.abort('the store stops')
+    for (const job of this.#jobs) job.abort('the store is shutting down')
   }
 }
 
@@ -318,7 +318,7 @@ class SendJob {
         else this.#fail(result.error)
       })
     })
-    if (pending === undefined) this.abort('too many reads wait for the disk')
+    if (pending === undefined) this.abort('too many reads are waiting for the disk')
   }
 
   #fail(error: StorageError): void {

@@ -16,10 +16,10 @@ import type { Turn } from '../turn.js'
 
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
-export const noIds: ServerError = { kind: 'ServerIsBusy', reason: 'PD gives no ids for the new regions', backoffMs: 200 }
+export const noIds: ServerError = { kind: 'ServerIsBusy', reason: 'PD did not allocate ids for the new regions', backoffMs: 200 }
 const usedId = {
   kind: 'InvalidArgument',
-  reason: 'PD handed out a region id that is in use, so its data is an old copy; see `karst ctl recover-pd --help`',
+  reason: 'PD allocated a region id that is in use, so its data is an old copy; see `karst ctl recover-pd --help`',
 } as const
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
@@ -41,7 +41,7 @@ export class Splits {
     const peer = found.value
     const region = peer.region!
     const keys = asked.length === 0 ? bordersOf(this.#shared.deps, region, 2) : asked
-    if (keys.length === 0) return done(err(invalid('the region holds too little data to be halved; name a key')))
+    if (keys.length === 0) return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
     const mistake = splitMistake(region, keys) ?? this.#boundaryMistake(keys)
     if (mistake !== undefined) return done(err(mistake))
     this.#shared.deps.pd.askSplit(region, keys.length, ids => {
@@ -70,7 +70,7 @@ export class Splits {
   #boundaryMistake(keys: readonly Uint8Array[]): ServerError | undefined {
     for (const key of keys) {
       const mistake = this.#shared.deps.boundaryMistake?.(key)
-      if (mistake !== undefined) return invalid(`regions cannot meet at ${toHex(key.subarray(0, 32))}: ${mistake}`)
+      if (mistake !== undefined) return invalid(`invalid split key ${toHex(key.subarray(0, 32))}: ${mistake}`)
     }
     return undefined
   }

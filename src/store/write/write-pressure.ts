@@ -29,9 +29,9 @@ export class WritePressure {
     const { applyPendingBytesMax, memtableBytesMax, compactionBytesMax } = this.#config
     const share = this.#refusal === undefined ? 1 : reliefShare
     const waiting = applyPendingBytesMax * (load.stalled ? stalledShare : 0.5)
-    const reason = pendingBytes >= waiting * share ? `${pendingBytes} bytes of committed entries wait for the engine`
+    const reason = pendingBytes >= waiting * share ? `${pendingBytes} bytes of committed entries are waiting for the engine`
       : load.memtableBytes >= memtableBytesMax * share ? `memtables hold ${load.memtableBytes} bytes`
-        : load.pendingCompactionBytes >= compactionBytesMax * share ? `${load.pendingCompactionBytes} bytes wait for compaction`
+        : load.pendingCompactionBytes >= compactionBytesMax * share ? `${load.pendingCompactionBytes} bytes are waiting for compaction`
           : undefined
     this.#refusal = reason === undefined ? undefined : { kind: 'ServerIsBusy', reason, backoffMs }
   }

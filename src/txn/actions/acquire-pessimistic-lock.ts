@@ -32,7 +32,7 @@ export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, reado
   run(request, views, changes) {
     const { startTs, primary, keys } = request
     const invalid = request.lockOnlyIfExists && !request.returnValues ? 'lockOnlyIfExists needs returnValues' :
-      request.allowLockWithConflict && keys.length > 1 ? 'fair locking takes one key a request' : undefined
+      request.allowLockWithConflict && keys.length > 1 ? 'fair locking takes one key per request' : undefined
     if (invalid !== undefined) return err([abort('InvalidRequest', startTs, primary, invalid)])
     const locked: LockedKey[] = []
     for (let at = 0; at < views.length; at++) {

@@ -70,7 +70,7 @@ export function decide<Request, Value>(
   assert(reads.length === memory.length, 'an answer for each read')
   // In records, timestamp 0 stands for "none".
   const unstarted = reads.find(({ startTs }) => startTs === tsZero)
-  if (unstarted !== undefined) return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: take one from PD'))
+  if (unstarted !== undefined) return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: get one from PD'))
   const [latestTs, readTs] = [action.latestTs(request), action.readTs?.(request) ?? tsZero]
   if (concurrency.isAhead(latestTs) || !concurrency.raiseMaxTs(readTs)) {
     return refused(isAhead(laterTs(latestTs, readTs), reads[0]?.key ?? emptyBytes))

@@ -27,7 +27,7 @@ interface Open {
 const waitersMax = 65_536
 /** Whoever wants to wait for longer asks again: a place among the waiters is nobody's for ever, and its client may be gone. */
 const waitMsMax = 20_000
-const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions wait for locks', backoffMs: 100 })
+const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are waiting for locks', backoffMs: 100 })
 
 const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
 

@@ -81,14 +81,14 @@ export class LeaderQueries {
     const { context: { regionId, epoch }, leader } = together[0]!
     const refuse = (reason: string): void => { for (const { ends } of together) ends.refused(notReady(regionId, reason)) }
     const channel = this.#channelTo(leader.storeId)
-    if (channel === undefined) return refuse(`nobody knows where store ${leader.storeId} is, which leads`)
+    if (channel === undefined) return refuse(`the address of the leader's store ${leader.storeId} is unknown`)
     const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: askMsMax }
     const reads = together.map(({ read }) => read)
     channel.send('KvReadIndex', { context, reads }, { timeoutMs: askMsMax }, (answer: CallResult<'KvReadIndex'>) => {
-      if (!answer.answered) return refuse(`the leader on store ${leader.storeId} does not answer`)
+      if (!answer.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
       if (!answer.result.ok) {
         const { error } = answer.result
-        for (const { ends } of together) ends.refused(isForClient(error) ? err(error) : notReady(regionId, `the leader says ${error.kind}`))
+        for (const { ends } of together) ends.refused(isForClient(error) ? err(error) : notReady(regionId, `the leader sent ${error.kind}`))
         return
       }
       const { index, blocked } = answer.result.value

@@ -20,7 +20,7 @@ const { frameBytesMax } = limits
 const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytesMax + 1, max: frameBytesMax }
 
 type Answer = Uint8Array | undefined | ScanPage
-const crowded = { kind: 'ServerIsBusy', reason: 'too many reads wait for the disk', backoffMs: 20 } as const satisfies ServerError
+const crowded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 } as const satisfies ServerError
 
 /** Like ReadDone. `crowded`: the read pool was full when the read had to continue. */
 type Fetched<T> = (result: Result<T, StorageError> | typeof crowded, blocksRead?: number) => void

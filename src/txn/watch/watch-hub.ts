@@ -48,9 +48,11 @@ const resolversMax = 2
 const openMax = 65_536
 const rawMode = 0x72
 
-const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: `${openMax} watchers wait on this store already`, backoffMs: 200 })
+const crowded = err<ServerError>({
+  kind: 'ServerIsBusy', reason: `this store has reached its limit of ${openMax} open watch requests`, backoffMs: 200,
+})
 const noVersions = err<ServerError>({
-  kind: 'InvalidArgument', reason: 'raw keys have no versions: only those of transactions can be watched',
+  kind: 'InvalidArgument', reason: 'raw keys have no versions: only transactional keys can be watched',
 })
 
 export interface WatchPorts {

@@ -175,7 +175,7 @@ t.test('what is not lost is not recovered', t => play(t, shapeOf(3), async c => 
   t.match(await refusalOf(recovery(c, [2]).run()), /responds at store-2:20160: it is not lost/)
   const { region: { regionId }, lastIndex } = c.stores.get('store-3')!.peers(0)[0]!
   const steps = [
-    ['drop', [], /has a leader/], ['refound', [emptyBytes, emptyBytes], /has a leader/], ['fill', [emptyBytes, emptyBytes], /has some of these keys/],
+    ['drop', [], /has a leader/], ['refound', [emptyBytes, emptyBytes], /has a leader/], ['fill', [emptyBytes, emptyBytes], /overlaps this range/],
     ['fill', [engineKey('b'), engineKey('a')], /ascending/], ['burn', [], /one of replay, drop/],
   ] as const
   for (const [action, bounds, reason] of steps) {

@@ -74,7 +74,7 @@ t.test('a leader refuses what a majority has no room for, and lets deletes throu
   t.match(watch.refusal(of, write), { kind: 'DiskFull', storeIds: [1] })
   t.notOk(watch.isCritical)
   t.notOk(watch.look({ capacityBytes: 1e12, availableBytes: 1e11 }, true), 'nothing new: the engine finds no room')
-  t.match(watch.refusal(of, write), { kind: 'DiskFull', storeIds: [1], reason: /engine finds no room/ })
+  t.match(watch.refusal(of, write), { kind: 'DiskFull', storeIds: [1], reason: /the disk is full/ })
   t.equal(watch.refusal(of, removal), undefined)
   watch.look({ capacityBytes: 1e12, availableBytes: 2 * mib })
   t.ok(watch.isCritical)

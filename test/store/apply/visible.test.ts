@@ -107,7 +107,7 @@ t.test('what a stalled engine was given bounds what raft hands out, and writes a
   }
   const refused = outcomes.filter(({ result }) => result?.ok === false && result.error.kind === 'ServerIsBusy')
   t.ok(refused.length > 100, `${refused.length} of ${outcomes.length} are refused`)
-  t.match(refused[0]!.result, { error: { reason: /wait for the engine/ } })
+  t.match(refused[0]!.result, { error: { reason: /waiting for the engine/ } })
   const pending = leader.store!.metrics()['store_apply_bytes_pending']!
   t.ok(pending > 0 && pending < 2 * limit, `${pending} bytes wait`)
   t.equal(cluster.leader(), leader, 'raft does not suffer')

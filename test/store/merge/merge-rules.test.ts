@@ -95,11 +95,11 @@ t.test('descendants remember who was taken, and by whom; of what they have forgo
 
 t.test('only neighbours with replicas in the same roles on the same stores become one', t => {
   t.equal(unequalText(source.region, target.region), undefined)
-  t.match(unequalText(source.region, { ...target.region, startKey: utf8('n') }), /no neighbour/)
+  t.match(unequalText(source.region, { ...target.region, startKey: utf8('n') }), /not adjacent/)
   t.match(unequalText(source.region, { ...target.region, peers: target.region.peers.slice(1) }), /same stores/)
   const learning = target.region.peers.map((peer, at) => at === 0 ? { ...peer, role: 'learner' as const } : peer)
   t.match(unequalText(source.region, { ...target.region, peers: learning }), /same stores/)
   const whole = shaped(5, '', '', { confVer: 1, version: 1 }).region
-  t.match(unequalText(whole, whole), /no neighbour/, 'the end of all keys is not their beginning')
+  t.match(unequalText(whole, whole), /not adjacent/, 'the end of all keys is not their beginning')
   t.end()
 })

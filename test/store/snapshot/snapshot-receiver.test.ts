@@ -74,7 +74,7 @@ t.test('a sender that lies loses its snapshot, and each of its calls is answered
   }
   t.equal(firstRefusal([1, 2, 3]), undefined)
   t.match(firstRefusal([1, 3, 2]), { kind: 'InvalidArgument', reason: 'rows out of order' })
-  t.match(firstRefusal([1, 2, 3], { crcError: 1 }), { kind: 'InvalidArgument', reason: 'not whole' })
+  t.match(firstRefusal([1, 2, 3], { crcError: 1 }), { kind: 'InvalidArgument', reason: 'incomplete or damaged' })
   t.match(firstRefusal([1, 2, 3], { freeBytes: 50 }), { kind: 'DiskFull' }, 'more than it said')
   t.match(firstRefusal(Array.from({ length: 100 }, (_, at) => at)), { kind: 'ServerIsBusy' }, 'it waits for no answer')
   t.end()

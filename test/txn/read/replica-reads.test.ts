@@ -106,7 +106,7 @@ t.test('a follower that cannot hear its leader says so in time, and one that is 
   cluster.isolate(follower.id)
   const cut = get(stores, 'row', stores.now(), follower)
   t.ok(cluster.world.until(() => cut.result !== undefined, 2_000))
-  t.match(cut.result, { ok: false, error: { kind: 'ReadIndexNotReady', reason: /does not answer/ } })
+  t.match(cut.result, { ok: false, error: { kind: 'ReadIndexNotReady', reason: /is not responding/ } })
   t.end()
 })
 
