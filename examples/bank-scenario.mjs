@@ -1,4 +1,4 @@
-// What the simulator runs for each seed, and what must hold of every bank.
+// The scenario that the simulator runs for each seed: three tellers transfer money, and the total must not change.
 import assert from 'node:assert/strict'
 import { KarstError } from 'karst'
 import { openAccounts, totalOf } from './bank.mjs'
@@ -15,7 +15,7 @@ export function bankScenario(transfer) {
         const isDone = await transfer(client, from, to, 1 + random.below(50))
         log(`${from} → ${to} ${isDone ? 'done' : 'refused'}`)
       } catch (error) {
-        // A cluster in trouble may say no, or not know. Whatever became of it, it happened as a whole or not at all.
+        // Under faults a transfer may fail, or its outcome may be unknown. It must still be atomic.
         if (!(error instanceof KarstError)) throw error
         log(`${from} → ${to} ${error.message}`)
       }

@@ -1,4 +1,4 @@
-// An ordinary program that uses the ordinary client: money moves from one account to another.
+// The application under test: it moves money between accounts. Nothing in it is specific to the simulator.
 const decoder = new TextDecoder()
 const accountKey = name => `account/${name}`
 const toAmount = value => Number(decoder.decode(value))
@@ -7,7 +7,7 @@ export async function openAccounts(client, names, amount) {
   await client.transact(txn => { for (const name of names) txn.put(accountKey(name), String(amount)) })
 }
 
-/** @returns false when there is not enough */
+/** @returns false if the balance is too low */
 export function transfer(client, from, to, amount) {
   return client.transact(async txn => {
     const [left, right] = (await txn.batchGet([accountKey(from), accountKey(to)])).map(toAmount)
@@ -18,7 +18,7 @@ export function transfer(client, from, to, amount) {
   })
 }
 
-/** The same, with a bug: what it reads has changed, perhaps, when its transaction begins. */
+/** `transfer` with a bug: it reads the balances outside the transaction, so they can change before it writes. */
 export async function carelessTransfer(client, from, to, amount) {
   const [left, right] = (await client.snapshot().batchGet([accountKey(from), accountKey(to)])).map(toAmount)
   if (left < amount) return false

@@ -1,4 +1,4 @@
-// node examples/bank.test.mjs: a hundred clusters, each with its own troubles, and the bank is right on all of them.
+// node examples/bank.test.mjs: runs the bank on 100 simulated clusters, each with different faults, and passes.
 import test from 'node:test'
 import { simulate } from 'karst/sim'
 import { transfer } from './bank.mjs'

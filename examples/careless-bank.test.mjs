@@ -1,4 +1,4 @@
-// node examples/careless-bank.test.mjs: fails, as it should, and tells the line that replays it.
+// node examples/careless-bank.test.mjs: fails on purpose, and prints the command that replays the failing seed.
 import test from 'node:test'
 import { simulate } from 'karst/sim'
 import { carelessTransfer } from './bank.mjs'
