@@ -94,7 +94,7 @@ t.test('zones stay apart, however uneven that leaves the stores; the rejected ca
   t.match(facts[0], /replicas are uneven, and none of the examined regions can move: store \d has 40 MiB, store \d has 20 MiB/)
   t.match(verdict!.rejected[0], { reason: /store \d is less isolated from the other replicas/ })
   t.match(move!.text, /region \d+, replica from store 3 to store 4/)
-  t.match(model.explain('region', model.regions[0]!.regionId).facts.join('\n'), /balance-region: replica from .* nearer/)
+  t.match(model.explain('region', model.regions[0]!.regionId).facts.join('\n'), /balance-region: replica from .* less isolated/)
   t.ok(model.explain('store', 4).decisions.length > 1)
 })
 

@@ -196,7 +196,8 @@ t.test('PD\'s JSON comes back as it was; what is wrong is told all at once, with
   t.match(refusal([]), /the input contains no rule/)
   t.match(refusal(7), /must be an object, not 7/)
   t.match(refusal(rule('x', { role: 'boss' })), /rule pd\/x: role must be one of voter, leader, follower, learner, not "boss"/)
-  t.match(refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })), /unknown field "colour".*it is not hex.*count must be a whole number from 1 to 15, not 0/)
+  t.match(refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })),
+    /unknown field "colour".*it is not hex.*count must be a whole number from 1 to 15, not 0/)
   t.match(refusal(rule('x', { role: 'leader', count: 2 })), /a region has one leader/)
   t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'near' }] })), /op must be one of in, notIn, exists, notExists, not "near"/)
   t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'in' }] })), /in takes at least one of values/)

@@ -165,7 +165,8 @@ t.test('a copy of the folder of a member that answers does not start; when that 
   cpSync(members.dirOf('pd-1'), copy, { recursive: true, filter: path => !/LOCK$/.test(path) })
   const [client, peer] = await loopbackPorts([0, 0])
   const elsewhere = { 'client-urls': [`http://127.0.0.1:${client}`], 'peer-urls': [`http://127.0.0.1:${peer}`], 'data-dir': copy, 'initial-cluster': '' }
-  await t.rejects(members.make('pd-1', elsewhere).start(), { code: 'memberRefused', message: /pd-1 is running at .*ids and timestamps would be allocated twice/ })
+  await t.rejects(members.make('pd-1', elsewhere).start(),
+    { code: 'memberRefused', message: /pd-1 is running at .*ids and timestamps would be allocated twice/ })
   await members.stop('pd-1')
   const moved = await members.start('pd-1', elsewhere)
   t.equal(moved.memberId, first.memberId)
