@@ -8,18 +8,18 @@ import { keyspaceBounds, wireKey, wireKeyOfText, wirePrefixBytes, writeWirePrefi
 import { boundBytesMax, ttlSecondsMax } from '../rawkv/limits.js'
 import { InvalidArgumentError, LimitExceededError } from './errors.js'
 
-/** Text is UTF-8. */
+/** A key or a value. A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array
 
-/** Typed keys (typed-keys.ts) say whose they are: `client.raw` and transactions see nothing of each other's. For the compiler only. */
+/** Marks a typed key as raw or transactional, so that the compiler rejects it in the other API. It has no effect at run time. */
 declare const owner: unique symbol
 export type RawKey = Uint8Array & { readonly [owner]: 'raw' }
 export type TxnKey = Uint8Array & { readonly [owner]: 'txn' }
-/** Text, bytes, or a typed key of the right owner. */
+/** A string, bytes, or a typed key from `rawKeys`. */
 export type RawKeyInput = string | (Uint8Array & { readonly [owner]?: 'raw' })
 export type TxnKeyInput = string | (Uint8Array & { readonly [owner]?: 'txn' })
 
-/** [start, end) of user keys, or all keys with a prefix. Nothing given, or an empty end: no bound on that side. */
+/** The range [start, end), or all keys with a prefix. A missing or empty bound leaves that side unbounded. */
 export type KeyRangeInput<K extends Bytes = Bytes> =
   | { readonly start?: K; readonly end?: K; readonly prefix?: undefined }
   | { readonly prefix: K; readonly start?: undefined; readonly end?: undefined }
@@ -40,7 +40,7 @@ const isByteArray = (input: unknown): input is Uint8Array =>
 
 function checkText(text: string, what: string): void {
   // TextEncoder would write U+FFFD for a lone surrogate: two texts would become one key.
-  if (!isWellFormed(text)) throw new InvalidArgumentError(`${what} is text with half of a surrogate pair, which UTF-8 cannot hold`)
+  if (!isWellFormed(text)) throw new InvalidArgumentError(`${what} contains half of a surrogate pair, which UTF-8 cannot encode`)
 }
 
 /** Of every engine since Node 20, where the language's types do not know it yet. Texts of one byte a character cost nothing. */
@@ -62,7 +62,7 @@ export function toBytes(input: Bytes, what: string, slab?: ByteSlab): Uint8Array
 function notBytes(input: unknown, what: string): InvalidArgumentError {
   const hint = ArrayBuffer.isView(input) ? ': wrap its buffer, byteOffset and byteLength in a Uint8Array'
     : Object.prototype.toString.call(input).endsWith('ArrayBuffer]') ? ': wrap it in a Uint8Array' : ''
-  return new InvalidArgumentError(`${what} is a string or a Uint8Array, not ${told(input)}${hint}`)
+  return new InvalidArgumentError(`${what} must be a string or a Uint8Array, not ${told(input)}${hint}`)
 }
 
 function checkKeyInput(input: Bytes, what: string): void {
@@ -124,12 +124,12 @@ const rangeFields: ReadonlySet<string> = new Set(['start', 'end', 'prefix'])
 /** A misspelt bound must not become "no bound": that may delete everything. */
 function checkRangeShape(range: KeyRangeInput): void {
   if (typeof range !== 'object' || range === null || Array.isArray(range) || ArrayBuffer.isView(range)) {
-    throw new InvalidArgumentError(`a range is { start, end } or { prefix }, not ${told(range)}`)
+    throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${told(range)}`)
   }
   const stranger = Object.keys(range).find(field => !rangeFields.has(field))
-  if (stranger !== undefined) throw new InvalidArgumentError(`a range has start and end, or prefix, but no ${stranger}`)
+  if (stranger !== undefined) throw new InvalidArgumentError(`a range has no field ${stranger}: use start and end, or prefix`)
   if (range.prefix !== undefined && ((range.start ?? range.end) as unknown) !== undefined) {
-    throw new InvalidArgumentError('a range has either a prefix or start and end')
+    throw new InvalidArgumentError('a range must have either a prefix or start and end')
   }
 }
 
@@ -159,14 +159,14 @@ function prefixEndOf(start: Uint8Array, wholeEnd: Uint8Array): Uint8Array {
 
 /** A list, and really one: a text has a length and parts too. */
 export function checkList(list: readonly unknown[], what: string): void {
-  if (!Array.isArray(list)) throw new InvalidArgumentError(`${what} are an array, not ${told(list)}`)
+  if (!Array.isArray(list)) throw new InvalidArgumentError(`${what} must be an array, not ${told(list)}`)
   // `map` would skip the holes of a sparse array.
   if (list.includes(undefined)) throw new InvalidArgumentError(`${what} contain undefined or a hole: remove it`)
 }
 
 export function checkTtl(ttlSeconds: number): void {
   if (!Number.isInteger(ttlSeconds) || ttlSeconds < 0) {
-    throw new InvalidArgumentError('a TTL is a whole number of seconds, 0 = none')
+    throw new InvalidArgumentError('a TTL must be a whole number of seconds, or 0 for no expiry')
   }
   if (ttlSeconds > ttlSecondsMax) throw new LimitExceededError('ttlSecondsMax', ttlSeconds, ttlSecondsMax)
 }
@@ -174,29 +174,32 @@ export function checkTtl(ttlSeconds: number): void {
 /** Whole milliseconds. */
 export function toTimeoutMs(timeoutMs: number, name = 'timeoutMs'): number {
   if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= timeoutMsMax)) {
-    throw new InvalidArgumentError(`${name} is a number of milliseconds above 0, up to ${timeoutMsMax}`)
+    throw new InvalidArgumentError(`${name} must be a number of milliseconds above 0, up to ${timeoutMsMax}`)
   }
   return Math.ceil(timeoutMs)
 }
 
-/** `low` gives way: its writes wait while a store is half as busy as makes others wait. `high` is served as `normal`. */
+/** A store delays `low` writes at half the load at which it delays other writes. It treats `high` as `normal`. */
 export type Priority = 'low' | 'normal' | 'high'
 
 /** @throws InvalidArgumentError */
 export function checkPriority(priority: unknown): void {
   if (priority === undefined || priority === 'low' || priority === 'normal' || priority === 'high') return
-  throw new InvalidArgumentError('priority is low, normal or high')
+  throw new InvalidArgumentError('priority must be low, normal or high')
 }
 
-/** `follower`: any replica may answer, as new as the leader would. `nearest`: the one whose store shares most of the client's labels. */
+/**
+ * The replica that serves transactional reads. All choices return the same data. `follower` tries a replica other than the leader
+ * first. `nearest` tries the replica whose store shares the most labels with the client. Raw reads always go to the leader.
+ */
 export type ReadFrom = 'leader' | 'follower' | 'nearest'
 const readFroms: readonly unknown[] = [undefined, 'leader', 'follower', 'nearest'] satisfies readonly (ReadFrom | undefined)[]
 
 /** @param labels  where the client stands */
 export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): ReadFrom | undefined {
-  if (!readFroms.includes(readFrom)) throw new InvalidArgumentError(`readFrom is leader or follower, or nearest, not ${told(readFrom)}`)
+  if (!readFroms.includes(readFrom)) throw new InvalidArgumentError(`readFrom must be leader, follower or nearest, not ${told(readFrom)}`)
   if (readFrom === 'nearest' && Object.keys(labels).length === 0) {
-    throw new InvalidArgumentError('readFrom nearest needs the client\'s labels, such as { zone: \'dc1\' }: where does it stand?')
+    throw new InvalidArgumentError('readFrom nearest needs the client\'s labels: pass labels such as { zone: \'dc1\' } to connect()')
   }
   return readFrom
 }
@@ -205,18 +208,18 @@ export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): Read
 export function toLabels(labels: Labels): Labels {
   const isObject = typeof labels === 'object' && (labels as unknown) !== null && !Array.isArray(labels)
   if (isObject && Object.values(labels).every(value => typeof value === 'string' && value !== '')) return { ...labels }
-  throw new InvalidArgumentError(`labels are names with a text each, such as { zone: 'dc1' }, not ${told(labels)}`)
+  throw new InvalidArgumentError(`labels must be an object of non-empty strings, such as { zone: 'dc1' }, not ${told(labels)}`)
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal === undefined || (typeof signal === 'object' && typeof (signal as AbortSignal | null)?.addEventListener === 'function')) return
-  throw new InvalidArgumentError(`signal is an AbortSignal, not ${told(signal)}`)
+  throw new InvalidArgumentError(`signal must be an AbortSignal, not ${told(signal)}`)
 }
 
 /** Options that are no object would be read as none. */
 export function checkOptions(options: object | undefined): void {
   if (options === undefined || (typeof options === 'object' && (options as object | null) !== null)) return
-  throw new InvalidArgumentError(`options are an object, not ${told(options)}`)
+  throw new InvalidArgumentError(`options must be an object, not ${told(options)}`)
 }
 
 /** What a raw write's record holds besides its key and values (rawkv/records.ts). test/client/limits.test.ts compares it with a store. */

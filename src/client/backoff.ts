@@ -2,9 +2,9 @@ import type { Random } from '../common/env.js'
 import type { RetryPauses } from './retry-pauses.js'
 
 /**
- * How long to wait before trying again, by what went wrong. Doubles from `baseMs` to `capMs` with each time of the same
- * kind. Kinds and most figures are client-go's; two are lower on purpose: a region without leader and a lost store
- * pause at most 100 ms, since an election here takes less than a second and each late look costs half a pause of fail-over.
+ * The back-off for each cause of a retry. It doubles from `baseMs` to `capMs`. The kinds and most values are client-go's. A region
+ * without a leader and an unreachable store wait at most 100 ms: an election takes less than a second, and a longer wait would delay
+ * failover.
  */
 export const backoffKinds = {
   noLeader: { baseMs: 2, capMs: 100, jitter: 'equal' },
@@ -24,7 +24,7 @@ export const backoffKinds = {
 
 export type BackoffKind = keyof typeof backoffKinds
 
-/** Counts of one request. It knows no deadline: the caller compares the pause with what is left. */
+/** The back-off state of one request. It has no deadline: the caller compares each delay with the time that is left. */
 export class Backoff {
   readonly #random: Random
   readonly #times = new Map<BackoffKind, number>()
@@ -35,16 +35,16 @@ export class Backoff {
     this.#retries = retries
   }
 
-  /** How often this kind has been asked for. */
+  /** How often `nextMs` was called for this kind. */
   times(kind: BackoffKind): number { return this.#times.get(kind) ?? 0 }
 
-  /** A retry that needs no pause. */
+  /** Records a retry without a delay. */
   atOnce(kind: BackoffKind): 0 {
     this.#retries?.add(kind, 0)
     return 0
   }
 
-  /** @param leastMs what the server asked for; it is a lower bound, not jittered away */
+  /** @param leastMs  the minimum delay that the server requested; jitter never goes below it */
   nextMs(kind: BackoffKind, leastMs = 0): number {
     const { baseMs, capMs, jitter } = backoffKinds[kind]
     const times = this.times(kind)

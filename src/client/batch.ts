@@ -9,17 +9,17 @@ import type { CallSettings } from './region-call.js'
 import type { Route } from './region-cache.js'
 import type { Router } from './router.js'
 
-/** Places in the caller's list: the keys of one request, or what is left of them. */
+/** The keys of one request, as indexes into the caller's list. */
 export type Part = readonly number[]
 
 export interface BatchShape<N extends RpcName> {
   readonly name: N
-  /** Wire keys, in the order of the caller. */
+  /** Wire keys, in the caller's order. */
   readonly keys: readonly Uint8Array[]
-  /** What a request carries for a key beyond the key itself. */
+  /** The bytes that a request carries for a key, apart from the key itself. */
   readonly valueBytes: (index: number) => number
   readonly request: (context: RequestContext, part: Part) => Requests[N]
-  /** @returns how many keys the answer is about, from the part's first on: the others are asked for again */
+  /** @returns how many keys at the start of the part the response covers; the rest are requested again */
   readonly take: (part: Part, value: Responses[N]) => number
 }
 

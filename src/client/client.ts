@@ -23,31 +23,31 @@ import { TxnClient } from './txn/txn-client.js'
 import type { TransactOptions, TxnFate } from './txn/txn-client.js'
 
 export interface ClientOptions {
-  /** Default 0. Keyspaces share a cluster and see nothing of each other. */
+  /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
   readonly keyspace?: number
-  /** Of every operation that brings no time-out of its own. Default 10 s. */
+  /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
-  /** Of reads of transactions and snapshots that do not say it themselves. Default: the leader. */
+  /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
-  /** Where this client stands, by the stores' labels and most general first: `{ zone: 'dc1', rack: 'r7' }`. For `readFrom: 'nearest'`. */
+  /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
 }
 
-/** What a client is made of; the simulator and tests bring their own. */
+/** The dependencies of a client. The simulator and tests supply their own. */
 export interface ClientParts {
   readonly env: Env
   /** Closed with the client. */
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
-  /** The one that its channels have too; default: one of its own. */
+  /** The AbortWatch that the client's channels use. Default: a new one. */
   readonly aborts?: AbortWatch
-  /** Last step of `close`, once: for what was opened for this client alone. */
+  /** Called once, as the last step of `close`, to release resources that were opened for this client. */
   readonly onClose?: () => void
 }
 
 export const defaultTimeoutMs = 10_000
 
-/** A connection to a cluster: regions learnt, links to stores. Many requests at once; one per process is enough. */
+/** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 export class KarstClient {
   readonly raw: RawClient
   readonly pd: PdClient
@@ -63,7 +63,7 @@ export class KarstClient {
     const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom } = options
     const labels = toLabels(options.labels ?? {})
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
-      throw new InvalidArgumentError(`keyspace is a whole number from 0 to ${keyspaceMax}`)
+      throw new InvalidArgumentError(`keyspace must be a whole number from 0 to ${keyspaceMax}`)
     }
     const wholeMs = this.#timeoutMs = toTimeoutMs(timeoutMs)
     this.pd = pd
@@ -76,10 +76,10 @@ export class KarstClient {
     this.#txn = new TxnClient({ env, router, pd, aborts }, { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels })
   }
 
-  /** A transaction to be ended by `commit` or `rollback`. Keys and values of transactions and those of `raw` do not mix. */
+  /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
   begin(options?: TxnOptions): Transaction { return this.#txn.begin(options) }
 
-  /** One whose writes need not fit into memory: for loads and migrations. */
+  /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
   beginLarge(options?: LargeTxnOptions): LargeTransaction { return this.#txn.beginLarge(options) }
 
   /**
@@ -91,31 +91,38 @@ export class KarstClient {
     return this.#txn.transact(body, options)
   }
 
-  /** Reads that agree with each other. @param ts  a timestamp of this cluster; default: the moment of the first read */
+  /**
+   * Returns a consistent, read-only view of the transactional keys.
+   * @param ts  a timestamp of this cluster. Default: the time of the first read
+   */
   snapshot(ts?: bigint, options?: SnapshotOptions): Snapshot { return this.#txn.snapshot(ts, options) }
 
-  /** `for await (const change of client.watch({ prefix: 'user/' }))`: what transactions commit there, from now on or since. */
+  /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
   watch(options: WatchOptions): Watch { return this.#txn.watch(options) }
 
   /**
-   * What became of a transaction whose `commit` ended in CommitUndeterminedError; takes the error, or its `startTs` and `primary`. If
-   * nobody has decided yet it is rolled back, so that the answer is final. Ask within `gc.life-time`: later the record of a commit may be
-   * gone, and where none is found it rejects with TooOldError.
+   * Returns the outcome of a transaction whose `commit` rejected with CommitUndeterminedError. Pass the error, or its `startTs` and
+   * `primary`. A transaction that is still undecided is rolled back, so the result is final.
+   *
+   * Call it within `gc.life-time`. After that, GC may have deleted the commit record, and the call rejects with TooOldError if it finds
+   * none.
    */
   fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate> { return this.#txn.fateOf(txn, options) }
 
   /**
-   * Deletes all that stands between two engine keys, for good: of transactions and raw, of every keyspace, with all versions, and
-   * without a look at it. Who is at work there meanwhile may keep a part.
+   * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
+   * bypasses transactions, and concurrent writes to the range may partly survive.
+   *
+   * Rejects with PartialWriteError if only some regions were emptied.
    */
   destroyRange(range: EngineRange, timeoutMs = this.#timeoutMs): Promise<void> {
     return destroyRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs))
   }
 
-  /** Its retries, by the names of Prometheus' series. `clientMetrics` makes a page of them. */
+  /** The client's retry statistics, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
   metrics(): Readonly<Record<string, number>> { return this.#router.retries.metrics() }
 
-  /** Learns the stores, so that the first request need not. Rejects with what PdClient rejects with. */
+  /** Fetches the store addresses from PD ahead of the first request. Rejects with the errors of PdClient. */
   warmUp(): Promise<void> { return this.#pool.refresh() }
 
   /**

@@ -9,7 +9,7 @@ import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './router.js'
 
-/** Engine keys, as region boundaries are; an empty end is none. */
+/** A range of engine keys, the encoding that region boundaries use. An empty `end` means no upper bound. */
 export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
 
 interface Progress {
@@ -73,7 +73,7 @@ async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<
 async function destroyPart(router: Router, { start, end }: EngineRange, progress: Progress): Promise<KarstError | undefined> {
   for (let from = start; end.length === 0 || compareBytes(from, end) < 0;) {
     const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)
-    if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'more regions to go')
+    if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'regions remain to be deleted')
     const at = from
     const outcome = await router.call('KvDeleteRange', { key: at, isBefore: false }, context => ({ context, start: at, end }),
       { kind: 'idempotentWrite', timeoutMs: leftMs, signal: undefined })

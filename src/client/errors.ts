@@ -1,10 +1,10 @@
 import { fromUtf8, toHex } from '../common/bytes.js'
 
 /**
- * What a caller of the client may meet. Branch on `code` or the class. Of a failed write:
+ * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
  *
- *   isUndetermined  false — it certainly was not and will not be carried out (PartialWrite says how much of it was)
- *   isUndetermined  true  — it may have happened, or may still happen; only reading tells
+ * - false: the write was not applied and never will be. (PartialWriteError says how much of a batch was applied.)
+ * - true: the write may have been applied, or may still be. Read the key to find out.
  */
 export type KarstErrorCode =
   | 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite'
@@ -19,7 +19,7 @@ export class KarstError extends Error {
   }
 }
 
-/** A write went out and its answer did not come back. It is never repeated by itself. */
+/** A write was sent, but its outcome is unknown. The client does not retry it unless `retryUndetermined` is set. */
 export class UndeterminedError extends KarstError {
   override readonly name: string = 'UndeterminedError'
   override readonly isUndetermined = true
@@ -28,7 +28,7 @@ export class UndeterminedError extends KarstError {
   }
 }
 
-/** The time given ran out. A write that ends so was certainly not carried out. `waitedFor` is the last obstacle. */
+/** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
 export class TimeoutError extends KarstError {
   override readonly name = 'TimeoutError'
   constructor(readonly timeoutMs: number, readonly waitedFor: string) {
@@ -36,7 +36,7 @@ export class TimeoutError extends KarstError {
   }
 }
 
-/** The caller's signal. A write that ends so was certainly not carried out. */
+/** The caller's signal was aborted. A write that fails with this error was not applied. */
 export class AbortedError extends KarstError {
   override readonly name = 'AbortedError'
   constructor(options?: ErrorOptions) { super('Aborted', 'aborted by the caller', options) }
@@ -51,10 +51,10 @@ export function keyText(key: Uint8Array): string {
   return key.length > shownBytesMax ? `${text}… (${key.length} bytes)` : text
 }
 
-/** `limit` is a name of common/limits. */
+/** A size or count exceeds a limit. `limit` is the limit's name, such as `keyBytesMax` (see `limits`). */
 export class LimitExceededError extends KarstError {
   override readonly name = 'LimitExceededError'
-  /** @param key  that was too long, or was to get too much; its beginning is told */
+  /** @param key  the key that is too long or whose value is too large; the message shows its beginning */
   constructor(readonly limit: string, readonly actual: number, readonly max: number, key?: Uint8Array) {
     const where = key === undefined ? '' : `, at the key that begins with ${keyText(key.subarray(0, shownBytesMax))}`
     super('LimitExceeded', `${limit}: ${actual}, at most ${max}${where}`)
@@ -66,7 +66,7 @@ export class InvalidArgumentError extends KarstError {
   constructor(reason: string) { super('InvalidArgument', reason) }
 }
 
-/** A write over several regions was carried out in some; in the others it certainly was not. `cause` is the first failure. */
+/** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
 export class PartialWriteError extends KarstError {
   override readonly name = 'PartialWriteError'
   constructor(readonly written: number, readonly failed: number, readonly unit: 'keys' | 'regions', options: ErrorOptions) {
@@ -74,41 +74,41 @@ export class PartialWriteError extends KarstError {
   }
 }
 
-/** Nobody could say where a key lives, or which stores there are. */
+/** PD did not respond in time to a request for a region, a timestamp or the list of stores. */
 export class PdUnreachableError extends KarstError {
   override readonly name = 'PdUnreachableError'
   constructor(reason: string, options?: ErrorOptions) { super('PdUnavailable', reason, options) }
 }
 
-/** Of what was there at that timestamp some may have been collected. From `safeTs` on everything can be read. */
+/** The timestamp is below the GC safe point, so its versions may have been deleted. Reads at `safeTs` or later are possible. */
 export class TooOldError extends KarstError {
   override readonly name = 'TooOldError'
   constructor(readonly safeTs: bigint) {
-    super('TooOld', `old versions are collected up to ${safeTs}: nothing can be read, and no transaction begun, below that timestamp`)
+    super('TooOld', `the timestamp is below the GC safe point ${safeTs}, so its versions may have been deleted: use a newer timestamp`)
   }
 }
 
-/** Another cluster lives at these addresses. */
+/** The server at this address belongs to a different cluster. */
 export class ClusterMismatchError extends KarstError {
   override readonly name = 'ClusterMismatchError'
   constructor(readonly requested: string, readonly actual: string) {
-    super('ClusterMismatch', `cluster ${requested} was asked for, ${actual} answered`)
+    super('ClusterMismatch', `expected cluster ${requested}, but the server belongs to cluster ${actual}: check the PD addresses`)
   }
 }
 
-/** The server does not know this request: it is older than the client. */
+/** The server is older than the client and does not support this request. */
 export class UnsupportedError extends KarstError {
   override readonly name = 'UnsupportedError'
   constructor(what: string) { super('Unsupported', `the server does not support ${what}`) }
 }
 
-/** The request is not for clients. */
+/** The client is not allowed to make this request. */
 export class PermissionDeniedError extends KarstError {
   override readonly name = 'PermissionDeniedError'
   constructor(reason: string) { super('PermissionDenied', reason) }
 }
 
-/** The server is newer than the client and refused for a reason that the client has no name for. */
+/** The server is newer than the client and rejected the request with an error that the client does not know. */
 export class RefusedError extends KarstError {
   override readonly name = 'RefusedError'
   constructor(reason: string) {

@@ -4,20 +4,20 @@ import type { RequestContext } from '../wire/context.js'
 import { InvalidArgumentError } from './errors.js'
 
 export interface ExplainOption {
-  /** Resolve to the result together with where the store's time went. */
+  /** Return the result together with a breakdown of the time that the store spent on the request. */
   readonly explain: true
 }
 
 export interface Explained<T> {
   readonly value: T
-  /** Of the attempt that succeeded. undefined: no store was asked, or it does not time its requests. */
+  /** The timing of the successful attempt. undefined if no request was sent, or if the store does not time requests. */
   readonly waterfall: Waterfall | undefined
 }
 
 /** @throws InvalidArgumentError */
 export function wantsExplanation(options: object | undefined): boolean {
   const explain = (options as { readonly explain?: unknown } | undefined)?.explain ?? false
-  if (typeof explain !== 'boolean') throw new InvalidArgumentError('explain is true or false')
+  if (typeof explain !== 'boolean') throw new InvalidArgumentError('explain must be true or false')
   return explain
 }
 

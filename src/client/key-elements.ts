@@ -3,15 +3,15 @@ import { toBytes } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 
 /**
- * What a typed key is made of. The bytes are those of FoundationDB's tuple layer (design/tuple.md there), so that programs in other
- * languages have a codec for them: the order of keys is the order of their elements, one after the other.
+ * The type of one element of a typed key. Keys sort by their elements, from left to right. The encoding is that of FoundationDB's tuple
+ * layer, so programs in other languages can use an existing codec.
  */
 export interface KeyElement<T> {
-  /** As in `a key's second element is an integer`. */
+  /** The name of the type in error messages, such as `a string`. */
   readonly noun: string
   /** @throws InvalidArgumentError */
   encode(value: T, into: number[]): void
-  /** @returns undefined where something else stands */
+  /** @returns undefined if the bytes at the cursor are not an element of this type */
   decode(from: KeyCursor): T | undefined
 }
 
@@ -76,12 +76,12 @@ function readInteger(from: KeyCursor): bigint | undefined {
 
 function refuse(noun: string, value: unknown): never {
   const told = typeof value === 'number' || typeof value === 'bigint' ? String(value) : typeof value
-  throw new InvalidArgumentError(`a key's element is ${noun}, not ${told}`)
+  throw new InvalidArgumentError(`a key element must be ${noun}, not ${told}`)
 }
 
-/** Any string, in the order of its code points. */
+/** A string. Strings sort by code point. */
 export const text: KeyElement<string> = {
-  noun: 'a text',
+  noun: 'a string',
   encode: (value, into) => {
     pushTerminated(codes.text, typeof value === 'string' ? toBytes(value, 'a key') : refuse(text.noun, value), into)
   },
@@ -99,7 +99,7 @@ export const bytes: KeyElement<Uint8Array> = {
   decode: from => readTerminated(codes.bytes, from),
 }
 
-/** A whole number, exact: up to 2^53 - 1 on either side. `bigInteger` takes more, and has the same bytes. */
+/** An integer from -(2^53 - 1) to 2^53 - 1. `bigInteger` has a wider range and the same encoding. */
 export const integer: KeyElement<number> = {
   noun: 'a whole number of less than 2^53',
   encode: (value, into) => { pushInteger(Number.isSafeInteger(value) ? BigInt(value) : refuse(integer.noun, value), into) },
@@ -116,7 +116,7 @@ export const bigInteger: KeyElement<bigint> = {
   decode: readInteger,
 }
 
-/** Any number but NaN, which has no place in an order. */
+/** Any number except NaN. */
 export const double: KeyElement<number> = {
   noun: 'a number',
   encode: (value, into) => {
@@ -136,7 +136,7 @@ export const double: KeyElement<number> = {
   },
 }
 
-/** False comes first. */
+/** `false` sorts before `true`. */
 export const boolean: KeyElement<boolean> = {
   noun: 'true or false',
   encode: (value, into) => { into.push(typeof value === 'boolean' ? (value ? codes.true : codes.false) : refuse(boolean.noun, value)) },

@@ -180,7 +180,7 @@ class RemotePdClient implements PdClient {
   async #tsoBatch(batch: readonly TsoWaiter[], count: number): Promise<void> {
     const above = this.#lastTs
     const answer = await this.#call('Tso', { count })
-    if (answer.count !== count) throw new PdUnavailableError(`Tso: asked for ${count} timestamps, got ${answer.count}`)
+    if (answer.count !== count) throw new PdUnavailableError(`Tso: requested ${count} timestamps, got ${answer.count}`)
     let next = composeTs(answer.physicalMs, answer.logical - count + 1)
     if (next <= above) {
       // Whoever got one of these would read the past. Nothing above us could know.
@@ -304,7 +304,7 @@ function withHeard(route: RegionRoute, storeId: StoreId | 0, msAgo: number): Reg
 function classify(address: string, error: ServerError): { kind: 'refused'; error: ServerError }
   | { kind: 'retry'; reason: string; lostLeader: boolean } {
   switch (error.kind) {
-    case 'NotLeader': return { kind: 'retry', reason: `${address} does not lead PD`, lostLeader: true }
+    case 'NotLeader': return { kind: 'retry', reason: `${address} is not the PD leader`, lostLeader: true }
     case 'ServerIsBusy': return { kind: 'retry', reason: `${address} is busy: ${error.reason}`, lostLeader: false }
     case 'DeadlineExceeded':
     case 'Undetermined':

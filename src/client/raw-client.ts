@@ -15,21 +15,21 @@ import type { Build, CallKind, CallSettings, Outcome } from './region-call.js'
 import type { Router } from './router.js'
 
 export interface ReadOptions {
-  /** Whole milliseconds for everything: look-ups, pauses, repeats. */
+  /** The time limit for the whole operation, including region lookups and retries. Default: the client's timeout. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
 
 export interface WriteOptions extends ReadOptions {
   /**
-   * Repeat a put or delete whose outcome is open, as TiKV's clients do. It ends sooner in success than in
-   * UndeterminedError, but a write of somebody else in between may be overwritten by the repeat. Default false.
+   * Retry a put or delete whose outcome is unknown, as TiKV's clients do. UndeterminedError becomes rarer, but the retry may overwrite
+   * what another client wrote in between. Default false.
    */
   readonly retryUndetermined?: boolean
 }
 
 export interface PutOptions extends WriteOptions {
-  /** Whole seconds; 0 = for ever. */
+  /** The time to live in whole seconds. Default 0: no expiry. */
   readonly ttlSeconds?: number
 }
 
@@ -38,16 +38,16 @@ export interface CasOptions extends ReadOptions {
 }
 
 export interface ScanOptions extends ReadOptions {
-  /** Rows at most; default: all. */
+  /** The maximum number of rows. Default: all. */
   readonly limit?: number
   readonly keysOnly?: boolean
-  /** Rows asked for at once. Default 1024. */
+  /** The number of rows to fetch per request. Default 1024. */
   readonly pageRows?: number
 }
 
 export interface Swap {
   readonly swapped: boolean
-  /** What was there before, whether it was swapped or not; undefined = absent. */
+  /** The value before the operation, whether or not it was swapped. undefined if the key did not exist. */
   readonly previous: Uint8Array | undefined
 }
 
@@ -57,13 +57,17 @@ export type PutPair = readonly [key: RawKeyInput, value: Bytes] |
 const defaultPageRows = 1024
 
 /**
- * Keys and values without transactions. Every operation on one key is linearizable; batches and scans are not atomic
- * over regions. Keys and values go in as text or bytes and come out as bytes that are the caller's: nobody else writes there.
- * They may share memory with what came in the same message: a value of `get` keeps at most 128 KiB of it alive, one of
- * `batchGet` or `scan` all of its answer, up to several MiB. Copy (`Uint8Array.from(value)`) the few that you keep of many.
+ * The key-value API without transactions. Each single-key operation is linearizable. Batches and scans are not atomic across regions.
  *
- * All methods reject with KarstError only: InvalidArgument and LimitExceeded before anything is sent; Timeout,
- * Aborted, PdUnavailable and Closed when certainly nothing was written; Undetermined when a write may have happened.
+ * Arguments are strings or bytes. Results are bytes that the caller may keep and modify, but they may share an ArrayBuffer with the
+ * rest of their message. A value from `get` keeps at most 128 KiB of it alive; one from `batchGet` or `scan` keeps the whole response,
+ * up to several MiB. If you keep a few values out of many, copy them with `Uint8Array.from(value)`.
+ *
+ * Methods reject only with KarstError:
+ * - InvalidArgument, LimitExceeded: nothing was sent.
+ * - Timeout, Aborted, PdUnavailable, Closed: nothing was written.
+ * - PartialWrite: a batch or range was written in some regions only.
+ * - Undetermined: the write may have been applied.
  */
 export class RawClient {
   readonly #router: Router
@@ -79,7 +83,7 @@ export class RawClient {
     this.#plain = { read: plain('read'), write: plain('write'), idempotentWrite: plain('idempotentWrite') }
   }
 
-  /** @returns undefined when absent or expired */
+  /** @returns undefined if the key does not exist or has expired */
   get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
@@ -122,7 +126,7 @@ export class RawClient {
     })
   }
 
-  /** @returns seconds left, 0 = no expiry, undefined = absent */
+  /** @returns the seconds left, 0 if the key does not expire, or undefined if it does not exist */
   getTtl(key: RawKeyInput, options?: ReadOptions): Promise<number | undefined> {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
@@ -131,7 +135,10 @@ export class RawClient {
     })
   }
 
-  /** Writes `value` if the key holds `expected`; `expected` undefined: if the key is absent. Never repeated when open. */
+  /**
+   * Writes `value` if the key's value equals `expected`. With `expected` undefined, writes it if the key does not exist. Never retried
+   * after an unknown outcome.
+   */
   compareAndSwap(key: RawKeyInput, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap> {
     return this.#cas(key, expected, value, options)
   }
@@ -140,18 +147,21 @@ export class RawClient {
     return this.#cas(key, undefined, value, options)
   }
 
-  /** Deletes the key if it holds `expected`. */
+  /** Deletes the key if its value equals `expected`. */
   compareAndDelete(key: RawKeyInput, expected: Bytes, options?: ReadOptions): Promise<Swap> {
     return this.#cas(key, expected, undefined, options)
   }
 
-  /** @returns values in the order of keys; see above for what one of them keeps alive */
+  /** @returns the values in the order of `keys`, with undefined for each missing key */
   async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
     checkList(keys, 'keys')
     return await getBatch(this.#router, toWireKeys(this.#keyspace, keys), this.#settings('read', options))
   }
 
-  /** Atomic per request only: up to 1024 keys or 512 KiB of one region. Of a key that comes twice the last one counts. */
+  /**
+   * Writes many pairs. Only each single request is atomic: up to 1024 keys or 512 KiB in one region. If a key appears twice, the last
+   * value wins.
+   */
   async batchPut(pairs: readonly PutPair[], options?: PutOptions): Promise<void> {
     checkList(pairs, 'pairs')
     checkOptions(options)
@@ -177,32 +187,32 @@ export class RawClient {
     }, this.#settings(writeKind(options), options)).run()
   }
 
-  /** `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. Ascending. */
+  /** Scans in ascending key order: `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. */
   scan(range: KeyRangeInput<RawKeyInput> = {}, options: ScanOptions = {}): RawScan {
     return this.#scan(range, options, false)
   }
 
-  /** The same range, [start, end), from its end downwards. */
+  /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range: KeyRangeInput<RawKeyInput> = {}, options: ScanOptions = {}): RawScan {
     return this.#scan(range, options, true)
   }
 
   /**
-   * Deletes [start, end) or a prefix, region by region; the time-out is for all of them together. At least one bound must
-   * be given, and an empty one is none.
+   * Deletes [start, end) or a prefix, region by region. The timeout covers all regions. The range needs a prefix or at least one
+   * non-empty bound; `{ prefix: '' }` deletes all raw keys of the keyspace.
    */
   async deleteRange(range: KeyRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void> {
     const { start: first, end } = toWireRange(this.#keyspace, range)
     let start = first
     const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-    if (!isBounded) throw new InvalidArgumentError('a delete range needs a bound; prefix: \'\' stands for all keys')
+    if (!isBounded) throw new InvalidArgumentError('a delete range needs a bound; use prefix: \'\' to delete all keys')
     const whole = this.#settings(writeKind(options), options)
     const deadlineMs = this.#router.nowMs + whole.timeoutMs
     for (let regions = 0; compareBytes(start, end) < 0; regions++) {
       const from = start
       const timeoutMs = Math.ceil(deadlineMs - this.#router.nowMs)
       if (timeoutMs <= 0) {
-        throw new PartialWriteError(regions, 1, 'regions', { cause: new TimeoutError(whole.timeoutMs, 'more regions to go') })
+        throw new PartialWriteError(regions, 1, 'regions', { cause: new TimeoutError(whole.timeoutMs, 'regions remain to be deleted') })
       }
       const settings = regions === 0 ? whole : { ...whole, timeoutMs }
       const outcome = await this.#router.call('RawDeleteRange', { key: engineKeyOf(from), isBefore: false },
@@ -254,7 +264,7 @@ export class RawClient {
 
   #pair(pair: PutPair, ttlSeconds: number | undefined): RawPair {
     if (typeof pair !== 'object' || (pair as object | null) === null) {
-      throw new InvalidArgumentError('a pair is [key, value] or { key, value }')
+      throw new InvalidArgumentError('a pair must be [key, value] or { key, value }')
     }
     const { key, value, ttlSeconds: own } = isTuple(pair) ? { key: pair[0], value: pair[1], ttlSeconds: undefined } : pair
     const wire = toWireKey(this.#keyspace, key)

@@ -14,7 +14,7 @@ import type { Place } from './route-finder.js'
 import type { Router } from './router.js'
 
 export interface ScanShape {
-  /** Wire keys, both set. */
+  /** Wire keys. Both bounds are set. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly rowsMax: number
@@ -24,12 +24,12 @@ export interface ScanShape {
 }
 
 /**
- * Rows of a range in key order (or against it), read page by page as they are asked for: at most one page is in memory, and
- * nothing is under way while the caller works on it, so that a scan may be left at any row. Each page is linearizable by
- * itself and has the whole time-out; rows that change between two pages are seen or not, as with every raw scan.
+ * The rows of a range, fetched page by page on demand. At most one page is in memory and nothing is prefetched, so you can leave the
+ * loop at any row. Each page is linearizable and has the full timeout. A scan may or may not see a write that happens between two
+ * pages.
  *
- * Keys and values are the caller's, and views of the memory that their page came in: one that is kept keeps its page
- * alive, or 128 KiB. Copy (`Uint8Array.from(value)`) what you keep of a large scan.
+ * Keys and values are views into their page. Keeping one keeps the whole page (or 128 KiB) alive, so copy what you keep from a large
+ * scan with `Uint8Array.from(value)`.
  */
 export class RawScan implements AsyncIterable<Row> {
   readonly #router: Router
@@ -39,22 +39,22 @@ export class RawScan implements AsyncIterable<Row> {
   constructor(router: Router, shape: ScanShape, settings: CallSettings) {
     const { pageRows, rowsMax } = shape
     if (!Number.isInteger(pageRows) || pageRows < 1 || pageRows > limits.scanRowsMax) {
-      throw new InvalidArgumentError(`pageRows is a whole number from 1 to ${limits.scanRowsMax}`)
+      throw new InvalidArgumentError(`pageRows must be a whole number from 1 to ${limits.scanRowsMax}`)
     }
     if (rowsMax !== Infinity && (!Number.isInteger(rowsMax) || rowsMax < 0)) {
-      throw new InvalidArgumentError('limit is a whole number of rows')
+      throw new InvalidArgumentError('limit must be a whole number of rows')
     }
     this.#router = router
     this.#shape = shape
     this.#settings = settings
   }
 
-  /** All rows at once; give a limit unless the range is known to be small. */
+  /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
   toArray(): Promise<Row[]> { return allRows(new Pages(this.#router, this.#shape, this.#settings)) }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<Row> { return new RowIterator(this.pages()) }
 
-  /** Rows as they come from the servers; no page is empty. The quickest way through many rows. */
+  /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
   async* pages(): AsyncGenerator<Row[], void, undefined> {
     yield* new Pages(this.#router, this.#shape, this.#settings)
   }

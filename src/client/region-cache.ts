@@ -7,13 +7,13 @@ import type { RequestContext } from '../wire/messages.js'
 const missRoundsMax = 8
 const doubtedMax = 1_024
 
-/** Where a key lives, as far as we know. Mutable in its leader only; a route that was replaced is no longer `isCurrent`. */
+/** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
 export class Route {
   readonly region: Region
   #leader: PeerRef | undefined
   #context: RequestContext | undefined
   isCurrent = true
-  /** Answers in a row that knew no leader. */
+  /** The number of consecutive attempts that found no leader. */
   misses = 0
   /** Rotates through the peers while no leader is known. */
   #next = 0
@@ -35,8 +35,8 @@ export class Route {
   }
 
   /**
-   * Whom to ask: the leader, or else the voters in turn.
-   * @param isSuspect stores that are passed over unless all are suspect
+   * The peer to send to: the leader if it is known, otherwise each voter in turn.
+   * @param isSuspect  stores to skip, unless all are suspect
    */
   target(isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined {
     if (this.#leader !== undefined) return this.#leader
@@ -54,7 +54,7 @@ export class Route {
     return fallback
   }
 
-  /** Another replica than the leader, learners too: each in turn. undefined: there is none that is worth a try. */
+  /** The next replica other than the leader, round-robin and including learners. undefined if there is no usable one. */
   replica(isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined {
     const { peers } = this.region
     for (let step = 0; step < peers.length; step++) {
@@ -65,8 +65,8 @@ export class Route {
   }
 
   /**
-   * The replica that stands nearest, learners too; of equals each in turn. undefined: nobody is nearer than the leader, or worth a try.
-   * @param nearness  the higher, the nearer
+   * The nearest replica, including learners, with ties taken in turn. undefined if no usable replica is nearer than the leader.
+   * @param nearness  higher means nearer
    */
   nearest(isSuspect: (storeId: StoreId) => boolean, nearness: (storeId: StoreId) => number): PeerRef | undefined {
     const { peers } = this.region
@@ -84,14 +84,14 @@ export class Route {
     return found
   }
 
-  /** Nobody led, or nobody was there. @returns true after some rounds through all voters: PD may know better than they */
+  /** Records an attempt that found no leader. @returns true after several rounds through all voters: refresh the route from PD */
   missed(): boolean {
     this.misses++
     const voters = this.region.peers.filter(peer => peer.role !== 'learner').length
     return this.misses % (missRoundsMax * Math.max(1, voters)) === 0
   }
 
-  /** The request context for a peer; kept for the next request that is alike. */
+  /** The request context for a peer. It is cached for the next request with the same peer and timeout. */
   context(peer: PeerRef, timeoutMs: number): RequestContext {
     const kept = this.#context
     if (kept !== undefined && kept.timeoutMs === timeoutMs && kept.peerId === peer.peerId) return kept
@@ -103,8 +103,8 @@ export class Route {
 }
 
 /**
- * Routes by engine key, disjoint and sorted. Knowledge is never exact: it is corrected by what stores answer. Pure.
- * Invariant: of two overlapping regions only the one with the newer epoch version stays.
+ * Routes by engine key, disjoint and sorted. The cache may be stale, and responses from stores correct it. It does no I/O.
+ * Invariant: of two overlapping regions, only the one with the newer epoch version is kept.
  */
 export class RegionCache {
   readonly #routesMax: number
@@ -112,14 +112,14 @@ export class RegionCache {
   readonly #byId = new Map<RegionId, Route>()
   readonly #doubted = new Map<RegionId, Epoch>()
 
-  /** @param routesMax when there are more, all are forgotten: a full cache costs look-ups, never correctness */
+  /** @param routesMax  above this size the cache is cleared, which only costs lookups */
   constructor(routesMax = 100_000) { this.#routesMax = routesMax }
 
   get size(): number { return this.#routes.length }
   get(regionId: RegionId): Route | undefined { return this.#byId.get(regionId) }
   all(): readonly Route[] { return this.#routes }
 
-  /** The route whose region holds `key`. */
+  /** The route whose region contains `key`. */
   // hot path: bench client-put
   find(key: Uint8Array): Route | undefined {
     const at = this.#upperBound(key) - 1
@@ -127,7 +127,7 @@ export class RegionCache {
     return route !== undefined && regionContains(route.region, key) ? route : undefined
   }
 
-  /** The route that holds the greatest key below `key`; the empty key means behind all keys. */
+  /** The route that contains the greatest key below `key`. The empty key means the end of the key space. */
   findBefore(key: Uint8Array): Route | undefined {
     const at = key.length === 0 ? this.#routes.length - 1 : this.#lowerBound(key) - 1
     const route = this.#routes[at]
@@ -138,8 +138,8 @@ export class RegionCache {
   }
 
   /**
-   * Takes in what PD or a store told. Overlapping older routes leave; if an overlapping one is newer, the news is old.
-   * @returns the route for the region as it now stands, or undefined when the news was old
+   * Adds a region that PD or a store reported, and removes older routes that overlap it.
+   * @returns the region's current route, or undefined if the cache already has newer information
    */
   insert(region: Region, leader: PeerRef | undefined): Route | undefined {
     const known = this.#byId.get(region.regionId)
@@ -161,14 +161,14 @@ export class RegionCache {
     return route
   }
 
-  /** Drops a route; a no-op for one that was replaced already. */
+  /** Drops a route. Does nothing if the route was already replaced. */
   invalidate(route: Route): void {
     if (route.isCurrent) this.#remove(route)
   }
 
   /**
-   * A store has contradicted the route: it is dropped, so that PD is asked.
-   * @returns false: that was done for this epoch before, and PD told the same again. The route stays, and the stores have to know
+   * Drops a route that a store contradicted, so that it is fetched from PD again.
+   * @returns false if PD has already returned the same epoch again. The route is then kept, and the stores must correct it
    */
   doubt(route: Route): boolean {
     const { regionId, epoch } = route.region
@@ -180,7 +180,7 @@ export class RegionCache {
     return true
   }
 
-  /** @returns false when the peer is no member of the region as we know it: the route is too old to be of use */
+  /** @returns false if the peer is not in the cached region, which means that the route is stale */
   switchLeader(route: Route, leader: PeerRef): boolean {
     const peer = peerOnStore(route.region, leader.storeId)
     if (peer === undefined || peer.peerId !== leader.peerId) return false
@@ -188,7 +188,7 @@ export class RegionCache {
     return true
   }
 
-  /** The link to a store broke: whatever it led is led by somebody else soon. */
+  /** Clears the leader of every route that an unreachable store led. */
   storeLost(storeId: StoreId): void {
     for (const route of this.#routes) if (route.leader?.storeId === storeId) route.setLeader(undefined)
   }

@@ -24,29 +24,29 @@ import type { Place, RouteFinder } from './route-finder.js'
 import type { StorePool } from './store-pool.js'
 
 /**
- * What a repeat may do: a `read` may always be repeated; a `write` only when it was certainly not carried out; an
- * `idempotentWrite` also when that is not known, which its caller has asked for.
+ * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
+ * its outcome is unknown.
  */
 export type CallKind = 'read' | 'write' | 'idempotentWrite'
 
 export interface CallSettings {
   readonly kind: CallKind
-  /** For everything: look-ups, pauses, repeats. */
+  /** The time limit for the whole call, including region lookups and retries. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** Of what may be repeated: who says nothing for this long is asked no more, and somebody else is. Default: 2 s for reads, else none. */
+  /** For retryable requests: how long to wait for one peer before trying another. Default: 2 s for reads, otherwise no limit. */
   readonly attemptMs?: number
-  /** Of reads of transactions. A follower that cannot answer costs a round trip: then the leader is asked. Default: the leader. */
+  /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
   readonly readFrom?: ReadFrom | undefined
   readonly priority?: Priority | undefined
 }
 
-/** The request for one region, or undefined when this region is not what the caller planned for. */
+/** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
 export type Build<N extends RpcName> = (context: RequestContext, route: Route) => Requests[N] | undefined
 
 export type Outcome<N extends RpcName> =
   | { readonly kind: 'done'; readonly value: Responses[N]; readonly route: Route }
-  /** `build` refused the route: plan again. `mayHaveHappened`: an earlier attempt of an idempotent write is open. */
+  /** `build` rejected the route, so plan again. `mayHaveHappened`: an earlier attempt of an idempotent write has an unknown outcome. */
   | { readonly kind: 'reroute'; readonly mayHaveHappened: boolean }
   | { readonly kind: 'failed'; readonly error: KarstError }
 
@@ -95,7 +95,7 @@ export class RegionCall<N extends RpcName> {
   #attempts = 0
   /** An earlier attempt of an idempotent write has an open outcome. */
   #mayHaveHappened = false
-  #obstacle = 'no answer'
+  #obstacle = 'no response'
   #pdError: unknown
   #timer: Timer | undefined
   #pause: Timer | undefined
@@ -137,7 +137,7 @@ export class RegionCall<N extends RpcName> {
     const peer = this.#replica ?? route.target(isSuspect)
     if (peer === undefined) {
       cache.invalidate(route)
-      return this.#wait('regionMiss', 'a region without voters')
+      return this.#wait('regionMiss', 'the region has no voters')
     }
     const channel = pool.ready(peer.storeId)
     if (channel !== undefined) return this.#send(channel, route, peer)
@@ -233,9 +233,9 @@ export class RegionCall<N extends RpcName> {
       return
     }
     if (error.kind === 'DeadlineExceeded' && this.#attemptMs < Infinity) {
-      return this.#wait('stale', `store ${peer.storeId} was too late`)
+      return this.#wait('stale', `the deadline expired at store ${peer.storeId}`)
     }
-    if (error.kind === 'DeadlineExceeded') this.#obstacle = `store ${peer.storeId} was too late`
+    if (error.kind === 'DeadlineExceeded') this.#obstacle = `the deadline expired at store ${peer.storeId}`
     this.#fail(errorOf(error, this.#settings.timeoutMs, this.#obstacle))
   }
 

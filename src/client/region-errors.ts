@@ -73,9 +73,9 @@ function onNotLeader(
     return leaderless(route, known, `${reason}, which knows no leader`)
   }
   const isMember = peerOnStore(route.region, leader.storeId)?.peerId === leader.peerId
-  if (!isMember && known.cache.doubt(route)) return hop('regionMiss', `${reason}: its leader is a peer we do not know`)
+  if (!isMember && known.cache.doubt(route)) return hop('regionMiss', `${reason}: its leader is not in the client's cached route`)
   // Followers go on naming a dead leader until they have elected another.
-  if (known.pool.isSuspect(leader.storeId)) return leaderless(route, known, `${reason}: store ${leader.storeId} is lost`)
+  if (known.pool.isSuspect(leader.storeId)) return leaderless(route, known, `${reason}: store ${leader.storeId} is unreachable`)
   if (!known.cache.switchLeader(route, leader)) route.setLeader(leader)
   return hop('noLeader', reason)
 }

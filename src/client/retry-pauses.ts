@@ -1,7 +1,7 @@
 import { mergeFigures } from '../common/figures.js'
 import { Histogram } from '../common/histogram.js'
 
-/** The retries of one client by their cause, each with the back-off before it. */
+/** A histogram of one client's back-off delays for each cause of a retry. */
 export class RetryPauses {
   readonly #byCause = new Map<string, Histogram>()
 

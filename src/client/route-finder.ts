@@ -9,7 +9,7 @@ import { Fifo } from './fifo.js'
 import { Route } from './region-cache.js'
 import type { RegionCache } from './region-cache.js'
 
-/** The region of `key` (an engine key) or, with `isBefore`, of the greatest key below it; empty = behind all keys. */
+/** The region of the engine key `key`. With `isBefore`, the region of the greatest key below it (empty: the last region). */
 export interface Place {
   readonly key: Uint8Array
   readonly isBefore: boolean
@@ -23,7 +23,7 @@ interface Search {
 /** Questions to PD under way at once; whoever waits looks into the cache again before asking. */
 const questionsMax = 8
 
-/** The cache, and PD behind it: a cold cache met by a thousand requests asks a few times, not a thousand. */
+/** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
 export class RouteFinder {
   readonly #pd: PdClient
   readonly #cache: RegionCache
@@ -40,16 +40,13 @@ export class RouteFinder {
     return place.isBefore ? this.#cache.findBefore(place.key) : this.#cache.find(place.key)
   }
 
-  /** `done` runs later, with a route, or with PD's error, or with neither: no region holds the key yet. */
+  /** Calls `done` asynchronously with a route, with PD's error, or with neither if no region contains the key yet. */
   load(place: Place, done: Search['done']): void {
     this.#waiting.push({ place, done })
     this.#ask()
   }
 
-  /**
-   * Nobody leads a region, or nobody is there: PD may know of other replicas. Until it answers the route stays: PD may be
-   * away as well, and then what we know is all there is.
-   */
+  /** Fetches a region's replicas from PD when no leader can be found. The route stays until PD responds, because PD may be down too. */
   refresh(route: Route): void {
     const { regionId, startKey } = route.region
     if (this.#refreshing.has(regionId)) return
@@ -60,7 +57,7 @@ export class RouteFinder {
     ).finally(() => this.#refreshing.delete(regionId)).catch(this.#broken)
   }
 
-  /** Of a region that this store led when we last heard: does PD know of another leader? */
+  /** Whether PD reports a new leader for a region that this store leads according to the cache. */
   async isSucceeded(storeId: StoreId): Promise<boolean> {
     const route = this.#cache.all().find(({ leader }) => leader?.storeId === storeId)
     const leader = route && (await this.#pd.getRegion(route.region.startKey))?.leader

@@ -20,7 +20,7 @@ export interface RouterParts {
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
   readonly aborts: AbortWatch
-  /** Where the client stands, most general first. */
+  /** The client's location, most general label first. */
   readonly labels?: Labels | undefined
 }
 
@@ -35,7 +35,7 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
   return { pool, router: new Router({ env, cache, finder, pool, aborts, retries: new RetryPauses() }) }
 }
 
-/** Sends requests to whoever serves a place in the key space. */
+/** Sends each request to the region that contains its key. */
 export class Router {
   readonly #parts: CallParts
 
@@ -44,21 +44,21 @@ export class Router {
   get retries(): RetryPauses { return this.#parts.retries }
   get nowMs(): number { return this.#parts.env.clock.monotonicMs() }
 
-  /** The hot way: one object and no promise. `done` runs once. */
+  /** The fast path, without a promise. `done` is called once. */
   request<N extends RpcName>(
     name: N, place: Place, build: Build<N>, settings: CallSettings, done: (outcome: Outcome<N>) => void,
   ): void {
     new RegionCall(this.#parts, name, place, build, settings, done).start()
   }
 
-  /** The same as a promise, which never rejects. */
+  /** Like `request`, as a promise that never rejects. */
   call<N extends RpcName>(name: N, place: Place, build: Build<N>, settings: CallSettings): Promise<Outcome<N>> {
     return new Promise(resolve => this.request(name, place, build, settings, resolve))
   }
 
   find(place: Place): Route | undefined { return this.#parts.finder.find(place) }
 
-  /** Cache, then PD until the deadline. @throws KarstError */
+  /** Looks in the cache, then queries PD until the deadline. @throws KarstError */
   async locate(place: Place, settings: CallSettings): Promise<Route> {
     const deadlineMs = this.nowMs + settings.timeoutMs
     const backoff = new Backoff(this.#parts.env.random, this.retries)

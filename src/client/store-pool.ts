@@ -11,13 +11,13 @@ import { StoreWindow } from './store-window.js'
 export interface StorePoolOptions {
   readonly env: Env
   readonly pd: PdClient
-  /** Opens a channel to an address; the pool closes what it opened. */
+  /** Opens a channel to an address. The pool closes the channels that it opened. */
   readonly openChannel: (address: string) => RpcChannel
-  /** A store was found unreachable; its leaderships are about to move. */
+  /** Called when a store is found unreachable. */
   readonly onLost: (storeId: StoreId) => void
-  /** Does PD know that another store leads what this one led? */
+  /** Whether PD reports a new leader for a region that this store led. */
   readonly isSucceeded: (storeId: StoreId) => Promise<boolean>
-  /** Where the client stands, most general first. */
+  /** The client's location, most general label first. */
   readonly labels?: Labels
 }
 
@@ -43,7 +43,7 @@ interface Link {
   waiting: ((isUp: boolean) => void)[] | undefined
 }
 
-/** One channel per store. Addresses come from PD, once at the start and again when a store is unknown or not itself. */
+/** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
 export class StorePool {
   readonly #options: StorePoolOptions
   readonly #links = new Map<StoreId, Link>()
@@ -51,14 +51,14 @@ export class StorePool {
   #refresh: Promise<void> | undefined
   #refreshedAtMs = -Infinity
   #isClosed = false
-  /** Callbacks of whatever waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
+  /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
   readonly onClose = new Set<() => void>()
 
   constructor(options: StorePoolOptions) { this.#options = options }
 
   get isClosed(): boolean { return this.#isClosed }
 
-  /** The channel of a store that is connected and not known to fail; the way of nearly every request. */
+  /** The store's channel, if it is connected. This is the fast path. */
   ready(storeId: StoreId): RpcChannel | undefined {
     const link = this.#links.get(storeId)
     return link !== undefined && link.channel.isConnected ? link.channel : undefined
@@ -76,8 +76,8 @@ export class StorePool {
   }
 
   /**
-   * Dials unless connected. `done` runs later, with undefined when the store cannot be reached: nothing was sent to it
-   * then. A write goes only over a link that stands, so that a dead address never leaves its outcome open.
+   * Connects to a store. `done` is called asynchronously, with undefined if the store is unreachable. Writes are only sent over an
+   * established connection, so a dead address never causes an unknown outcome.
    */
   connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void {
     const link = this.#links.get(storeId)
@@ -103,7 +103,7 @@ export class StorePool {
     })
   }
 
-  /** The link broke, or the store does not answer. */
+  /** Records that the connection broke or that the store does not respond. */
   lost(storeId: StoreId): void {
     const link = this.#links.get(storeId)
     if (link === undefined || this.#isClosed) return
@@ -116,13 +116,13 @@ export class StorePool {
     this.refresh().catch(error => ignore(error, 'the store may have moved or not; the next loss asks again'))
   }
 
-  /** It is there and says nothing: followers are asked elsewhere for a while. */
+  /** Records that a connected store does not respond. Follower reads avoid it for a while. */
   doubt(storeId: StoreId): void {
     const link = this.#links.get(storeId)
     if (link !== undefined) link.suspectUntilMs = this.#options.env.clock.monotonicMs() + doubtMs
   }
 
-  /** How near a store stands; 0: nobody knows, or not at all. */
+  /** How many location labels the store shares with the client; 0 if unknown. */
   nearness(storeId: StoreId): number {
     if (this.#options.env.clock.monotonicMs() - this.#refreshedAtMs > labelsMsMax) {
       this.refresh().catch(error => ignore(error, 'what was known goes on'))
@@ -130,7 +130,7 @@ export class StorePool {
     return this.#links.get(storeId)?.nearness ?? 0
   }
 
-  /** Asks PD where the stores are. Rejects with what PdClient rejects with. */
+  /** Fetches the store addresses from PD. Rejects with the errors of PdClient. */
   refresh(): Promise<void> {
     if (this.#refresh !== undefined) return this.#refresh
     const { env, pd } = this.#options
@@ -146,7 +146,7 @@ export class StorePool {
    */
   async #whenSilent(storeId: StoreId, channel: RpcChannel): Promise<void> {
     while (!this.#isClosed && channel.isSilent === true) {
-      if (await this.#options.isSucceeded(storeId)) channel.breakOff?.('it says nothing, and another store leads its regions')
+      if (await this.#options.isSucceeded(storeId)) channel.breakOff?.('no response, and its regions have a new leader')
       await new Promise<void>(resolve => { this.#options.env.setTimer(successorPollMs, resolve) })
     }
   }

@@ -14,7 +14,7 @@ export class StoreWindow {
 
   get isFull(): boolean { return this.#inFlight >= inFlightMax }
 
-  /** @param resume  runs when there is room; it need not use it */
+  /** @param resume  called when a slot is free; it need not use the slot */
   wait(resume: () => void): void { this.#waiting.push(resume) }
 
   enter(): void { this.#inFlight++ }

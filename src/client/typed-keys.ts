@@ -5,7 +5,7 @@ import { text } from './key-elements.js'
 import type { KeyCursor, KeyElement } from './key-elements.js'
 
 type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyElement<T[at]> }
-/** None, or some of the first elements. */
+/** A prefix of the tuple `T`, possibly empty. */
 type Head<T extends readonly unknown[]> =
   T extends readonly [infer First, ...infer Rest] ? readonly [] | readonly [First, ...Head<Rest>] : readonly []
 
@@ -13,7 +13,7 @@ type Head<T extends readonly unknown[]> =
 const afterAll = Uint8Array.of(0xff)
 
 /**
- * Keys of one kind, each made of the same elements, in their order:
+ * A family of keys with a common name and the same element types:
  *
  *   const seats = txnKeys('seat', text, integer)
  *   txn.put(seats.key('A', 12), 'me')
@@ -32,7 +32,7 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
     this.#prefix = Uint8Array.from(prefix)
   }
 
-  /** @throws InvalidArgumentError */
+  /** Encodes a key. @throws InvalidArgumentError */
   key(...values: T): K {
     if (values.length !== this.#elements.length) {
       throw new InvalidArgumentError(`a key of ${this.#name} has ${this.#elements.length} elements, not ${values.length}`)
@@ -40,7 +40,7 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
     return this.#encode(values) as K
   }
 
-  /** All keys that begin with these elements; without any, all of this kind. */
+  /** The range of all keys that begin with these elements. Without arguments, the whole family. */
   range(...head: Head<T>): { readonly start: K; readonly end: K } {
     if (head.length > this.#elements.length) {
       throw new InvalidArgumentError(`a key of ${this.#name} has ${this.#elements.length} elements, not ${head.length}`)
@@ -55,10 +55,10 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
     return concatBytes(this.#prefix, Uint8Array.from(into))
   }
 
-  /** The elements of a key that `key` has made. @throws InvalidArgumentError for any other */
+  /** Decodes a key into its elements. @throws InvalidArgumentError if it is not a key of this family */
   parse(key: Uint8Array): T {
     const from: KeyCursor = { bytes: key, at: this.#prefix.length }
-    if (!equalBytes(key.subarray(0, from.at), this.#prefix)) throw new InvalidArgumentError(`this is no key of ${this.#name}`)
+    if (!equalBytes(key.subarray(0, from.at), this.#prefix)) throw new InvalidArgumentError(`this is not a key of ${this.#name}`)
     const values = this.#elements.map((element, at) => {
       const value = element.decode(from)
       if (value === undefined) throw new InvalidArgumentError(`element ${at + 1} of this key of ${this.#name} is not ${element.noun}`)
@@ -69,11 +69,11 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
   }
 }
 
-/** Keys for `client.raw`; the compiler refuses them in transactions. */
+/** Defines typed keys for `client.raw`. The compiler rejects them in transactions. */
 export function rawKeys<T extends readonly unknown[]>(name: string, ...elements: Elements<T>): TypedKeys<RawKey, T> {
   return new TypedKeys(name, elements)
 }
-/** Keys for transactions and snapshots; the compiler refuses them in `client.raw`. */
+/** Defines typed keys for transactions and snapshots. The compiler rejects them in `client.raw`. */
 export function txnKeys<T extends readonly unknown[]>(name: string, ...elements: Elements<T>): TypedKeys<TxnKey, T> {
   return new TypedKeys(name, elements)
 }

@@ -28,7 +28,7 @@ export class Backoffs<Key> {
     const failure = this.#failures.get(key)
     if (failure === undefined || failure.untilMs <= nowMs) return undefined
     const times = failure.count === 1 ? '' : ` (${failure.count} times)`
-    return `${failure.why}${times}; tried again in ${Math.ceil((failure.untilMs - nowMs) / 1_000)} s`
+    return `${failure.why}${times}; next attempt in ${Math.ceil((failure.untilMs - nowMs) / 1_000)} s`
   }
 
   /** Memory of what is long over goes. */

@@ -20,7 +20,7 @@ export function boundaryMistake(engineKey: Uint8Array): string | undefined {
   const decoded = decodeBytes(engineKey)
   if (decoded === undefined || decoded.taken !== engineKey.length) return 'it is not memcomparable, as region boundaries are'
   const { plain } = decoded
-  if (!modes.has(plain[0] ?? 0) || plain.length < prefixBytes) return 'it is no key: `r` or `x` and a keyspace of 3 bytes come first'
+  if (!modes.has(plain[0] ?? 0) || plain.length < prefixBytes) return 'it does not start with `r` or `x` and a keyspace of 3 bytes'
   if (plain.length > prefixBytes + limits.keyBytesMax) return `it is longer than a key may be (${limits.keyBytesMax} bytes)`
   return undefined
 }

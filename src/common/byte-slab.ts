@@ -4,15 +4,15 @@ const slabBytes = 16 << 10
 export const slabPieceBytesMax = 2 << 10
 
 /**
- * Small pieces of memory for bytes that live for a turn or a request. An ArrayBuffer of its own costs a microsecond, most of it
- * when it is collected; a view into one that is shared costs a tenth. Not for what is kept: it would pin its neighbours.
+ * Allocates small, short-lived byte arrays as views into a shared buffer, which is much cheaper than an ArrayBuffer each. Do not use it
+ * for long-lived data: one view keeps the whole buffer alive.
  */
 // hot path: bench put
 export class ByteSlab {
   #buffer = new ArrayBuffer(slabBytes)
   #used = 0
 
-  /** @returns bytes that are the caller's alone; zeros */
+  /** @returns zeroed bytes that no other caller receives */
   take(length: number): Uint8Array {
     if (length > slabPieceBytesMax) return new Uint8Array(length)
     if (this.#used + length > slabBytes) {

@@ -1,24 +1,24 @@
 /**
- * The seam between what karst decides and what the world does. One Env per node. Production plugs in the real
- * clock, sockets and dice (server/process/real-env.ts); the simulator plugs in seeded ones (sim/). Nothing else in the
- * project touches Date, performance, timers, Math.random, crypto or sockets: `npm run check` enforces it.
+ * A node's access to time, randomness and the network. Production uses the real ones (server/process/real-env.ts), and the simulator
+ * uses seeded ones (sim/). Core modules must not use Date, performance, timers, Math.random, crypto or sockets directly; `npm run
+ * check` enforces this.
  *
- * A killed node's Env goes dead: its timers and deferred calls never run again, its connections are gone.
+ * When a node is killed, its timers and deferred calls never run, and its connections close.
  */
 export interface Env {
-  /** Node name in logs and traces, such as `store-1`. */
+  /** The node's name in logs and traces, such as `store-1`. */
   readonly name: string
   readonly clock: Clock
   readonly random: Random
   readonly network: Network
   /**
-   * Runs `run` after `delayMs`; never early, unless it is rough. Late when the loop is late.
-   * @param isRough  a moment sooner or later will do: an idle process wakes once for all such timers
+   * Calls `run` after `delayMs`, or later if the event loop is busy.
+   * @param isRough  the timer may fire slightly early or late, so that an idle process wakes once for all such timers
    */
   setTimer(delayMs: number, run: () => void, isRough?: boolean): Timer
-  /** Runs `run` at the end of this turn of the loop: after everything that has already arrived was handled. */
+  /** Calls `run` at the end of this event-loop iteration, after all input that has already arrived was handled. */
   defer(run: () => void): void
-  /** A structured event: one line in production logs, a trace record in simulation. */
+  /** Logs a structured event: a log line in production, a trace record in simulation. */
   log(level: LogLevel, event: string, fields?: LogFields): void
   /** A named point at which a test may throw, kill or stall. Does nothing in production. */
   failpoint(name: string): void
@@ -28,11 +28,11 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 export type LogFields = Readonly<Record<string, string | number | boolean | bigint | undefined>>
 
 export interface Clock {
-  /** Milliseconds with fraction, never backwards, counts suspended time where the system can (CLOCK_BOOTTIME). */
+  /** Fractional milliseconds. Never goes back, and includes suspended time where the system supports it (CLOCK_BOOTTIME). */
   monotonicMs(): number
-  /** Wall clock, whole milliseconds since 1970; may jump. Never used for safety except as TSO's hint. */
+  /** Whole milliseconds since 1970. May jump, so safety never depends on it; the timestamp oracle uses it as a hint. */
   wallMs(): number
-  /** Processor time that our thread has had: milliseconds with fraction. Absent: nobody can tell. */
+  /** The CPU time of this thread in fractional milliseconds. Absent if it cannot be measured. */
   readonly cpuMs?: (() => number) | undefined
 }
 
@@ -48,47 +48,49 @@ export interface Random {
   bytes(count: number): Uint8Array
 }
 
-/** Message-oriented, ordered, reliable until it closes: a WebSocket in production. Addresses are `host:port`. */
+/** Ordered, reliable message connections: WebSockets in production. Addresses are `host:port`. */
 export interface Network {
-  /** @param accept called for each connection made to us. Rejects when the address is taken or malformed. */
+  /** Rejects if the address is in use or malformed. @param accept  called for each incoming connection */
   listen(address: string, accept: (connection: Connection) => ConnectionHandler): Promise<Listener>
-  /** Never throws; a failed dial ends in onClose. Sending is allowed after onOpen. */
+  /** Never throws: a failed dial calls `onClose`. Sending is allowed after `onOpen`. */
   dial(address: string, handler: ConnectionHandler): Connection
 }
 
 export interface Listener {
-  /** The real address, also when port 0 was asked for. */
+  /** The bound address, with the actual port if port 0 was requested. */
   readonly address: string
   close(): void
 }
 
 export interface Connection {
   readonly remote: string
-  /** Accepted over loopback, from a program that is no browser and no proxy. */
+  /** Accepted over loopback, from a program that is neither a browser nor a proxy. */
   readonly isLocal?: boolean
-  /** What onMessage brings is the handler's for good, not lent. */
+  /** The handler owns the bytes passed to `onMessage` and may keep them. */
   readonly isGiving?: boolean
-  /** Queues one message; bytes are copied or written before it returns, so the caller may reuse them.
-   *  @returns false when the connection is closed: the message is lost. */
+  /**
+   * Queues one message. The caller may reuse `bytes` as soon as this returns.
+   * @returns false if the connection is closed and the message was dropped
+   */
   send(bytes: Uint8Array): boolean
   /** Bytes accepted by send and not yet handed to the kernel. */
   bufferedBytes(): number
-  /** Reads nothing from the other side meanwhile, where the network can: it will find that it cannot send. */
+  /** Stops or resumes reading, where the network supports it, to apply backpressure to the sender. */
   pause?(isPaused: boolean): void
-  /** The other side has said who it is: from now on it may send messages of the full size. */
+  /** Allows full-size messages, once the remote side has completed the handshake. */
   admit?(isPeer: boolean): void
-  /** The other side is of a version that takes a frame in one message only, however large. */
+  /** Sends each frame as one message, however large, for a remote version that cannot reassemble frames. */
   sendWhole?(): void
   close(reason: string): void
 }
 
 export interface ConnectionHandler {
-  /** Dialled connections only. */
+  /** Called for outgoing connections only. */
   onOpen?(): void
-  /** @param bytes borrowed until return, unless the connection is giving. */
+  /** @param bytes  valid only during the call, unless the connection has `isGiving` */
   onMessage(bytes: Uint8Array): void
   /** The send buffer has drained. */
   onDrain?(): void
-  /** Exactly once. Nothing is delivered after it. */
+  /** Called exactly once. No message is delivered after it. */
   onClose(reason: string): void
 }

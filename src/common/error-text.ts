@@ -22,7 +22,7 @@ export function errorText(error: ServerError): string {
   if (error.kind === 'LimitExceeded') return `${error.limit} is ${error.max}, and this request has ${error.actual}`
   if (error.kind === 'Unimplemented') return `not supported: ${error.what}`
   if (error.kind === 'RegionNotFound') return noRegionText(error.regionId)
-  if (error.kind === 'EpochNotMatch') return 'the region has changed meanwhile (EpochNotMatch): look again'
+  if (error.kind === 'EpochNotMatch') return 'the region has changed (EpochNotMatch): fetch it again and retry'
   if (error.kind !== 'KeyNotInRegion') return error.kind
   const [key, start, end] = [error.key, error.startKey, error.endKey].map(bytes => `x'${toHex(bytes.subarray(0, 64))}'`)
   return `${key} is not in region ${error.regionId}, whose keys are [${start}, ${end})`

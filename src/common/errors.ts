@@ -2,9 +2,8 @@ import type { PeerRef, Region } from './region.js'
 import type { PeerId, RegionId, StoreId, Ts } from './ids.js'
 
 /**
- * Why a store did not serve a request for a region. Names and fields are TiKV's (kvproto errorpb), so that the
- * gRPC door translates them one to one. A client may retry all of them except RaftEntryTooLarge;
- * none of them leaves the outcome of a write open.
+ * Why a store did not serve a request for a region. Names and fields are TiKV's (kvproto errorpb), so the gRPC gateway translates them
+ * one to one. After any of them a write was definitely not applied. A client may retry all but RaftEntryTooLarge.
  */
 export type RegionError =
   | { readonly kind: 'NotLeader'; readonly regionId: RegionId; readonly leader: PeerRef | undefined }
@@ -20,37 +19,37 @@ export type RegionError =
   | { readonly kind: 'RegionNotInitialized'; readonly regionId: RegionId }
   | { readonly kind: 'MismatchPeerId'; readonly requestPeerId: number; readonly storePeerId: number }
   | { readonly kind: 'DiskFull'; readonly storeIds: readonly StoreId[]; readonly reason: string }
-  /** A read of an old state, which is not known to be whole yet. */
+  /** A stale read's timestamp is above the replica's safe timestamp. */
   | { readonly kind: 'DataIsNotReady'; readonly regionId: RegionId; readonly peerId: PeerId; readonly safeTs: Ts }
-  // Of what karst does not do yet. They have their numbers and their way through the gRPC door, so that whoever builds it can say so.
+  // karst does not raise all of these. Each has a wire number and a gRPC translation.
   | { readonly kind: 'MaxTimestampNotSynced' }
   | { readonly kind: 'ProposalInMergingMode' | 'RecoveryInProgress' | 'FlashbackNotPrepared' | 'IsWitness'; readonly regionId: RegionId }
   | { readonly kind: 'FlashbackInProgress'; readonly regionId: RegionId; readonly flashbackStartTs: Ts }
   | { readonly kind: 'BucketVersionNotMatch'; readonly version: number; readonly keys: readonly Uint8Array[] }
-  /** Of a later version: all that is known is what is known of all the others. */
+  /** A region error from a newer version. It is retryable, and a write was not applied. */
   | { readonly kind: 'OtherRegionError'; readonly reason: string }
 
-/** The outcome of a write is not known: it may have happened, now or later. Never retried by itself. */
+/** The write may have been applied, or may still be. It is not retried automatically. */
 export interface UndeterminedError {
   readonly kind: 'Undetermined'
   readonly reason: string
 }
 
-/** The request itself is wrong; no retry will help. `limit` names the limit that was passed. */
+/** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 export type RequestError =
   | { readonly kind: 'LimitExceeded'; readonly limit: string; readonly actual: number; readonly max: number }
   | { readonly kind: 'InvalidArgument'; readonly reason: string }
   | { readonly kind: 'ClusterIdMismatch'; readonly requested: string; readonly actual: string }
   | { readonly kind: 'DeadlineExceeded' }
   | { readonly kind: 'Unimplemented'; readonly what: string }
-  /** Who asks is not one that may: a request of stores from a client, or a store that speaks for another. */
+  /** The sender may not make this request: a client sent a store's request, or a store used another store's id. */
   | { readonly kind: 'PermissionDenied'; readonly reason: string }
-  /** Of what was there at that timestamp some may be gone. From `safeTs` on everything can be read. */
+  /** The timestamp is below the GC safe point. Reads at `safeTs` or later are possible. */
   | { readonly kind: 'BelowSafePoint'; readonly safeTs: Ts }
-  /** Of a later version. */
+  /** Any other failure, including one that only a newer version knows. */
   | { readonly kind: 'OtherFailure'; readonly reason: string }
 
-/** Everything a server may answer instead of a result. */
+/** Every error that a server may return instead of a result. */
 export type ServerError = RegionError | UndeterminedError | RequestError
 
 export const regionErrorKinds: ReadonlySet<string> = new Set<RegionError['kind']>([

@@ -6,9 +6,9 @@ export const bucketBoundsMs: readonly number[] = Array.from({ length: boundCount
 const [firstBoundMs, lastBoundMs] = [bucketBoundsMs[0]!, bucketBoundsMs[boundCount - 1]!]
 const boundLabels = [...bucketBoundsMs.map(ms => String(Math.round(ms * 1_000) / 1e6)), '+Inf']
 
-/** Durations since a process started. */
+/** A histogram of durations since the process started. */
 export interface Latencies {
-  /** `buckets[i]` counts durations in (bucketBoundsMs[i - 1], bucketBoundsMs[i]]; the last one, those above all bounds. */
+  /** `buckets[i]` counts durations in (bucketBoundsMs[i - 1], bucketBoundsMs[i]]. The last bucket counts all longer ones. */
   readonly buckets: readonly number[]
   readonly count: number
   readonly sumMs: number

@@ -3,14 +3,14 @@ import { assert, AssertionError } from './assert.js'
 declare const brand: unique symbol
 type Branded<Name extends string> = number & { readonly [brand]: Name }
 
-/** All ids, terms and indexes are integers in [0, 2^53). 0 means "none". */
+/** All ids, terms and indexes are integers in [0, 2^53). 0 means none. */
 export type RegionId = Branded<'RegionId'>
 export type PeerId = Branded<'PeerId'>
 export type StoreId = Branded<'StoreId'>
 export type Term = Branded<'Term'>
 export type LogIndex = Branded<'LogIndex'>
 
-/** TSO value: physical ms << 18 | logical, about 2^58.7: never a number. */
+/** A timestamp from PD: physical milliseconds << 18 | logical counter. It is too large for a `number`. */
 export type Ts = bigint & { readonly [brand]: 'Ts' }
 
 /**

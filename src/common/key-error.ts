@@ -1,12 +1,12 @@
 import type { Ts } from './ids.js'
 
-/** A lock as a client is told of it. Names and meaning are TiKV's (kvproto kvrpcpb.LockInfo). */
+/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
 export interface LockInfo {
   readonly primaryLock: Uint8Array
-  /** start_ts of the transaction that holds it. */
+  /** The start timestamp of the transaction that holds the lock. */
   readonly lockVersion: Ts
   readonly key: Uint8Array
-  /** Milliseconds from the physical part of lockVersion. 0: whoever meets it may resolve it at once. */
+  /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
   readonly lockTtl: bigint
   readonly txnSize: bigint
   readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock'
@@ -21,21 +21,21 @@ export type WriteConflictReason =
 
 export type Assertion = 'None' | 'Exist' | 'NotExist'
 
-/** No retry of the same request will help. On TiKV's wire these are texts in `abort`. */
+/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
 export type AbortReason =
-  /** The pessimistic lock that prewrite relies on is gone, or is another one. */
+  /** The pessimistic lock that the prewrite relies on is missing or was replaced. */
   | 'PessimisticLockNotFound'
-  /** The transaction was rolled back before it asked for this lock. */
+  /** The transaction was rolled back before it requested this lock. */
   | 'PessimisticLockRolledBack'
-  /** Prewrite of an optimistic transaction meets its own pessimistic lock, or the other way round. */
+  /** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
   | 'LockTypeNotMatch'
   /** commit_ts <= start_ts. */
   | 'InvalidTxnTso'
-  /** A timestamp so far ahead of PD's that to remember it would harm everybody else's commits. */
+  /** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
   | 'InvalidMaxTsUpdate'
   | 'InvalidRequest'
 
-/** Of a circle of waiting transactions: `txn` waits for `waitForTxn`, which holds `key`. */
+/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
 export interface WaitForEntry {
   readonly txn: Ts
   readonly waitForTxn: Ts
@@ -43,8 +43,8 @@ export interface WaitForEntry {
 }
 
 /**
- * Why a transactional request was refused because of what is stored under its keys. Kinds and fields are TiKV's
- * (kvrpcpb.KeyError), so that the gRPC door translates them one to one.
+ * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
+ * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
  */
 export type KeyError =
   | { readonly kind: 'Locked'; readonly lock: LockInfo }
@@ -54,13 +54,13 @@ export type KeyError =
   | { readonly kind: 'CommitTsExpired'; readonly startTs: Ts; readonly attemptedCommitTs: Ts; readonly key: Uint8Array
       readonly minCommitTs: Ts }
   | { readonly kind: 'TxnNotFound'; readonly startTs: Ts; readonly primaryKey: Uint8Array }
-  /** Commit found neither lock nor commit record. On TiKV's wire a text in `retryable`. */
+  /** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
   | { readonly kind: 'TxnLockNotFound'; readonly startTs: Ts; readonly commitTs: Ts; readonly key: Uint8Array }
-  /** Rollback found the transaction committed. On TiKV's wire a text in `abort`; Cleanup answers commit_version. */
+  /** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
   | { readonly kind: 'Committed'; readonly startTs: Ts; readonly commitTs: Ts; readonly key: Uint8Array }
   | { readonly kind: 'AssertionFailed'; readonly startTs: Ts; readonly key: Uint8Array; readonly assertion: Assertion
       readonly existingStartTs: Ts; readonly existingCommitTs: Ts }
   | { readonly kind: 'PrimaryMismatch'; readonly lock: LockInfo }
-  /** To wait would close a circle: `lock` is the one that was waited for, the chain the others, from its holder on. */
+  /** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
   | { readonly kind: 'Deadlock'; readonly startTs: Ts; readonly lock: LockInfo; readonly waitChain: readonly WaitForEntry[] }
   | { readonly kind: 'Abort'; readonly reason: AbortReason; readonly startTs: Ts; readonly key: Uint8Array; readonly detail: string }

@@ -1,4 +1,4 @@
-/** Where a store, or a client, stands: `zone` → `dc1`. */
+/** The location of a store or a client, such as `{ zone: 'dc1' }`. */
 export type Labels = Readonly<Record<string, string>>
 
 /** '': there is none. */

@@ -2,8 +2,8 @@ import type { PeerId, RegionId } from './ids.js'
 import type { Epoch } from './region.js'
 
 /**
- * All regions that a store leads, in two numbers: does PD know of each what the store has told last? Neither order nor
- * history counts, and what was added is taken away by adding it again.
+ * A count and a digest of the regions that a store leads, to check that PD has the store's latest report of each. The digest does not
+ * depend on order: adding a region a second time removes it.
  */
 export interface LedSummary {
   readonly count: number

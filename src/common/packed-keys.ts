@@ -3,13 +3,10 @@ import { copyBytes, emptyBytes } from './bytes.js'
 /** In front of a key: its length, u32 little-endian. */
 export const keyHeaderBytes = 4
 
-/**
- * Keys back to back in one piece of memory, as the wire carries them and the addon takes them: a batch passes from the client's
- * program to the engine without an object a key.
- */
+/** Keys packed into one buffer, in the format of the wire protocol and the addon, so that a batch needs no object per key. */
 // hot path: bench client-batch-get
 export class PackedKeys {
-  /** @param bytes exactly `length` keys; checked by whoever read them from elsewhere */
+  /** @param bytes  exactly `length` keys; the caller must have validated them */
   constructor(readonly bytes: Uint8Array, readonly length: number) {}
 
   static of(keys: readonly Uint8Array[]): PackedKeys {
@@ -38,7 +35,7 @@ export class PackedKeys {
     return keys
   }
 
-  /** @returns copies of the smallest and the largest key, one for both when they are the same; of no keys nothing */
+  /** @returns copies of the smallest and the largest key (one copy if they are the same key); both are empty if there are no keys */
   ends(): { readonly smallest: Uint8Array; readonly largest: Uint8Array } {
     const { bytes } = this
     if (this.length === 0) return { smallest: emptyBytes, largest: emptyBytes }

@@ -1,7 +1,7 @@
 import { compareBytes, equalBytes } from './bytes.js'
 import type { PeerId, RegionId, StoreId } from './ids.js'
 
-/** A replica of a region. `voter` and `learner` are settled; the other two exist only in a joint configuration. */
+/** The role of a replica. `incomingVoter` and `demotingVoter` exist only in a joint configuration. */
 export type PeerRole = 'voter' | 'learner' | 'incomingVoter' | 'demotingVoter'
 
 export interface PeerRef {
@@ -26,13 +26,13 @@ export const keepsVote = ({ role }: PeerRef): boolean => role === 'voter' || rol
 export const isJoint = (peers: readonly PeerRef[]): boolean =>
   peers.some(({ role }) => role === 'incomingVoter' || role === 'demotingVoter')
 
-/** `confVer` grows with each membership change, `version` with each split or merge. Printed `confVer:version`. */
+/** `confVer` increases with each membership change, and `version` with each split or merge. Printed as `confVer:version`. */
 export interface Epoch {
   readonly confVer: number
   readonly version: number
 }
 
-/** A key range [startKey, endKey) and its replicas. Keys are engine keys (memcomparable); empty endKey = no bound. */
+/** A key range [startKey, endKey) and its replicas. The keys are engine keys (memcomparable). An empty `endKey` is unbounded. */
 export interface Region {
   readonly regionId: RegionId
   readonly startKey: Uint8Array

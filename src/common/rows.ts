@@ -8,12 +8,9 @@ export interface Row {
 /** In front of a row: u32 key bytes, u32 value bytes, little-endian. Key and value follow. */
 export const rowHeaderBytes = 8
 
-/**
- * Rows back to back in one piece of memory, as the addon reads them and the wire carries them: a page of a scan passes from
- * the engine to the client's program without an object a row.
- */
+/** Rows packed into one buffer, in the format of the addon and the wire protocol, so that a scan page needs no object per row. */
 export class PackedRows {
-  /** @param bytes exactly `length` rows; checked by whoever read them from elsewhere */
+  /** @param bytes  exactly `length` rows; the caller must have validated them */
   constructor(readonly bytes: Uint8Array, readonly length: number) {}
 
   static of(rows: readonly Row[]): PackedRows {
@@ -32,7 +29,7 @@ export class PackedRows {
     return new PackedRows(bytes, rows.length)
   }
 
-  /** @param prefixBytes  left out of each key. @returns views of `bytes` */
+  /** @param prefixBytes  how many bytes to strip from the start of each key @returns views of `bytes` */
   // hot path: bench client-scan
   unpack(prefixBytes = 0): Row[] {
     const { buffer, byteOffset, byteLength } = this.bytes

@@ -7,11 +7,11 @@ export type Counts = [reads: number, readBytes: number, writes: number, writtenB
 
 /** What a store has served since its last report. */
 export interface Traffic {
-  /** Counts the reports of one process: a request that is sent again has the same. */
+  /** The number of the report within one process. A resent report keeps its number. */
   readonly sequence: number
-  /** The time that it covers, up to now. */
+  /** The length of the period that the report covers, ending now. */
   readonly ms: number
-  /** A row for each region: its id, then its Counts. */
+  /** One row per region: its id, then its Counts. */
   readonly rows: readonly number[]
 }
 

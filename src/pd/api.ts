@@ -8,15 +8,15 @@ import type {
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus, SchedulingWish } from '../wire/schedule-messages.js'
 
-/** A client asks for PD's members so often, also while it has nothing else to ask. */
+/** How often a client refreshes the list of PD members, even when it is idle. */
 export const memberRefreshMs = 5_000
 
-/** PD could not be asked or did not answer in time; nothing is known of the outcome unless the call is idempotent. */
+/** PD was unreachable or did not respond in time. The request may or may not have taken effect. */
 export class PdUnavailableError extends Error {
   override readonly name = 'PdUnavailableError'
 }
 
-/** PD answered no, and would say so again: an unknown store id, a taken address, an operator for a stale epoch. */
+/** PD rejected the request, and a retry will not help. Examples: an unknown store id, an address in use, a stale region epoch. */
 export class PdRefusedError extends Error {
   override readonly name = 'PdRefusedError'
   constructor(readonly request: string, readonly error: ServerError) {
@@ -24,7 +24,7 @@ export class PdRefusedError extends Error {
   }
 }
 
-/** This life of a store, and the lives of its folder before that PD may know it by. */
+/** The incarnation of a store process, and the earlier incarnations of its data directory that PD may have on record. */
 export interface StoreBearer {
   readonly incarnation: number
   readonly previous: readonly number[]
@@ -35,87 +35,92 @@ export interface StoreBearer {
 export interface GcBarrierWish {
   readonly owner: string
   readonly ts: Ts
-  /** Whole ms. */
+  /** Whole milliseconds. */
   readonly ttlMs: number
-  /** For people who ask what holds garbage collection back. */
+  /** Shown to operators who check what holds back garbage collection. */
   readonly reason: string
 }
 
 /**
- * What a client or a store asks PD. Implemented by client/pd-client.ts over RPC (finds the leader among the members,
- * retries with back-off until the deadline) and by tests in memory. All methods reject with PdUnavailableError, or with
- * PdRefusedError where PD says no.
+ * The requests that clients and stores send to PD. client/pd-client.ts implements it over RPC: it finds the leader and retries with
+ * back-off until the deadline. Methods reject with PdUnavailableError, or with PdRefusedError if PD rejects the request.
  */
 export interface PdClient {
-  /** 0n until the first contact. */
+  /** 0n until PD first responds. */
   readonly clusterId: bigint
   getMembers(): Promise<readonly Member[]>
-  /** PD is made anew: from now on none of a lower generation is listened to. */
+  /** Ignores every PD of a lower generation from now on. The generation increases when PD is rebuilt from the stores. */
   obey(generation: number): void
-  /** Addresses of members of this cluster's PD that answer now, whether one leads or not. */
+  /** The addresses of this cluster's PD members that respond now, with or without a leader. */
   answering(clusterId: bigint): Promise<readonly string[]>
   isBootstrapped(): Promise<boolean>
-  /** @returns false when another store was faster. */
+  /** @returns false if another store bootstrapped the cluster first */
   bootstrap(store: StoreMeta, region: Region): Promise<boolean>
-  /** @returns the first of `count` consecutive fresh ids. Unique over the whole cluster and all kinds of id. */
+  /** @returns the first of `count` consecutive new ids, which are unique across the cluster and across all kinds of id */
   allocIds(count: number): Promise<number>
-  /** @param force  carries out a burial that loses replicas; takes an offline store back when it says `up` */
+  /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
   putStore(store: StoreMeta, force?: boolean, bearer?: StoreBearer): Promise<void>
   getStores(): Promise<readonly StoreMeta[]>
-  /** @returns all stores that are not tombstones, and whose disks are full. */
-  /** @param incarnation  as it registered with; `tsoBoundMs`: the highest that an answer to this brought */
+  /**
+   * @param incarnation  the one that the store registered with
+   * @param tsoBoundMs  the highest bound from earlier heartbeat responses
+   * @returns all stores except tombstones, and the ids of those whose disks are full
+   */
   storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition): Promise<Responses['StoreHeartbeat']>
-  /** @param led  a store has told all, with these: does PD know the same? */
+  /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>
-  /** For the regions that the asking store leads. */
+  /** Fetches the operators for the regions that the calling store leads. */
   pollOperators(): Promise<Responses['PollOperators']>
   askSplit(region: Region, count: number): Promise<readonly SplitIds[]>
   reportSplit(regions: readonly Region[]): Promise<void>
-  /** `key` is an engine key. */
+  /** The region that contains the engine key `key`. */
   getRegion(key: Uint8Array): Promise<RegionRoute | undefined>
-  /** The region that holds the greatest key < `key` (reverse scans). */
+  /** The region that contains the greatest key below `key`, for reverse scans. */
   getPreviousRegion(key: Uint8Array): Promise<RegionRoute | undefined>
   getRegionById(regionId: RegionId): Promise<RegionRoute | undefined>
   scanRegions(start: Uint8Array, end: Uint8Array, limit: number): Promise<readonly RegionRoute[]>
-  /** `count` consecutive timestamps; the first is returned. Concurrent calls are batched. */
+  /** Allocates `count` consecutive timestamps and returns the first. Concurrent calls are batched. */
   tso(count: number): Promise<Ts>
   addOperator(operator: Operator): Promise<void>
-  /** Those that have not ended, then the history from the newest on. @param regionIds  none: of all regions */
+  /** Unfinished operators, then finished ones, newest first. @param regionIds  default: all regions */
   getOperators(regionIds?: readonly RegionId[]): Promise<readonly OperatorRecord[]>
   getScheduling(): Promise<SchedulingStatus>
   changeScheduling(wish: Pick<SchedulingWish, 'action'> & Partial<SchedulingWish>): Promise<void>
-  /** @param subject  region, store or scheduler; `name`: its id or name */
+  /** Explains scheduling decisions. @param subject  `region`, `store` or `scheduler` @param name  its id or name */
   explain(subject: string, name: string): Promise<Explanation>
-  /** @returns the regions that were not accepted; getOperators tells what becomes of the others */
+  /** @returns the regions that PD rejected; `getOperators` shows the progress of the others */
   scatterRegions(regionIds: readonly RegionId[], group?: string): Promise<readonly Rejection[]>
   getHotRegions(): Promise<readonly HotRegion[]>
-  /** What the leader knows to be wrong now. */
+  /** The cluster's current problems, as the PD leader sees them. */
   getHealth(): Promise<ClusterHealth>
-  /** A lost PD member out, a new one awaited under its name. @returns the new member's id */
+  /** Removes a lost PD member and reserves its name for a replacement. @returns the new member's id */
   replaceMember(name: string, peerUrls: readonly string[]): Promise<number>
-  /** One more member is awaited; it votes when it has started and caught up. @returns its id */
+  /** Registers a new PD member, which becomes a voter once it has started and caught up. @returns its id */
   addMember(name: string): Promise<number>
-  /** Resolves when it is out of the group and may be stopped. A leader hands over first. */
+  /** Resolves when the member has left the group and may be stopped. A leader transfers its leadership first. */
   removeMember(memberId: number): Promise<void>
-  /** Resolves when that member leads. */
+  /** Resolves when that member is the leader. */
   transferPdLeader(memberId: number): Promise<void>
   /** @param isPoll  the caller checks its own reads against the safe point, so stores enforce a new one later */
   getGcStatus(isPoll?: boolean): Promise<GcStatus>
   /**
-   * Keeps what can be read at `ts` and above, for `ttlMs` from now on: whoever needs it longer sets it again, before that is over.
-   * `owner` has one barrier. Rejects with PdRefusedError `BelowSafePoint` when some of it may be gone.
+   * Keeps the versions that reads at `ts` or later need, for `ttlMs` from now. To extend the barrier, set it again before it expires.
+   * Each `owner` has one barrier. Rejects with PdRefusedError (`BelowSafePoint`) if GC may already have passed `ts`.
    */
   setGcBarrier(barrier: GcBarrierWish): Promise<GcStatus>
   dropGcBarrier(owner: string): Promise<GcStatus>
-  /** For external collectors. PD resolves older locks first. The safe point never goes back, nor past a barrier or a live transaction. */
+  /**
+   * Raises the GC safe point, for external collectors. PD resolves older locks first. The safe point never goes back, and never passes
+   * a barrier or a live transaction.
+   */
   raiseSafePoint(safePoint: Ts): Promise<GcStatus>
-  /** PD's JSON: all groups of placement rules. */
+  /** @returns all placement rule groups, in PD's JSON format */
   getPlacement(): Promise<string>
-  /** @param rules  PD's JSON: a rule, a group with all of its rules, a change of a batch, or a list of these */
+  /** @param rules  JSON in PD's format: a rule, a group with all its rules, a batch operation, or a list of these */
   setPlacement(rules: string): Promise<void>
-  /** What is not as the rules want it. */
+  /** The violations of the placement rules. */
   checkPlacement(): Promise<PlacementReport>
-  /** @param labels  an empty value takes one away; those that are not named stay */
+  /** @param labels  an empty value removes a label; labels that are not listed stay unchanged */
   setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>
   close(): void
 }

@@ -22,33 +22,33 @@ import type { StoreFaults } from './store/store-faults.js'
 import { StoreNode } from './store/store-node.js'
 
 export interface ClusterOptions {
-  /** Default 3. 0: PD alone. */
+  /** The number of stores. Default 3. With 0, only PD starts. */
   readonly stores?: number
-  /** Members of PD; default 1. */
+  /** The number of PD members. Default 1. */
   readonly pd?: number
-  /** Where the nodes have their folders. Absent: everything is in memory and gone with the cluster. */
+  /** The parent of the nodes' data directories. Default: all data is in memory, and is lost when the cluster closes. */
   readonly dataDir?: string
-  /** Log lines of all nodes. Default: none. */
+  /** Receives the log lines of all nodes. Default: no logging. */
   readonly log?: LogSink
-  /** Settings of every store by their outside name, such as `{ 'raftstore.raft-base-tick-interval': '20ms' }`. */
+  /** Configuration keys for every store, such as `{ 'raftstore.raft-base-tick-interval': '20ms' }`. */
   readonly storeConfig?: Readonly<Record<string, unknown>>
   readonly pdConfig?: Readonly<Record<string, unknown>>
-  /** Ports that are taken if they are free; else any. */
+  /** Preferred ports. If one is in use, a free port is chosen instead. */
   readonly ports?: { readonly pd?: readonly number[]; readonly stores?: readonly number[]; readonly status?: readonly number[] }
-  /** How long the start may take. Default 60 s. */
+  /** The time limit for startup. Default 60 s. */
   readonly timeoutMs?: number
-  /** A node stopped by itself: a broken disk or a bug. Default: an error that nobody catches. */
+  /** Called when a node stops because of a disk failure or a bug. Default: throw an uncaught exception. */
   readonly onFatal?: (node: string, error: Error) => void
-  /** For `karst playground --in-memory`: who carries out the buttons of the dashboard, and the faults of each store. */
+  /** For `karst playground --in-memory`: the handler of the dashboard's buttons, and the fault injector of each store. */
   readonly playground?: { readonly control: Playground; readonly faults: readonly StoreFaults[] }
 }
 
 export interface ClusterStore {
-  /** 0 until it has joined. */
+  /** 0 until the store has joined the cluster. */
   readonly storeId: number
   readonly address: string
   readonly statusAddress: string
-  /** For clients of TiKV, with `server.grpc-addr`; else ''. */
+  /** The address for TiKV's clients if `server.grpc-addr` is set, otherwise ''. */
   readonly grpcAddress: string
   readonly isUp: boolean
 }
@@ -60,23 +60,23 @@ export interface ClientSettings {
   readonly labels?: Labels
 }
 
-/** A whole cluster in this process. */
+/** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */
 export interface Cluster {
   readonly pdAddresses: readonly string[]
-  /** HTTP of each PD member; the dashboard is at `/`. */
+  /** The HTTP address of each PD member. The dashboard is at `/`. */
   readonly pdStatusAddresses: readonly string[]
-  /** For clients of TiKV, with `grpc-addr`; else ''. */
+  /** The addresses for TiKV's clients if `grpc-addr` is set, otherwise ''. */
   readonly pdGrpcAddresses: readonly string[]
   readonly stores: readonly ClusterStore[]
-  /** A client of its own; closed with the cluster. */
+  /** Opens a new client, which is closed with the cluster. */
   client(settings?: ClientSettings): KarstClient
-  /** Client, PD and channels to single stores; closed with the cluster. */
+  /** Opens a new Connection, which is closed with the cluster. */
   connection(settings?: ClientSettings): Connection
-  /** As SIGTERM: leaderships go elsewhere, then it ends. */
+  /** Stops a store as SIGTERM does: it transfers its leaderships first. */
   stopStore(index: number): Promise<void>
-  /** As SIGKILL: it is gone without a word. In memory, what was not durable is lost with it. */
+  /** Stops a store as SIGKILL does. An in-memory store also loses the writes that it had not synced. */
   killStore(index: number): Promise<void>
-  /** On its data, at the same address. */
+  /** Restarts a store with its data, at the same address. */
   startStore(index: number): Promise<void>
   stopPd(index: number): Promise<void>
   startPd(index: number): Promise<void>
@@ -181,13 +181,13 @@ class LocalCluster implements Cluster {
 
   #store(index: number): StoreSlot {
     const slot = this.#stores[index]
-    if (slot === undefined) throw new RangeError(`there are stores 0 to ${this.#stores.length - 1}, no ${index}`)
+    if (slot === undefined) throw new RangeError(`no store has index ${index}: use 0 to ${this.#stores.length - 1}`)
     return slot
   }
 
   #member(index: number): PdSlot {
     const slot = this.#pd[index]
-    if (slot === undefined) throw new RangeError(`there are PD members 0 to ${this.#pd.length - 1}, no ${index}`)
+    if (slot === undefined) throw new RangeError(`no PD member has index ${index}: use 0 to ${this.#pd.length - 1}`)
     return slot
   }
 

@@ -22,17 +22,17 @@ export interface ConnectionOptions {
   readonly log: LogSink
   /** Client addresses of PD members, `host:port`. */
   readonly pdAddresses: readonly string[]
-  /** Of every operation that brings no time-out of its own. Default 10 s. */
+  /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
   readonly keyspace?: number
   readonly readFrom?: ReadFrom
-  /** Where it stands (client/client.ts). */
+  /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
   /** With it PD takes administrative requests from another machine. */
   readonly secret?: ClusterSecret
 }
 
-/** A program's way into a cluster: the client, PD, and channels to single stores for operators' requests. */
+/** A client, a PD client, and channels to individual stores for administrative requests. */
 export interface Connection {
   readonly client: KarstClient
   readonly pd: PdClient
@@ -89,18 +89,15 @@ export function openConnection(options: ConnectionOptions): Connection {
 }
 
 export interface ConnectOptions {
-  /** Client addresses of PD members, `host:port` or `http://host:port`; one that answers is enough. */
+  /** The client addresses of PD members, as `host:port` or `http://host:port`. One reachable member is enough. */
   readonly pd: string | readonly string[]
-  /** Of every operation that brings no time-out of its own, and of `connect` itself. Default 10 s. */
+  /** The timeout of `connect`, and of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
-  /** Default 0. Keyspaces share a cluster and see nothing of each other. */
+  /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
   readonly keyspace?: number
-  /**
-   * Of reads of transactions and snapshots that do not say it themselves: `follower` lets any replica answer, `nearest` the one that
-   * shares most of `labels`. Default: the leader.
-   */
+  /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
-  /** Where it stands (client/client.ts). */
+  /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
 }
 
@@ -114,8 +111,8 @@ const warnOfForgotten: LogSink = (_, __, event, fields) => {
 }
 
 /**
- * Opens a connection for many requests at once; one per process is enough.
- * Rejects with PdUnreachableError when no PD member answers in time, InvalidArgumentError for what is no address.
+ * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
+ * Rejects with PdUnreachableError if no PD member responds in time, and with InvalidArgumentError if an address is malformed.
  */
 export async function connect(options: ConnectOptions): Promise<KarstClient> {
   const given = typeof options.pd === 'string' ? options.pd.split(',') : options.pd
@@ -139,5 +136,5 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
   }
 }
 
-/** A client's retries in Prometheus' text format, for the metrics page of the program that uses it. */
+/** Formats a client's retry statistics in Prometheus' text format, for your program's metrics page. */
 export const clientMetrics = (client: KarstClient): Promise<string> => exposition(client.metrics(), {})

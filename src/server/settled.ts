@@ -18,7 +18,7 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
     const unsettled = routes.filter(route => !isSettled(route, replicas)).length
     if (routes.length > 0 && unsettled === 0) return
     if (performance.now() > deadlineMs) {
-      throw new StartupError('notSettled', routes.length === 0 ? `no region was heard of within ${timeoutMs} ms`
+      throw new StartupError('notSettled', routes.length === 0 ? `no region was reported to PD within ${timeoutMs} ms`
         : `${unsettled} of ${routes.length} regions have no leader or too few replicas after ${timeoutMs} ms`)
     }
     await new Promise(resolve => { setTimeout(resolve, lookMs) })

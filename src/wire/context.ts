@@ -3,37 +3,37 @@ import type { Epoch } from '../common/region.js'
 import type { RequestTrace, Waterfall } from '../common/request-trace.js'
 
 /**
- * Which region the sender believes it speaks to, and how long the answer is of use. kvproto's Context; what that says of a read's
- * timestamp and of whose locks it passes stands with the read (mvcc/read.ts, ReadAt).
+ * The region that a request is for, and its time limit. It corresponds to kvproto's Context, except that a read's timestamp and the
+ * locks that it may skip are in ReadAt (mvcc/read.ts).
  */
 export interface RequestContext {
   readonly regionId: RegionId
   readonly epoch: Epoch
-  /** 0: not known. */
+  /** 0 if unknown. */
   readonly peerId: PeerId
-  /** Budget from arrival on; 0: the server's default. After it the server stops working on the request. */
+  /** The time limit from the request's arrival, after which the server stops working on it. 0: the server's default. */
   readonly timeoutMs: number
-  /** Apart, because few requests have any: they cost the others nothing. */
+  /** Rarely used fields, kept separate so that other requests do not pay for them. */
   readonly extras?: RequestExtras | undefined
-  /** Never on the wire: the store that serves the request adds it. */
+  /** Not sent over the wire. The store that serves the request adds it. */
   readonly trace?: RequestTrace | undefined
 }
 
 export interface RequestExtras {
-  /** Another store at this address answers StoreNotMatch. 0: any. */
+  /** The expected store. A different store at this address returns StoreNotMatch. 0: any. */
   readonly storeId: StoreId | 0
-  /** Of the leadership that is meant: in any other, also one of the same leader, the request is a StaleCommand. 0: any. */
+  /** The expected Raft term. In any other term the request fails with StaleCommand, even under the same leader. 0: any. */
   readonly term: Term | 0
-  /** Of the keys. 0: that of the cluster. */
+  /** The API version of the keys. 0: the cluster's. */
   readonly apiVersion: number
-  /** `low` gives way: it is refused while a store is half as busy as others are refused at. `high` is served as `normal`. */
+  /** A store rejects `low` requests at half the load at which it rejects others. It treats `high` as `normal`. */
   readonly priority: 'normal' | 'low' | 'high'
   /**
-   * Who may answer a read of transactions: the leader; any replica, as new as the leader would; any replica, as of the read's own
-   * timestamp, if it is known to be whole up to there (else DataIsNotReady). Of raw keys leaders alone answer.
+   * Which replica may serve a transactional read. `replica`: any, with data as fresh as the leader's. `stale`: any whose safe timestamp
+   * has reached the read's timestamp (otherwise DataIsNotReady). Only leaders serve raw reads.
    */
   readonly readMode: 'leader' | 'replica' | 'stale'
-  /** Answers that are `Explainable` come with their waterfall. */
+  /** Include the waterfall in responses that are `Explainable`. */
   readonly explain: boolean
 }
 

@@ -1,4 +1,4 @@
-/** Messages about PD's own group. schemas/pd_members.fbs describes each field. */
+/** Messages about PD's own Raft group. schemas/pd_members.fbs describes each field. */
 import type { StoreId } from '../common/ids.js'
 
 export interface Member {
@@ -7,11 +7,11 @@ export interface Member {
   readonly clientUrls: readonly string[]
   readonly peerUrls: readonly string[]
   readonly isLeader: boolean
-  /** voter, learner, awaited or leaving. Older versions do not tell. */
+  /** voter, learner, awaited or leaving. Older versions omit it. */
   readonly role?: string | undefined
 }
 
-/** How far a following member has come in the leader's stream of regions. */
+/** A PD follower's position in the leader's stream of regions. */
 export interface SyncPosition {
   readonly term: number
   readonly sequence: number
@@ -35,7 +35,7 @@ export interface MemberRequests {
 }
 
 export interface MemberResponses {
-  /** `verdict` is one of JoinVerdict; a reader that does not know it waits. */
+  /** `verdict` is a JoinVerdict. A member that receives an unknown verdict waits. */
   JoinMember: {
     readonly verdict: string; readonly reason: string; readonly name: string; readonly token: number; readonly memberId: number
     readonly members: readonly Member[]; readonly founders: readonly number[]

@@ -1,7 +1,6 @@
 /**
- * What travels between client, stores and PD, in our own types. Codecs to FlatBuffers live beside this file; nobody
- * outside wire/ sees a generated type. Byte fields of a decoded message are views into the received frame and are
- * owned by the receiver (the frame was copied once when it arrived).
+ * The messages between clients, stores and PD. Their FlatBuffers codecs are in this folder, and generated types never leave it. The
+ * byte fields of a decoded message are views into the received frame, which the receiver owns.
  */
 import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
@@ -24,20 +23,20 @@ export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext
 
 export interface Empty { readonly kind?: undefined }
 
-/** Keys on the wire are API v2 keys (`r` + keyspace + user key); region boundaries are engine keys. */
+/** Keys on the wire are API v2 keys (`r` + keyspace + user key). Region boundaries are engine keys. */
 export interface RawCasRequest {
   readonly context: RequestContext
   readonly key: Uint8Array
-  /** undefined: expected to be absent (put-if-absent). */
+  /** undefined: the key must not exist (put-if-absent). */
   readonly expected: Uint8Array | undefined
-  /** undefined: delete when it matches (compare-and-delete). */
+  /** undefined: delete the key if it matches (compare-and-delete). */
   readonly value: Uint8Array | undefined
   readonly ttlSeconds: number
 }
 
 export interface RawScanRequest {
   readonly context: RequestContext
-  /** [start, end); empty end = to the end of the region. Reverse walks downwards from end (exclusive). */
+  /** [start, end). An empty end means the end of the region. A reverse scan starts just below `end`. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly rowsMax: number
@@ -48,18 +47,18 @@ export interface RawScanRequest {
 export interface RawPair {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** Seconds to live; 0: for ever. */
+  /** The time to live in seconds. 0: no expiry. */
   readonly ttlSeconds: number
 }
 
 export interface StoreMeta {
   readonly storeId: StoreId
-  /** Where clients and peers reach it. */
+  /** The address for clients and other stores. */
   readonly address: string
   readonly statusAddress: string
   readonly labels: Readonly<Record<string, string>>
   readonly version: string
-  /** `other`: one of a later version. */
+  /** `other`: a state that only a newer version knows. */
   readonly state: 'up' | 'offline' | 'tombstone' | 'other'
   readonly startedAtWallMs: number
 }
@@ -79,22 +78,22 @@ export interface StoreStats {
   readonly regionCount: number
   readonly leaderCount: number
   readonly isBusy: boolean
-  /** Raft snapshots under way, into this store and out of it. */
+  /** The numbers of Raft snapshots that this store is receiving and sending. */
   readonly snapshotsReceiving: number
   readonly snapshotsSending: number
-  /** Less than its reserve is free. */
+  /** The free space is below the store's reserve. */
   readonly isDiskFull: boolean
   readonly reserveBytes: number
-  /** Its wall clock when it sent this; 0: not told. */
+  /** The store's wall clock when it sent this. 0: not reported. */
   readonly wallMs: number
-  /** How often its leaders report, at least; 0: not told. */
+  /** The longest interval between its region heartbeats. 0: not reported. */
   readonly regionHeartbeatMs: number
-  /** What it cuts regions into; 0: not told. */
+  /** The target size of a region after a split. 0: not reported. */
   readonly regionSplitBytes: number
   readonly regionSplitKeys: number
-  /** Nothing is committed any more at this timestamp or below in what it leads; 0: not told. */
+  /** No further commit can happen at or below this timestamp in the regions that it leads. 0: not reported. */
   readonly resolvedTs: Ts
-  /** Why not later. */
+  /** The lock that holds back `resolvedTs`. */
   readonly heldBy: HoldingLock | undefined
   readonly load?: StoreLoad | undefined
   readonly traffic?: Traffic | undefined
@@ -104,36 +103,35 @@ export interface RegionBeat {
   readonly region: Region
   readonly leader: PeerRef
   readonly term: number
-  /** Voters and learners the leader has not heard for a while. */
-  /** Of a replica with damaged rows: damagedDownSeconds. */
+  /** Replicas that have not responded to the leader for a while. One with damaged data has `damagedDownSeconds`. */
   readonly downPeers: readonly { readonly peer: PeerRef; readonly downSeconds: number }[]
-  /** Replicas that are not caught up (learners, snapshot under way). */
+  /** Replicas that have not caught up, such as new learners and those that are receiving a snapshot. */
   readonly pendingPeers: readonly PeerRef[]
   readonly approximateBytes: number
   readonly approximateKeys: number
-  /** Grows while the pending replicas get on: entries they have and snapshot bytes on their way to them. */
+  /** Increases while the pending replicas make progress: their log entries plus the snapshot bytes sent to them. */
   readonly pendingProgress: number
-  /** PD's last wish for it was of a kind that the store does not know. */
+  /** The store did not recognize the kind of PD's last operator for this region. */
   readonly unknownOperator: boolean
-  /** Of its leader, in the last second. */
+  /** The requests that its leader served in the last second. */
   readonly requestsPerSecond: number
 }
 
-/** All regions that a store leads, in two numbers: see common/led-regions.ts. */
+/** A count and a digest of the regions that a store leads (common/led-regions.ts). */
 export interface LedRegions extends LedSummary { readonly storeId: StoreId }
 
-/** PD's wish for one region; the leader's store carries it out if the epoch still matches. */
+/** A scheduling step for one region. The leader's store executes it if the epoch still matches. */
 export type Operator =
   | {
     readonly kind: 'addLearner' | 'promoteLearner' | 'removePeer' | 'transferLeader'
     readonly regionId: RegionId
     readonly epoch: Epoch
     readonly peer: PeerRef
-    /** By hand, with `--force`: also where it costs the quorum. */
+    /** Set by `--force`: execute it even if the region would lose its quorum. */
     readonly isForced?: boolean
   }
   | {
-    /** Learners become voters and voters learners, all at once: `role` is what each is to be. */
+    /** Promotes learners and demotes voters in one change. Each peer's `role` is its new role. */
     readonly kind: 'changePeers'
     readonly regionId: RegionId
     readonly epoch: Epoch
@@ -141,17 +139,17 @@ export type Operator =
     readonly isForced?: boolean
   }
   | { readonly kind: 'splitRegion'; readonly regionId: RegionId; readonly epoch: Epoch; readonly keys: readonly Uint8Array[] }
-  /** It becomes part of `target`, its neighbour, which has a replica on each of the same stores. */
+  /** Merges the region into `target`, an adjacent region with replicas on the same stores. */
   | { readonly kind: 'mergeRegion'; readonly regionId: RegionId; readonly epoch: Epoch; readonly target: RegionId }
 
-/** `other`: a wish of a later version, which nobody here can carry out. */
+/** `other`: an operator from a newer version, which this version cannot execute. */
 export type ReceivedOperator = Operator | { readonly kind: 'other'; readonly regionId: RegionId }
 
 export interface RegionRoute {
   readonly region: Region
-  /** undefined: nobody is believed to lead it now. */
+  /** undefined if no current leader is known. */
   readonly leader: PeerRef | undefined
-  /** What PD heard last, whether it is still believed or not. Not everybody tells. */
+  /** The store that last reported as leader, even if that report is now too old to trust. Not always present. */
   readonly heard?: { readonly storeId: StoreId; readonly msAgo: number }
 }
 
@@ -161,20 +159,20 @@ export interface StoreHealth {
   readonly liveness: string
   readonly silentMs: number
   readonly isLowSpace: boolean
-  /** Its wall clock against PD's. */
+  /** How far its wall clock is ahead of PD's. */
   readonly clockAheadMs: number
-  /** As last heard; zeroes: never. */
+  /** From its last heartbeat. All zero if there has been none. */
   readonly stats: StoreStats
 }
 
-/** One sentence about one thing; `kind` is a word for machines, `subject` an id or 0. */
+/** One problem. `kind` is machine-readable, `subject` is an id or 0, and `text` is a sentence for people. */
 export interface HealthProblem {
   readonly kind: string
   readonly subject: number
   readonly text: string
 }
 
-/** What PD's leader knows to be wrong now. */
+/** The cluster's current problems, as the PD leader sees them. */
 export interface ClusterHealth {
   readonly regions: number
   readonly withoutLeader: number
@@ -183,23 +181,23 @@ export interface ClusterHealth {
   readonly withDownReplicas: number
   readonly withExtraReplicas: number
   readonly learners: number
-  /** Stretches of keys that PD knows no region of. */
+  /** The number of key ranges for which PD knows no region. */
   readonly holes: number
-  /** How old the figures of regions are. */
+  /** The age of the region counts. */
   readonly countedMsAgo: number
   readonly stores: readonly StoreHealth[]
-  /** The first hundred of `problemCount`. */
+  /** The first 100 of `problemCount` problems. */
   readonly problems: readonly HealthProblem[]
   readonly problemCount: number
 }
 
-/** What is not as the placement rules want it. */
+/** The violations of the placement rules. */
 export interface PlacementReport {
   readonly regions: number
-  /** Stretches of keys that PD knows no region of: nothing is known of them. */
+  /** The number of key ranges for which PD knows no region. */
   readonly holes: number
   readonly countedMsAgo: number
-  /** The first thousand of `violationCount`; `subject`: the region. */
+  /** The first 1,000 of `violationCount` violations. `subject` is the region id. */
   readonly violations: readonly HealthProblem[]
   readonly violationCount: number
 }
@@ -210,7 +208,7 @@ export interface SplitIds {
   readonly peerIds: readonly PeerId[]
 }
 
-/** Diagnostic row of one peer on a store. */
+/** Diagnostics of one peer on a store. */
 export interface PeerInfo {
   readonly region: Region
   readonly peerId: PeerId
@@ -224,31 +222,31 @@ export interface PeerInfo {
   readonly leaseValid: boolean
 }
 
-/** What a store knows of its cluster. Regions come in pages; all else is of the whole store. */
+/** What a store knows about its cluster. `regions` is paged; the other fields describe the whole store. */
 export interface StoreSurvey {
   readonly clusterId: bigint
   readonly store: StoreMeta
-  /** The life that PD knows it by; 0: none. */
+  /** The incarnation that PD has on record for it. 0: none. */
   readonly incarnation: number
-  /** The highest generation of PD that it has obeyed. */
+  /** The highest PD generation that it has accepted. */
   readonly generation: number
-  /** Members of PD that answer it now. */
+  /** The PD members that currently respond to it. */
   readonly pdAnswers: readonly string[]
-  /** All stores but tombstones, as PD told last; empty: not since this store started. */
+  /** All stores except tombstones, as PD last reported them. Empty if PD has not responded since this store started. */
   readonly knownStores: readonly StoreMeta[]
   /** The highest id of any kind that it has seen. */
   readonly idMax: number
-  /** No timestamp that it knows of is above this, by milliseconds. */
+  /** An upper bound, in milliseconds, of all timestamps that it has seen. */
   readonly timestampMs: number
   /** The GC safe point that it enforces. */
   readonly safePoint: Ts
   readonly regions: readonly Region[]
   readonly more: boolean
-  /** Those that are on in the cluster, as PD told last. */
+  /** The features enabled in the cluster, as PD last reported them. */
   readonly features: bigint
 }
 
-/** Request of each RPC. A response frame has the same request id and answers Result<Responses[N], ServerError>. */
+/** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
 export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, ScheduleRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
@@ -258,7 +256,7 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   RawBatchPut: { readonly context: RequestContext; readonly pairs: readonly RawPair[] }
   RawBatchDelete: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   RawScan: RawScanRequest
-  /** Deletes [start, end) of one region. Empty end = to the end of the region. */
+  /** Deletes [start, end) in one region. An empty end means the end of the region. */
   RawDeleteRange: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
   RawCas: RawCasRequest
   RawGetTtl: { readonly context: RequestContext; readonly key: Uint8Array }
@@ -278,7 +276,7 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   IsBootstrapped: Empty
   Bootstrap: { readonly store: StoreMeta; readonly region: Region }
   AllocId: { readonly count: number }
-  /** force: a burial that loses replicas is refused without it; with `up`, an operator takes an offline store back. */
+  /** `force`: tombstone a store even if that loses replicas; with state `up`, bring an offline store back. */
   PutStore: {
     readonly store: StoreMeta; readonly force: boolean; readonly incarnation: number; readonly previous: readonly number[]
     readonly position?: PdPosition | undefined
@@ -288,7 +286,7 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   StoreHeartbeat: {
     readonly stats: StoreStats; readonly incarnation: number; readonly tsoBoundMs: number; readonly position?: PdPosition | undefined
   }
-  /** led: of a store that has told of all regions it leads, with these beats; without: it has more to tell. */
+  /** `led` is set when, with these beats, the store has reported all regions that it leads. */
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
   PollOperators: Empty
   AskSplit: { readonly region: Region; readonly count: number }
@@ -303,14 +301,14 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   SyncRegions: SyncPosition
   /** isPoll: the caller checks its own reads against the safe point, so stores enforce a new one later. */
   GetGcStatus: { readonly isPoll?: boolean }
-  /** ttlMs 0: the owner's barrier goes. */
+  /** ttlMs 0 removes the owner's barrier. */
   SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
   RaiseSafePoint: { readonly safePoint: Ts }
   GetPlacement: Empty
-  /** PD's JSON (pd/core/rules/placement-json.ts). */
+  /** JSON in PD's format (pd/core/rules/placement-json.ts). */
   SetPlacement: { readonly rules: string }
   CheckPlacement: Empty
-  /** '' takes a label away. */
+  /** An empty value removes a label. */
   SetStoreLabels: { readonly storeId: StoreId; readonly labels: Readonly<Record<string, string>> }
   // a new PD to stores; generation 0: it only looks
   SurveyStore: { readonly generation: number; readonly afterRegionId: RegionId | 0 }
@@ -318,7 +316,7 @@ export interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, S
   Ping: { readonly sentAtMs: number }
 }
 
-/** Beside the route: who said last that it leads, and how long ago. */
+/** A route, with the store that last reported as its leader and the age of that report. */
 export interface RouteAnswer {
   readonly route: RegionRoute | undefined
   readonly heardStoreId: StoreId | 0
@@ -329,16 +327,18 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
   RawGet: Explainable & { readonly value: Uint8Array | undefined }
   RawPut: Explainable
   RawDelete: Empty
-  /** Same order as keys; undefined = absent. */
-  /** `more`: the values of the first keys, because all are too much for one answer (and the request welcomes that). */
+  /**
+   * `values` are in the order of the keys, undefined for a missing key. `more`: only the first values fit into the response, which
+   * requires `prefixWelcome`.
+   */
   RawBatchGet: { readonly values: (Uint8Array | undefined)[]; readonly more: boolean }
   RawBatchPut: Empty
   RawBatchDelete: Empty
-  /** Keys are API v2 keys. `more`: stopped at rowsMax or at a byte limit inside the region. */
+  /** Keys are API v2 keys. `more`: the scan stopped inside the region, at `rowsMax` or at a byte limit. */
   RawScan: { readonly rows: PackedRows; readonly more: boolean }
   RawDeleteRange: Empty
   RawCas: { readonly swapped: boolean; readonly previous: Uint8Array | undefined }
-  /** ttlSeconds 0 = no expiry; undefined = absent. */
+  /** ttlSeconds is 0 if the key does not expire, and undefined if it does not exist. */
   RawGetTtl: { readonly ttlSeconds: number | undefined }
   SplitRegion: { readonly regions: readonly Region[] }
   TransferLeader: Empty
@@ -348,38 +348,38 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
   SnapshotChunk: Empty
   SnapshotEnd: Empty
   WarmLog: Empty
-  /** `generation`: higher each time that PD was made anew from what the stores knew. */
+  /** `generation` increases each time PD is rebuilt from the stores. */
   GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
   IsBootstrapped: { readonly bootstrapped: boolean }
-  /** `bootstrapped: false`: somebody was faster; fetch the stores and join. */
+  /** `bootstrapped: false`: another store bootstrapped the cluster first. Fetch the stores and join. */
   Bootstrap: { readonly bootstrapped: boolean }
-  /** The ids first .. first + count - 1 are the caller's. */
+  /** The caller owns the ids from `first` to `first + count - 1`. */
   AllocId: { readonly first: number }
   PutStore: Empty
   GetStores: { readonly stores: readonly StoreMeta[] }
-  /** full: too little is free to store another write; low: that may come soon. */
+  /** Full stores have too little free space for another write. Low stores are close to that. */
   StoreHeartbeat: {
     readonly stores: readonly StoreMeta[]
     readonly fullStoreIds: readonly StoreId[]
     readonly lowStoreIds: readonly StoreId[]
-    /** Those that are on in the cluster (wire/features.ts). */
+    /** The features enabled in the cluster (wire/features.ts). */
     readonly features: bigint
-    /** Timestamps that were issued so far are below this, by milliseconds. */
+    /** An upper bound, in milliseconds, of all timestamps issued so far. */
     readonly tsoBoundMs: number
     readonly safePoint: Ts
-    /** Regions are being moved: the store shall poll for operators after so long. 0: no need. */
+    /** While regions are being moved: the delay after which the store should poll for operators. 0: no need to poll. */
     readonly pollMs: number
     readonly position?: PdPosition | undefined
   }
   PollOperators: { readonly operators: readonly ReceivedOperator[]; readonly pollMs: number }
-  /** knowsAll: regions that have not changed may be silent. A PD that knows no digests never says so. */
+  /** `knowsAll`: PD's digest matches, so unchanged regions may skip heartbeats. A PD without digest support never sets it. */
   RegionHeartbeat: { readonly operators: readonly ReceivedOperator[]; readonly knowsAll: boolean }
   AskSplit: { readonly ids: readonly SplitIds[] }
   ReportSplit: Empty
   GetRegion: RouteAnswer
   GetPreviousRegion: RouteAnswer
   GetRegionById: RouteAnswer
-  /** heard…: as in RouteAnswer, one for each route. */
+  /** `heardStoreIds`, `heardMsAgo`: as in RouteAnswer, one per route. */
   ScanRegions: {
     readonly routes: readonly RegionRoute[]
     readonly heardStoreIds: readonly StoreId[]
@@ -404,14 +404,14 @@ export interface Responses extends TxnResponses, MemberResponses, UpkeepResponse
 export type RpcName = keyof Requests & keyof Responses
 export type RpcResult<N extends RpcName> = Result<Responses[N], ServerError>
 
-/** One raft message with what the receiver must know to route it, or a note that the receiver's peer is long gone. */
+/** A Raft message with its routing information, or a notice that the receiving peer was removed. */
 export interface RaftEnvelope {
   readonly regionId: RegionId
   readonly epoch: Epoch
   readonly from: PeerRef
   readonly to: PeerRef
   readonly message: Message
-  /** The sender's region range: lets a store create an uninitialised peer without overlapping another. */
+  /** The sender's region range, so that a store can create an uninitialized peer without overlapping another. */
   readonly startKey: Uint8Array
   readonly endKey: Uint8Array
   /** The receiver's peer was removed (its id is not in the configuration of `epoch`): it may destroy itself. */

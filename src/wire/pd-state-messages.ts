@@ -1,12 +1,12 @@
 /** Parts of PD's replicated state that other nodes see: GC, and the position in its history. */
 import type { Ts } from '../common/ids.js'
 
-/** Whoever needs old versions keeps them: what can be read at `ts` and above stays. */
+/** A GC barrier: it keeps the versions that reads at `ts` or later need. */
 export interface GcBarrier {
   readonly owner: string
   readonly ts: Ts
   readonly reason: string
-  /** It ends by itself after so long, unless it is set again. */
+  /** The time until it expires, unless it is set again. */
   readonly leftMs: number
   /** Set only for a barrier without a time limit: how long its timestamp has stayed the same. */
   readonly unmovedMs?: number | undefined
@@ -24,14 +24,14 @@ export interface PdPosition {
 }
 
 export interface GcStatus {
-  /** Versions that nobody needs who reads at this timestamp or above may go. Never goes back. */
+  /** GC may delete versions that no read at this timestamp or later needs. It never goes back. */
   readonly safePoint: Ts
-  /** How long versions can be read at least; 0: PD collects nothing by itself. */
+  /** The minimum time for which old versions stay readable. 0: automatic GC is off. */
   readonly lifeTimeMs: number
-  /** Of PD. */
+  /** PD's current timestamp. */
   readonly now: Ts
-  /** The lowest first. */
+  /** Lowest timestamp first. */
   readonly barriers: readonly GcBarrier[]
-  /** What keeps the safe point from where the life time would have it, in words; '': nothing. */
+  /** A description of what holds the safe point back, or '' if nothing does. */
   readonly heldBy: string
 }

@@ -1,7 +1,7 @@
-/** What people ask PD about scheduling, and what stores tell it for that. Words in `string` fields may become more in later versions. */
+/** Scheduling requests to PD, and the load that stores report for it. Later versions may add values to the `string` fields. */
 import type { RegionId, StoreId } from '../common/ids.js'
 
-/** Each is per second, averaged over the last few. */
+/** Rates per second, averaged over the last few seconds. */
 export interface Flow {
   readonly reads: number
   readonly writes: number
@@ -10,11 +10,11 @@ export interface Flow {
 
 export interface RegionFlow extends Flow { readonly regionId: RegionId }
 
-/** What is asked of a store's leaders, and how it copes. */
+/** The load on a store's leaders, and the store's latency. */
 export interface StoreLoad extends Flow {
   /** The busiest regions, at most `busiestMax`. */
   readonly busiest: readonly RegionFlow[]
-  /** How long a sync of the raft log takes at least, and a write to the engine; 0: there were too few to tell. */
+  /** The minimum duration of a Raft log sync, and of a write to the engine. 0: too few samples. */
   readonly syncMs: number
   readonly applyMs: number
   readonly isStopping: boolean
@@ -28,14 +28,14 @@ export interface SchedulerStatus {
   readonly name: string
   readonly isPaused: boolean
   readonly operators: number
-  /** What it concluded last. */
+  /** The result of its last run. */
   readonly verdict: string
 }
 
-/** Of a store that is being filled or emptied. */
+/** The progress of a store that is being filled or drained. */
 export interface StoreProgress {
   readonly percent: number
-  /** Negative: not known, since nothing has moved lately. */
+  /** Negative if unknown, because nothing has moved recently. */
   readonly secondsLeft: number
 }
 
@@ -48,34 +48,34 @@ export interface StoreStatus {
   readonly leaders: number
   readonly regions: number
   readonly regionBytes: number
-  /** Of its leaders, per second. */
+  /** Requests per second to its leaders. */
   readonly requests: number
-  /** 1 to 100, where it counts as slow; 0: not known. */
+  /** From 1 to 100; at 100 the store counts as slow. 0: unknown. */
   readonly slowScore: number
-  /** Regions a minute. */
+  /** The store limit, in regions per minute. */
   readonly limit: number
-  /** Why it gets no leaders; '': it does. */
+  /** Why it receives no leaders, or '' if it does. */
   readonly leaderBar: string
   readonly progress: StoreProgress | undefined
 }
 
 export interface SchedulingStatus {
   readonly isPaused: boolean
-  /** Why the figures of stores are not complete yet; '': they are. */
+  /** Why the store statistics are still incomplete, or '' if they are complete. */
   readonly unknown: string
   readonly schedulers: readonly SchedulerStatus[]
   readonly stores: readonly StoreStatus[]
 }
 
 export interface SchedulingWish {
-  /** add, remove, pause, resume; or limit */
+  /** add, remove, pause, resume or limit */
   readonly action: string
-  /** `balance-leader`, `evict-leader-4`, `scatter-range-orders`; with pause and resume also `all`. */
+  /** Such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
   readonly scheduler: string
-  /** Engine keys, of a scatter-range that is added. */
+  /** The range of a new scatter-range scheduler, in engine keys. */
   readonly start: Uint8Array
   readonly end: Uint8Array
-  /** Of a limit, in regions a minute; limit 0: as configured. */
+  /** For action `limit`: the store, and its limit in regions per minute (0: the configured limit). */
   readonly storeId: StoreId | 0
   readonly limit: number
 }
@@ -91,15 +91,15 @@ export interface OperatorRecord {
   readonly reason: string
   readonly steps: readonly string[]
   readonly stepsDone: number
-  /** waiting, running; done, void, late, replaced or refused */
+  /** waiting or running; once finished: done, void, late, replaced or refused */
   readonly status: string
-  /** Why it waits or was refused, where that is known. */
+  /** Why it is waiting or was refused, if known. */
   readonly detail: string
   readonly startedMsAgo: number
   readonly tookMs: number
 }
 
-/** A candidate that was not chosen. Either id is 0 where the reason holds for all. */
+/** A candidate that was not chosen. An id is 0 if the reason applies to all regions or all stores. */
 export interface Rejection {
   readonly regionId: RegionId | 0
   readonly storeId: StoreId | 0
@@ -114,11 +114,11 @@ export interface DecisionRecord {
 }
 
 export interface Explanation {
-  /** How things stand now, a sentence each. */
+  /** The current state, one sentence each. */
   readonly facts: readonly string[]
-  /** Of a store: why it could not be emptied. */
+  /** For a store: what would prevent draining it. */
   readonly obstacles: readonly string[]
-  /** The newest first. */
+  /** Newest first. */
   readonly decisions: readonly DecisionRecord[]
 }
 
@@ -129,11 +129,11 @@ interface Nothing { readonly kind?: undefined }
 export interface ScheduleRequests {
   GetScheduling: Nothing
   ChangeScheduling: SchedulingWish
-  /** No ids: of all regions. */
+  /** An empty list means all regions. */
   GetOperators: { readonly regionIds: readonly RegionId[] }
-  /** subject: region, store or scheduler; name: its id or name. */
+  /** `subject` is region, store or scheduler, and `name` is its id or name. */
   Explain: { readonly subject: string; readonly name: string }
-  /** Regions of one group are spread evenly, also over several requests. */
+  /** The regions of one group are spread evenly, even across several requests. */
   ScatterRegions: { readonly regionIds: readonly RegionId[]; readonly group: string }
   GetHotRegions: Nothing
 }
@@ -141,7 +141,7 @@ export interface ScheduleRequests {
 export interface ScheduleResponses {
   GetScheduling: SchedulingStatus
   ChangeScheduling: Nothing
-  /** Those that have not ended, then the others from the newest on. */
+  /** Unfinished operators, then finished ones, newest first. */
   GetOperators: { readonly operators: readonly OperatorRecord[] }
   Explain: Explanation
   ScatterRegions: { readonly refused: readonly Rejection[] }

@@ -10,44 +10,44 @@ import type { ReadAt, ReadStatistics } from '../mvcc/read.js'
 import type { Explainable, RequestContext } from './context.js'
 
 /**
- * Transactions as they travel: the commands of txn/actions with the region that they are for. A KeyError is an answer,
- * not a failure of the request: what it changed with one is nothing. Client's keys here, engine keys where it says so.
+ * Transactional requests: the commands of txn/actions, each with its region. A KeyError is part of a normal response, and a command
+ * that returns one has changed nothing. Keys are wire keys unless a field says engine keys.
  */
 interface InRegion { readonly context: RequestContext }
 interface WithKeyErrors { readonly errors: readonly KeyError[] }
 
-/** commitTs 0: it was rolled back. */
+/** commitTs 0: the transaction was rolled back. */
 export interface TxnFate { readonly startTs: Ts; readonly commitTs: Ts }
 
 export interface LockedKeyAnswer {
   readonly exists: boolean
   readonly value: Uint8Array | undefined
-  /** 0: no newer version was in the way. */
+  /** 0 if there was no newer version. */
   readonly lockedWithConflictTs: Ts
 }
 
-/** A read that another replica than the leader serves, as its leader has to know of it. */
+/** A read that a follower or learner serves, as reported to the leader. */
 export interface ReplicaRead {
   readonly at: ReadAt
-  /** Engine keys; of a range: start and end, which may be empty. */
+  /** Engine keys. For a range: its start and end, which may be empty. */
   readonly keys: readonly Uint8Array[]
   readonly isRange: boolean
 }
 
-/** Up to `ts` nothing is committed any more in a region but what its log has up to `index`. */
+/** All commits of the region at or below `ts` are in its log at or below `index`. */
 export interface SafeTsChange {
   readonly regionId: RegionId
-  /** In which the sender leads it. */
+  /** The term in which the sender leads the region. */
   readonly term: number
-  /** Of the region's epoch: it speaks of the keys that the region had then. */
+  /** The region's epoch version. The change applies to the region's range at that version. */
   readonly version: number
   readonly index: number
   readonly ts: Ts
-  /** `ts` is the closedTs that was told with it, and goes on with later ones. */
+  /** `ts` is the `closedTs` of the same message, and advances with later ones. */
   readonly isOpen: boolean
 }
 
-/** `waiting` for one key; `waiters` are the first of them: who is to have the lock next comes first. */
+/** The queue for one key. `waiting` is its length, and `waiters` are its first entries, next lock holder first. */
 export interface LockQueue {
   readonly key: Uint8Array
   readonly waiting: number
@@ -56,14 +56,14 @@ export interface LockQueue {
 
 export interface TxnRequests {
   KvGet: InRegion & { readonly at: ReadAt; readonly keys: readonly Uint8Array[] }
-  /** [start, end) in engine keys; empty end: to the end of the region. */
+  /** [start, end) in engine keys. An empty end means the end of the region. */
   KvScan: InRegion & {
     readonly at: ReadAt; readonly start: Uint8Array; readonly end: Uint8Array; readonly isReverse: boolean
     readonly rowsMax: number; readonly keysOnly: boolean; readonly sampleStep: number
   }
   KvPrewrite: InRegion & PrewriteRequest
   KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & { readonly waitMs: number }
-  /** No keys: all of the transaction in this region. */
+  /** Without keys: all pessimistic locks of the transaction in this region. */
   KvPessimisticRollback: InRegion & PessimisticRollbackRequest
   KvTxnHeartBeat: InRegion & TxnHeartBeatRequest
   KvCheckTxnStatus: InRegion & CheckTxnStatusRequest
@@ -73,20 +73,20 @@ export interface TxnRequests {
   KvBatchRollback: InRegion & BatchRollbackRequest
   /** In engine keys. */
   KvScanLock: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array; readonly maxTs: Ts; readonly locksMax: number }
-  /** No keys: all locks of these transactions in this region. */
+  /** Without keys: all locks of these transactions in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
   KvFlush: InRegion & FlushRequest
-  /** [start, end) in engine keys: all that stands there, raw keys too, with all versions. Empty end: to the end of the region. */
+  /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
   KvDeleteRange: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }
   KvInspect: InRegion & { readonly key: Uint8Array; readonly versionsMax: number }
-  /** Of all regions that a store leads: where has no transaction a lock that began at `maxTs` or before? */
+  /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
   SurveyLocks: { readonly maxTs: Ts }
-  /** From store to store: what must be visible on a replica that answers these reads? */
+  /** Between stores: the log index that a replica must have applied to serve these reads. */
   KvReadIndex: InRegion & { readonly reads: readonly ReplicaRead[] }
   /**
-   * Changes of [start, end) of engine keys behind a cursor (mvcc/changes.ts); empty end: to the end of the region. Held until there are
-   * any, until everything at `wanted` is known, or for `waitMs`.
+   * Polls for the changes in [start, end) of engine keys after a cursor (mvcc/changes.ts). An empty end means the end of the region.
+   * The store responds when there are changes, when the region is resolved up to `wanted`, or after `waitMs`.
    */
   KvWatch: InRegion & {
     readonly start: Uint8Array; readonly end: Uint8Array; readonly after: Ts; readonly afterKey: Uint8Array
@@ -94,26 +94,26 @@ export interface TxnRequests {
     /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
     readonly bounds?: readonly Ts[] | undefined
   }
-  /** [start, end) in engine keys; empty end: no bound. */
+  /** [start, end) in engine keys. An empty end is unbounded. */
   GetSafeTs: { readonly start: Uint8Array; readonly end: Uint8Array }
-  /** From store to store: what has changed of the regions that the sender leads. */
+  /** Between stores: changes to the safe timestamps of the regions that the sender leads. */
   TellSafeTs: { readonly sequence: number; readonly isAll: boolean; readonly closedTs: Ts; readonly changes: readonly SafeTsChange[] }
-  /** From store to store: the leader of the first region looks for deadlocks. `isAll`: what was told before is void. */
+  /** Between stores: lock waits, for the deadlock detector on the first region's leader. `isAll`: replaces all earlier reports. */
   ReportWaits: {
     readonly regionId: RegionId; readonly isAll: boolean; readonly began: readonly WaitForEntry[]; readonly ended: readonly WaitForEntry[]
   }
-  /** Of all regions that the store leads; `waitersMax` of each queue. */
+  /** Lists the lock queues of all regions that the store leads, with at most `waitersMax` waiters each. */
   ListLockWaits: { readonly queuesMax: number; readonly waitersMax: number }
 }
 
 export interface TxnResponses {
-  /** Start and end of each stretch, in engine keys. */
+  /** The start and end of each range, in engine keys. */
   SurveyLocks: { readonly clean: readonly Uint8Array[] }
-  /** `commitTs`: one for each row, if asked for. `keysRead`: it is about the first so many keys; 0: errors came first. */
+  /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
   KvGet: WithKeyErrors & Explainable & {
     readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly keysRead: number; readonly statistics: ReadStatistics
   }
-  /** `resume`: an engine key from where to go on; undefined: the range or the region is done. */
+  /** `resume`: the engine key to continue from, or undefined at the end of the range or region. */
   KvScan: WithKeyErrors & {
     readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly resume: Uint8Array | undefined
     readonly statistics: ReadStatistics
@@ -132,22 +132,22 @@ export interface TxnResponses {
   KvFlush: WithKeyErrors
   KvDeleteRange: { readonly kind?: undefined }
   /** A deleted key has an empty value. */
-  KvBufferGet: { readonly rows: PackedRows; /** So many keys were looked at. */ readonly keysRead: number }
-  /** Records as they are stored (mvcc/LAYOUT.md): keys end with the timestamp. */
-  /** `at`: of `began`. `chain`: from whom it waits for back to itself. */
+  KvBufferGet: { readonly rows: PackedRows; /** Keys examined. */ readonly keysRead: number }
+  /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */
   ReportWaits: { readonly deadlocks: readonly { readonly at: number; readonly chain: readonly WaitForEntry[] }[] }
-  /** The longest first. */
+  /** Longest first. */
   ListLockWaits: { readonly queues: readonly LockQueue[] }
-  /** `blocked`: what the read at `at` hears instead, of locks that only the leader knows. */
+  /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
   KvReadIndex: { readonly index: number; readonly blocked: readonly { readonly at: number; readonly errors: readonly KeyError[] }[] }
-  /** `next`: the cursor to go on from. */
+  /** `next`, `nextKey`: the cursor to continue from. */
   KvWatch: {
     readonly changes: PackedRows; readonly next: Ts; readonly nextKey: Uint8Array
     readonly heldBy: LockInfo | undefined; readonly alsoHeldBy?: readonly LockInfo[] | undefined
   }
-  /** Up to there all replicas of the store with a key in the range answer stale reads; 0: not all do. */
+  /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
   GetSafeTs: { readonly safeTs: Ts }
-  /** The sender does not lead these any more, or the receiver has no replica. */
+  /** Regions that the sender no longer leads, or of which the receiver has no replica. */
   TellSafeTs: { readonly doubted: readonly number[] }
+  /** Records as they are stored (mvcc/LAYOUT.md): keys end with the timestamp. */
   KvInspect: { readonly lock: Uint8Array | undefined; readonly writes: PackedRows; readonly values: PackedRows; readonly more: boolean }
 }

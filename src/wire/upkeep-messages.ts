@@ -1,4 +1,4 @@
-/** What operators ask of the replicas of a region. schemas/upkeep.fbs describes each field. */
+/** Administrative requests about the replicas of a region. schemas/upkeep.fbs describes each field. */
 import type { LogIndex, PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type { RequestContext } from './context.js'
@@ -11,12 +11,12 @@ export interface ReplicaVerdict {
 }
 
 export interface ReplicaReport {
-  /** Without peers: it has no rows yet. */
+  /** A region without peers means that the replica has no data yet. */
   readonly region: Region
   readonly peerId: PeerId
   readonly lastTerm: number
   readonly lastIndex: number
-  /** Its log has entries that can be applied and are not. */
+  /** Its log has entries that can be applied but have not been. */
   readonly hasTail: boolean
   readonly isLeader: boolean
   readonly isDamaged: boolean

@@ -1,4 +1,4 @@
-/** How fast a store answers. schemas/vitals.fbs describes each field. */
+/** A store's request latencies. schemas/vitals.fbs describes each field. */
 import type { Latencies } from '../common/histogram.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { Waterfall } from '../common/request-trace.js'
@@ -10,16 +10,16 @@ export const slowKeptMs = 3_600_000
 export interface RequestLatencies extends Latencies {
   /** The name of the request, such as `RawPut`. */
   readonly kind: string
-  /** Of `count`, those that were answered with a ServerError. */
+  /** How many of `count` returned a ServerError. */
   readonly errors: number
 }
 
 export interface SlowRequest {
-  /** The name of the request; `RaftAppend`: a write to the raft log, which followers make, too. */
+  /** The name of the request, or `RaftAppend` for a write to the Raft log (also on followers). */
   readonly kind: string
   readonly msAgo: number
   readonly regionId: RegionId | 0
-  /** The beginning of its first key, as an API v2 key. Empty: it has none, or keys are redacted. */
+  /** The beginning of its first key, as an API v2 key. Empty if it has no key or keys are redacted. */
   readonly key: Uint8Array
   readonly client: string
   /** `ok`, or the kind of its error. */
@@ -29,12 +29,12 @@ export interface SlowRequest {
 
 export interface StoreVitals {
   readonly storeId: StoreId
-  /** The counts began so long ago. */
+  /** The time since counting began. */
   readonly uptimeMs: number
   readonly slowThresholdMs: number
-  /** Kinds that were asked at least once. */
+  /** The kinds of request that were received at least once. */
   readonly requests: readonly RequestLatencies[]
-  /** The worst first. */
+  /** Slowest first. */
   readonly slow: readonly SlowRequest[]
 }
 

@@ -19,14 +19,14 @@ import type { Router } from '../router.js'
 
 export type TxnRpc = keyof TxnRequests
 
-/** The end of an operation, whatever it is made of. */
+/** The deadline of an operation, shared by all its requests. */
 export interface Deadline {
-  /** Monotonic. */
+  /** Monotonic time. */
   readonly atMs: number
-  /** What the caller had given, for the error. */
+  /** The timeout that the caller passed, for the error message. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** Of all requests that are made for it. */
+  /** The priority of all requests of the operation. */
   readonly priority?: Priority | undefined
 }
 
@@ -44,7 +44,7 @@ const recentMs = 1_000
 const deciding: ReadonlySet<TxnRpc> = new Set<TxnRpc>(['KvPrewrite', 'KvCommit'])
 const kindOf = (name: TxnRpc): CallKind => deciding.has(name) ? 'idempotentWrite' : 'read'
 
-/** Requests of transactions, to wherever their keys live, within a deadline. */
+/** Sends transactional requests to the regions of their keys, within a deadline. */
 export class TxnCalls {
   readonly env: Env
   readonly router: Router
@@ -87,7 +87,7 @@ export class TxnCalls {
     return readFrom === undefined ? settings : { ...settings, readFrom }
   }
 
-  /** To the region of `key`, a wire key. */
+  /** Sends a request to the region of the wire key `key`. */
   ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadFrom): Promise<Responses[N]> {
     return new Promise((resolve, reject) => {
       const settings = this.reading(deadline, readFrom, kindOf(name))
@@ -96,7 +96,7 @@ export class TxnCalls {
     })
   }
 
-  /** To the regions of many keys, side by side. Rejects with what went wrong first, or with what is open. */
+  /** Sends requests to the regions of many keys concurrently. Rejects with an unknown outcome if any, else with the first failure. */
   async batch<N extends TxnRpc>(shape: BatchShape<N>, deadline: Deadline, readFrom?: ReadFrom): Promise<void> {
     try {
       await new Batch(this.router, shape, this.reading(deadline, readFrom, kindOf(shape.name))).run()
@@ -105,7 +105,7 @@ export class TxnCalls {
     }
   }
 
-  /** To the regions of all keys. The answers say nothing: what is refused is another's affair, or will be met again. */
+  /** Like `batch`, but ignores the responses. For cleanup that another client can finish. */
   each<N extends TxnRpc>(
     name: N, keys: readonly Uint8Array[], request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N],
     deadline: Deadline,
@@ -115,7 +115,7 @@ export class TxnCalls {
     }, deadline)
   }
 
-  /** A fresh timestamp of PD. */
+  /** A new timestamp from PD. */
   async timestamp(deadline: Deadline): Promise<Ts> {
     const { timeoutMs } = this.settings('read', deadline)
     try {
@@ -127,7 +127,7 @@ export class TxnCalls {
     }
   }
 
-  /** No store has collected anything above it. */
+  /** The GC safe point. No store has collected versions above it. */
   async safePoint(deadline: Deadline): Promise<Ts> {
     const { timeoutMs } = this.settings('read', deadline)
     try {
@@ -150,7 +150,7 @@ export class TxnCalls {
       }
       const timer = env.setTimer(leftMs, () => {
         end()
-        reject(new TimeoutError(timeoutMs, 'PD gave no timestamp'))
+        reject(new TimeoutError(timeoutMs, 'PD did not return a timestamp'))
       })
       if (signal !== undefined) aborts.add(signal, onAbort)
       promise.then(value => {
@@ -165,7 +165,7 @@ export class TxnCalls {
 
   backoff(): Backoff { return new Backoff(this.env.random, this.router.retries) }
 
-  /** @param obstacle  what is waited for, should the time run out */
+  /** @param obstacle  what the caller waits for, reported if the deadline expires */
   async pause(ms: number, deadline: Deadline, obstacle: string): Promise<void> {
     const leftMs = deadline.atMs - this.nowMs
     if (leftMs <= 1) throw new TimeoutError(deadline.timeoutMs, obstacle)

@@ -8,21 +8,21 @@ import { InvalidArgumentError, KarstError, keyText, UndeterminedError } from '..
 export const userKey = (key: Uint8Array): Uint8Array => copyBytes(key.subarray(wirePrefixBytes))
 
 /**
- * Nothing of the transaction was or will be written, and the same on a new snapshot may succeed: run all of it again, what it reads
- * included. `transact` does that.
+ * The transaction wrote nothing and never will, and may succeed on a new snapshot. Run all of it again, including its reads. `transact`
+ * does that automatically.
  */
 export abstract class RetryableTxnError extends KarstError {
   readonly isRetryable = true
-  /** How often it was tried, when `transact` gives up. */
+  /** The number of attempts, set when `transact` gives up. */
   attempts = 1
 }
 
-/** Somebody else has changed a key since the transaction read it, or is about to. */
+/** Another transaction changed a key after this transaction's snapshot, or is about to. */
 export class WriteConflictError extends RetryableTxnError {
   override readonly name = 'WriteConflictError'
-  /** @param conflictCommitTs  0: it is not committed yet */
+  /** @param conflictCommitTs  0 if the other transaction has not committed yet */
   constructor(readonly key: Uint8Array, readonly startTs: bigint, readonly conflictCommitTs: bigint) {
-    const what = conflictCommitTs === 0n ? 'is being changed by somebody else' : `was changed at ${conflictCommitTs}`
+    const what = conflictCommitTs === 0n ? 'is being changed by another transaction' : `was changed at ${conflictCommitTs}`
     super('WriteConflict', `${keyText(key)} ${what}; this transaction began at ${startTs}: run it again`)
   }
 }
@@ -33,25 +33,25 @@ export interface DeadlockEdge {
   readonly key: Uint8Array
 }
 
-/** Transactions wait for each other in a circle; this one was chosen to end, and its locks are given back. */
+/** Transactions were waiting for each other in a cycle. This one was rolled back to break it, and its locks are released. */
 export class DeadlockError extends RetryableTxnError {
   override readonly name = 'DeadlockError'
-  /** @param circle  from this transaction on; each waits for the next */
+  /** @param circle  the cycle, starting with this transaction; each waits for the next */
   constructor(readonly key: Uint8Array, readonly circle: readonly DeadlockEdge[]) {
     const text = circle.map(edge => `${edge.txn} waits for ${keyText(edge.key)}`).join(', ')
-    super('Deadlock', `to wait for ${keyText(key)} would never end: ${text}: run it again`)
+    super('Deadlock', `deadlock on ${keyText(key)} (${text}): run it again`)
   }
 }
 
-/** Others have rolled it back: its client was silent for longer than its locks live, or ended it itself. */
+/** The transaction lost its locks: they expired and another transaction rolled it back, or they were lost with a leader. */
 export class TxnLostError extends RetryableTxnError {
   override readonly name = 'TxnLostError'
   constructor(readonly startTs: bigint, reason: string) {
-    super('TxnLost', `transaction ${startTs} was rolled back by others: ${reason}: run it again`)
+    super('TxnLost', `transaction ${startTs} was rolled back by another transaction (${reason}): run it again`)
   }
 }
 
-/** Somebody holds the lock for longer than this call may wait. The transaction goes on, without this lock. */
+/** Another transaction held the lock for longer than this call could wait. This transaction stays open, without the lock. */
 export class LockTimeoutError extends KarstError {
   override readonly name = 'LockTimeoutError'
   constructor(readonly key: Uint8Array, readonly heldBy: bigint, readonly waitMs: number) {
@@ -59,7 +59,7 @@ export class LockTimeoutError extends KarstError {
   }
 }
 
-/** `insert` met a key that is there. */
+/** `insert` found that the key already exists. */
 export class KeyExistsError extends KarstError {
   override readonly name = 'KeyExistsError'
   constructor(readonly key: Uint8Array) { super('KeyExists', `${keyText(key)} exists`) }
@@ -68,7 +68,7 @@ export class KeyExistsError extends KarstError {
 export type TxnEnd = 'committed' | 'rolled back' | 'forgotten' | 'being committed' | 'undetermined'
 
 const endTexts: Partial<Record<TxnEnd, string>> = {
-  forgotten: 'the transaction was rolled back because nobody used it for longer than its idleMs',
+  forgotten: 'the transaction was rolled back because it was idle for longer than its idleMs',
   undetermined: 'the outcome of the transaction\'s commit is unknown: pass its CommitUndeterminedError to fateOf',
 }
 
@@ -78,17 +78,17 @@ export class TxnEndedError extends KarstError {
   constructor(readonly end: TxnEnd) { super('TxnEnded', endTexts[end] ?? `the transaction is ${end}: begin another`) }
 }
 
-/** Enough to ask for a transaction's fate, also from another process: `client.fateOf(…)`. */
+/** Identifies a transaction for `client.fateOf`, also in another process. */
 export interface TxnTicket {
   readonly startTs: bigint
   readonly primary: Uint8Array
 }
 
-/** The request that decides was sent, and its answer did not come back: `client.fateOf(error)` tells, and decides if need be. */
+/** The commit request was sent, but its outcome is unknown. `client.fateOf(error)` returns the outcome, deciding it if needed. */
 export class CommitUndeterminedError extends UndeterminedError implements TxnTicket {
   override readonly name = 'CommitUndeterminedError'
   constructor(readonly startTs: bigint, readonly primary: Uint8Array, reason: string, options?: ErrorOptions) {
-    super(`commit of transaction ${startTs}: ${reason}; fateOf(error) tells`, options)
+    super(`commit of transaction ${startTs}: ${reason}; call fateOf(error) for the outcome`, options)
   }
 }
 
@@ -109,13 +109,13 @@ export function txnErrorOf(error: KeyError, startTs: Ts): KarstError {
       return new DeadlockError(first.key, [first, ...others])
     }
     case 'TxnNotFound': case 'TxnLockNotFound': return new TxnLostError(startTs, 'its locks are gone')
-    case 'Committed': return new KarstError('Refused', `transaction ${startTs} is committed already, at ${error.commitTs}`)
+    case 'Committed': return new KarstError('Refused', `transaction ${startTs} was already committed at ${error.commitTs}`)
     case 'Abort':
       if (error.reason === 'PessimisticLockNotFound' || error.reason === 'PessimisticLockRolledBack') {
         return new TxnLostError(startTs, `the lock on ${keyText(userKey(error.key))} is gone (${error.detail})`)
       }
       if (error.reason === 'InvalidMaxTsUpdate') return new InvalidArgumentError(`a timestamp ahead of the cluster's time: ${error.detail}`)
       return new KarstError('Refused', `${error.reason}: ${error.detail}`)
-    default: return new KarstError('Refused', `the store answered ${error.kind}`)
+    default: return new KarstError('Refused', `the store returned ${error.kind}`)
   }
 }

@@ -3,23 +3,23 @@ import type { Timer } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
 import type { TxnCalls } from './calls.js'
 
-/** Who uses a transaction's locks. */
+/** The callbacks of the transaction that owns the locks. */
 export interface LockUser {
-  /** undefined: something is under way. */
+  /** undefined while an operation is running. */
   idleSinceMs(): number | undefined
   readonly idleMsMax: number
-  /** Somebody has rolled it back. */
+  /** Another transaction rolled this one back. */
   onLost(): void
   onForgotten(): void
   /** The client is being closed. */
   onClosed(): void
 }
 
-/** A transaction that has locks. Its primary key's lock says whether it lives. */
+/** A transaction that holds locks. The lock on its primary key shows whether it is alive. */
 export interface MetadataStore {
   readonly startTs: Ts
   readonly primary: Uint8Array
-  /** Monotonic: before its timestamp was asked for, so that a lock never ends early. */
+  /** Monotonic time from before the start timestamp was requested, so that a lock never expires early. */
   readonly startedAtMs: number
   readonly ttlMs: number
   readonly user: LockUser
@@ -36,7 +36,7 @@ const beatMsMax = 5_000
 /** Locks live for `ttl` from the start timestamp: one that is taken later needs as much more. */
 export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint => BigInt(Math.ceil(nowMs - startedAtMs + ttlMs))
 
-/** Keeps the locks of living transactions alive, and ends those that nobody uses any more. One timer for all of them. */
+/** Sends heartbeats for transactions that hold locks, and rolls back idle ones. One timer serves all of them. */
 export class Keeper {
   readonly #calls: TxnCalls
   /** And when its lock was last made to live longer. */

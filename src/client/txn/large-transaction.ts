@@ -29,11 +29,11 @@ import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
 export interface LargeTxnOptions extends ReadOptions {
-  /** How long its locks outlive this process, should it die. Default 20 s. */
+  /** How long its locks remain if this process dies. Default 20 s, minimum 1 s. */
   readonly lockTtlMs?: number
-  /** Unused for so long it is taken for forgotten, rolled back and named in a warning. Default 60 s. */
+  /** After this long without use, the transaction is rolled back with a warning. Default 60 s. */
   readonly idleMs?: number
-  /** Collected in memory before it is sent; as much again is on its way. Default 8 MiB. */
+  /** How many bytes of writes to buffer before a flush. As much again may be in flight. Default 8 MiB, maximum 64 MiB. */
   readonly flushBytes?: number
 }
 
@@ -45,11 +45,11 @@ const ttlMsDefault = 20_000
 const idleMsDefault = 60_000
 
 /**
- * A transaction whose writes need not fit into memory: they go to the stores as they come, where nobody sees them before `commit`.
- * For loads and migrations; small transactions are faster with `begin`.
+ * A transaction whose writes need not fit into memory. They are flushed to the stores as they accumulate, and stay invisible until
+ * `commit`. Use it for bulk loads and migrations; small transactions are faster with `begin`.
  *
- * Wait for each write: it resolves at once, or when the stores have kept up. Keys are locked from their flush on, so who writes them
- * meanwhile waits or is told to run again, and this one waits for locks that it meets.
+ * Await each write: it resolves immediately unless the flushes have fallen behind. A key is locked from its flush on, so other writers
+ * of that key wait or get a write conflict. A flush waits for the locks of other transactions.
  */
 export class LargeTransaction {
   readonly #services: TxnServices
@@ -89,7 +89,7 @@ export class LargeTransaction {
 
   // ---- writes ----
 
-  /** @throws what ended the transaction, which may be an earlier write */
+  /** @throws the error that ended the transaction, which may come from an earlier write */
   async put(key: TxnKeyInput, value: Bytes): Promise<void> {
     await this.#write(key, toBytes(value, 'a value'), (wire, bytes) => { this.#buffer.put(wire, bytes) })
   }
@@ -121,7 +121,7 @@ export class LargeTransaction {
     })
   }
 
-  /** @returns values in the order of keys */
+  /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
     return this.#use(async () => {
       checkList(keys, 'keys')
@@ -134,9 +134,9 @@ export class LargeTransaction {
     })
   }
 
-  /** Own writes are in it, as they are when it begins; those that come while it runs may be. */
+  /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
   scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, false) }
-  /** The same range, [start, end), from its end downwards. */
+  /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
@@ -259,9 +259,9 @@ export class LargeTransaction {
   // ---- the end ----
 
   /**
-   * Makes all writes visible at once, or none. CommitUndeterminedError: nobody knows, `fateOf` tells; any other error: nothing was written.
-   * `timeoutMs` and `signal` cover the last flushes too. By default each flush has 60 s.
-   * @returns the commit timestamp; 0 if nothing was written
+   * Commits all writes atomically. After CommitUndeterminedError, call `fateOf`; after any other error, nothing was written.
+   * `timeoutMs` and `signal` also cover the last flushes. By default each flush has 60 s.
+   * @returns the commit timestamp, or 0 if nothing was written
    */
   async commit(options?: ReadOptions): Promise<bigint> {
     if (this.#services.isClosed() && this.isOpen) this.#interrupt('rolled back', new ClosedError())

@@ -20,7 +20,7 @@ type Verdict =
 
 const alive: Verdict = { kind: 'alive', minCommitTs: tsZero }
 
-/** Locks that a read goes past, for as long as its snapshot lives. */
+/** The transactions whose locks a snapshot's reads skip (`resolved`) or read through (`committed`). */
 export interface Passes {
   readonly ts: Ts
   resolved: readonly Ts[]
@@ -53,7 +53,7 @@ export class LockResolver {
     this.#background = background
   }
 
-  /** A read has met these. When it resolves the read is worth another try. @throws the first that is no lock */
+  /** Handles the locks that a read met. Retry the read when it resolves. @throws the first error that is not a lock */
   async pass(errors: readonly KeyError[], passes: Passes, deadline: Deadline, backoff: Backoff): Promise<void> {
     const met = locksOf(errors, passes.ts)
     if (this.#isBrief(met, backoff)) return await this.#wait(met[0]!, deadline, backoff)
@@ -72,7 +72,7 @@ export class LockResolver {
     if (living !== undefined) await this.#wait(living, deadline, backoff)
   }
 
-  /** A write has met these. When it resolves it is worth another try. @throws the first that is no lock */
+  /** Handles the locks that a write met. Retry the write when it resolves. */
   async clear(locks: readonly LockInfo[], deadline: Deadline, backoff: Backoff): Promise<void> {
     const living = this.#isBrief(locks, backoff) ? locks[0] : await this.clearDead(locks, deadline)
     if (living !== undefined) await this.#wait(living, deadline, backoff)
@@ -119,7 +119,7 @@ export class LockResolver {
     return verdict.kind === 'stray' ? { minCommitTs: tsZero } : verdict
   }
 
-  /** Decides it, if nobody has. @returns the commit ts, 0: it is rolled back and nothing of it will ever be seen */
+  /** Decides the transaction if it is still undecided. @returns its commit timestamp, or 0 if it is rolled back */
   async end(startTs: Ts, primary: Uint8Array, deadline: Deadline): Promise<Ts> {
     const lock: LockInfo = {
       primaryLock: primary, key: primary, lockVersion: startTs, lockTtl: 0n, txnSize: 0n, lockType: 'Put', lockForUpdateTs: tsZero,

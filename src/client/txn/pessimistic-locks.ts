@@ -124,7 +124,7 @@ export class PessimisticLocks {
     let conflicts = 0
     for (let wanted = wishes; wanted.length > 0;) {
       this.#checkEnd()
-      const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'locks of others')
+      const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'waiting for locks of other transactions')
       const waitMs = Math.max(0, Math.min(slice, startedAtMs + wait.waitMs - this.#calls.nowMs, timeoutMs - 10))
       // One key alone is locked as it is, however new, and its value told: that needs no new timestamp.
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined

@@ -7,12 +7,12 @@ import { allRows, RowIterator } from '../raw-scan.js'
 export const pageRowsDefault = 1_024
 
 export interface TxnScanOptions {
-  /** Rows at most; default: all. */
+  /** The maximum number of rows. Default: all. */
   readonly limit?: number
   readonly keysOnly?: boolean
-  /** Rows asked for at once. Default 1024. */
+  /** The number of rows to fetch per request. Default 1024. */
   readonly pageRows?: number
-  /** Of each page. */
+  /** The time limit for each page. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
@@ -24,15 +24,15 @@ export function toScanSettings(options: TxnScanOptions): ScanSettings {
   checkOptions(options)
   const { limit = Infinity, keysOnly = false, pageRows = pageRowsDefault } = options
   if (!Number.isInteger(pageRows) || pageRows < 1 || pageRows > limits.scanRowsMax) {
-    throw new InvalidArgumentError(`pageRows is a whole number from 1 to ${limits.scanRowsMax}`)
+    throw new InvalidArgumentError(`pageRows must be a whole number from 1 to ${limits.scanRowsMax}`)
   }
   if (limit !== Infinity && (!Number.isInteger(limit) || limit < 0)) {
-    throw new InvalidArgumentError('limit is a whole number of rows')
+    throw new InvalidArgumentError('limit must be a whole number of rows')
   }
   return { ...options, limit, keysOnly, pageRows }
 }
 
-/** Rows of one snapshot, in the order of keys or against it; one page in memory. It may be left at any row, and begun again. */
+/** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
 export class TxnScan implements AsyncIterable<Row> {
   readonly #open: () => AsyncGenerator<Row[], void, undefined>
   readonly #limit: number
@@ -45,12 +45,12 @@ export class TxnScan implements AsyncIterable<Row> {
     this.#limit = limit
   }
 
-  /** All rows at once; give a limit unless the range is known to be small. */
+  /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
   toArray(): Promise<Row[]> { return allRows(this.pages()) }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<Row> { return new RowIterator(this.pages(), this.#onRow) }
 
-  /** Rows as they come from the servers; no page is empty. */
+  /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
   async* pages(): AsyncGenerator<Row[], void, undefined> {
     let left = this.#limit
     if (left === 0) return

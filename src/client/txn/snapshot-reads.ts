@@ -59,7 +59,7 @@ export class SnapshotReads implements Passes {
     }
   }
 
-  /** @returns values in the order of keys */
+  /** @returns the values in the order of `keys`, with undefined for each missing key */
   async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {
     const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined)
     const backoff = this.#calls.backoff()

@@ -16,23 +16,26 @@ import type { TxnScanOptions } from './scan.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { SnapshotSource } from './snapshot-reads.js'
 
-/** What all transactions of a client share. */
+/** What the transactions of one client share. */
 export interface TxnContext {
   readonly calls: TxnCalls
   readonly resolver: LockResolver
   readonly keyspace: number
   readonly timeoutMs: number
   readonly readFrom?: ReadFrom | undefined
-  /** Where the client stands. */
+  /** The client's location. */
   readonly labels: Labels
   /** `client.close()` was called. Cleanup may still be running, but no new operation starts. */
   readonly isClosed: () => boolean
 }
 
 export interface SnapshotOptions {
-  /** Default: as the client has it. */
+  /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
   readonly readFrom?: ReadFrom
-  /** As it was so many ms ago, instead of now. From 2 s on followers answer by themselves, also while nobody leads. */
+  /**
+   * Read the data as it was this many milliseconds ago (a stale read). From about 2 s on, followers serve such reads locally, even
+   * while the region has no leader.
+   */
   readonly agoMs?: number
 }
 
@@ -62,8 +65,8 @@ export function pageDeadlines(first: Deadline, next: () => Deadline): () => Dead
 }
 
 /**
- * The data as it was at one moment: all reads agree with each other, whatever is written meanwhile, and hold nobody up. Keys and
- * values are those of transactions; `client.raw` sees none of them.
+ * A read-only view of the transactional keys at one timestamp. Its reads are consistent with each other and do not block writers. It
+ * does not see the keys of `client.raw`.
  */
 export class Snapshot {
   readonly #context: TxnContext
@@ -71,7 +74,7 @@ export class Snapshot {
   readonly #agoMs: number
   #reads: SnapshotReads | undefined
 
-  /** @param ts  undefined: the moment of the first read */
+  /** @param ts  undefined: the time of the first read */
   constructor(context: TxnContext, ts: Ts | undefined, options: SnapshotOptions = {}) {
     this.#context = context
     this.#source = { readFrom: options.readFrom ?? context.readFrom }
@@ -79,10 +82,10 @@ export class Snapshot {
     if (ts !== undefined) this.#reads = new SnapshotReads(context.calls, context.resolver, ts, this.#source)
   }
 
-  /** undefined before the first read. */
+  /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
   get ts(): bigint | undefined { return this.#reads?.ts }
 
-  /** @returns undefined when absent */
+  /** @returns undefined if the key does not exist */
   get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   async get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
@@ -93,7 +96,7 @@ export class Snapshot {
     return isExplained ? found : found.value
   }
 
-  /** @returns values in the order of keys */
+  /** @returns the values in the order of `keys`, with undefined for each missing key */
   async batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))
@@ -101,10 +104,10 @@ export class Snapshot {
     return await (await this.#at(deadline)).batchGet(wire, deadline)
   }
 
-  /** `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
+  /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
   scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, false) }
 
-  /** The same range, [start, end), from its end downwards. */
+  /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {

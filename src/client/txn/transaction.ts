@@ -36,7 +36,7 @@ import type { Entry, TakenLock } from './write-buffer.js'
 
 export type { LockOptions, TxnOptions } from './txn-options.js'
 
-/** What `transact` and the transaction of one attempt tell each other. The transaction sets the mutable fields. */
+/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
 export interface Attempt {
   readonly count: number
   /** The monotonic deadline of all attempts. */
@@ -70,10 +70,11 @@ const slabBytesMax = 8 << 10
 const contendedValuesMax = 16
 
 /**
- * A transaction: what it reads is a snapshot with its own writes on top, and its writes come all together or not at all. Its snapshot
- * is taken by the first read. Not for several tasks at a time, but for reads.
+ * A transaction with snapshot isolation. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
+ * The first read takes the snapshot. Only reads may run concurrently.
  *
- * Snapshot isolation allows write skew: two that read what the other one writes. `getForUpdate` or `lock` what must not change.
+ * Snapshot isolation allows write skew: two transactions each read what the other writes, and both commit. To prevent it, call
+ * `getForUpdate` or `lock` on the keys that must not change.
  */
 export class Transaction {
   readonly #services: TxnServices
@@ -115,7 +116,7 @@ export class Transaction {
     this.#latestMs = attempt.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
   }
 
-  /** undefined before the first read, lock or commit. */
+  /** The start timestamp. undefined before the first read, lock or commit. */
   get startTs(): bigint | undefined { return this.#startTs }
   get isOpen(): boolean { return this.#end === undefined }
   /** It needs no locks any more. */
@@ -123,7 +124,10 @@ export class Transaction {
 
   // ---- reads ----
 
-  /** What the snapshot has, or this transaction has written or locked. A plain read protects nothing. @returns undefined when absent */
+  /**
+   * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
+   * @returns undefined if the key does not exist
+   */
   get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
@@ -139,7 +143,7 @@ export class Transaction {
     return own?.isKnown ? { value: valueOf(own), waterfall: undefined } : await (await this.#at(deadline)).get(key, deadline, isExplained)
   }
 
-  /** @returns values in the order of keys */
+  /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
     return this.#use(options, async deadline => {
       checkList(keys, 'keys')
@@ -152,9 +156,9 @@ export class Transaction {
     })
   }
 
-  /** Own writes are in it, as they are when it begins. */
+  /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
   scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, false) }
-  /** The same range, [start, end), from its end downwards. */
+  /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
@@ -174,9 +178,12 @@ export class Transaction {
 
   // ---- writes: in memory until commit ----
 
-  /** @throws LimitExceededError, TxnEndedError */
+  /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
   put(key: TxnKeyInput, value: Bytes): void { this.#write(key, value, (wire, bytes) => { this.#buffer.put(wire, bytes) }) }
-  /** A put of a key that must not be there. @throws KeyExistsError if that is known; else `commit` rejects with it */
+  /**
+   * Like `put`, for a key that must not exist yet.
+   * @throws KeyExistsError if the key is already known to exist; otherwise `commit` rejects with it
+   */
   insert(key: TxnKeyInput, value: Bytes): void { this.#write(key, value, (wire, bytes) => { this.#buffer.insert(wire, bytes) }) }
   delete(key: TxnKeyInput): void { this.#write(key, emptyBytes, wire => { this.#buffer.delete(wire) }) }
 
@@ -192,8 +199,8 @@ export class Transaction {
   // ---- locks ----
 
   /**
-   * The value to decide on. Pessimistic: the latest one, and nobody changes it before this transaction ends. Optimistic: the
-   * snapshot's, and the commit fails if it has changed.
+   * Reads a key and protects it from other writers. A pessimistic transaction locks the key until it ends, and gets the latest value.
+   * An optimistic one gets the snapshot's value, and its commit fails if the key has changed.
    */
   async getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
     return await this.#use(this.#withTimeToWait(options), async deadline => {
@@ -203,7 +210,7 @@ export class Transaction {
     })
   }
 
-  /** As getForUpdate, for many keys. A call that fails has locked none of them, but for the very first key of a transaction. */
+  /** Protects many keys as `getForUpdate` does. If it fails, it has locked none of them, except perhaps the transaction's first key. */
   async lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void> {
     await this.#use(this.#withTimeToWait(options), deadline => {
       checkList(keys, 'keys')
@@ -298,11 +305,12 @@ export class Transaction {
   // ---- the end ----
 
   /**
-   * Makes all writes visible at once, or none. Rejects with a RetryableTxnError when it should be run again, CommitUndeterminedError
-   * when nobody knows; any other error: certainly nothing was written.
-   * The transaction ends in any case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
+   * Commits all writes atomically. After a RetryableTxnError, run the transaction again. After CommitUndeterminedError, call `fateOf`.
+   * After any other error, nothing was written.
    *
-   * @returns the commit timestamp; of a transaction that wrote nothing that of its snapshot, 0 if it has read nothing either
+   * The transaction ends in every case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
+   *
+   * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either
    */
   async commit(options?: ReadOptions): Promise<bigint> {
     this.#check()

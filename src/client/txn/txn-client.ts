@@ -54,7 +54,7 @@ export class TxnClient {
     checkLifetime(options)
     const { flushBytes } = options
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
-      throw new InvalidArgumentError(`flushBytes is a whole number from 1 to ${flushBytesMax}`)
+      throw new InvalidArgumentError(`flushBytes must be a whole number from 1 to ${flushBytesMax}`)
     }
     return new LargeTransaction(this.#services, { ...options })
   }
@@ -68,10 +68,10 @@ export class TxnClient {
     const { readFrom, agoMs = 0 } = options
     toReadFrom(readFrom, this.#services.labels)
     if (!Number.isSafeInteger(agoMs) || agoMs < 0 || (agoMs > 0 && ts !== undefined)) {
-      throw new InvalidArgumentError('agoMs is a whole number of milliseconds, for a snapshot without a timestamp of its own')
+      throw new InvalidArgumentError('agoMs must be a whole number of milliseconds, and cannot be combined with a timestamp')
     }
     if (ts !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
-      throw new InvalidArgumentError('a timestamp is a bigint above 0')
+      throw new InvalidArgumentError('a timestamp must be a bigint above 0')
     }
     return new Snapshot(this.#services, ts === undefined ? undefined : toTs(ts), options)
   }

@@ -6,44 +6,50 @@ import type { ReadOptions } from '../raw-client.js'
 import type { RetryableTxnError } from './errors.js'
 
 export interface TxnOptions {
-  /** Locks are taken when they are asked for, and others wait. Default false: who changed what this one has read is found out at commit. */
+  /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
   readonly pessimistic?: boolean
-  /** `snapshot`, the default: all reads are of one moment. `committed`: each read is of its own. */
+  /** `snapshot` (the default): all reads use one timestamp. `committed`: each read uses a new one (read committed). */
   readonly isolation?: 'snapshot' | 'committed'
-  /** Who answers plain reads; what they see is the same. Default: as the client has it. */
+  /** The replica that serves reads without a lock. Default: the client's `readFrom`. */
   readonly readFrom?: ReadFrom
-  /** Commit a round trip earlier where the stores allow it. Default true. */
+  /** Use async commit where possible, which saves a round trip. Default true. */
   readonly asyncCommit?: boolean
-  /** Commit in one step what lies in one region. Default true. */
+  /** Use one-phase commit when all keys are in one region. Default true. */
   readonly onePc?: boolean
-  /** Others may see it in another order than unrelated transactions that ended before; saves a round trip. Default false. */
+  /**
+   * Require only causal consistency, which saves a round trip to PD. The commit may then be ordered before unrelated transactions that
+   * finished earlier. Default false.
+   */
   readonly causal?: boolean
-  /** Default `normal`. What follows the decision of a commit is always that: others wait for it. */
+  /** Default `normal`. The cleanup after a commit always runs at `normal`, because other transactions wait for it. */
   readonly priority?: Priority
-  /** Of every operation that brings no time-out of its own. */
+  /** The timeout of operations that do not set their own. Default: the client's timeout. */
   readonly timeoutMs?: number
-  /** For everything from `begin` to the end of `commit`. Default: no bound. */
+  /** The time limit from `begin` to the end of `commit`. Default: none. */
   readonly withinMs?: number
-  /** Aborts the running operation and all later ones. `rollback` ends the transaction itself. */
+  /** Aborts the running operation and all later ones. Call `rollback` to end the transaction itself. */
   readonly signal?: AbortSignal
-  /** How long its locks outlive this process, should it die. Default 20 s; 3 s for those of an optimistic commit. At least 1 s. */
+  /** How long its locks remain if this process dies. Default 20 s, or 3 s for an optimistic commit. Minimum 1 s. */
   readonly lockTtlMs?: number
-  /** With locks and unused for so long it is taken for forgotten, rolled back and named in a warning. Default 60 s. */
+  /** A transaction that holds locks and is unused for this long is rolled back with a warning. Default 60 s. */
   readonly idleMs?: number
 }
 
 export interface LockOptions extends ReadOptions {
-  /** How long to wait for locks of others; 0: not at all. It adds to a default time-out. Default: as long as the operation may take. */
+  /**
+   * How long to wait for other transactions' locks; 0: do not wait. Unless the call sets `timeoutMs`, this time is added to its
+   * timeout. Default: until the operation times out.
+   */
   readonly waitMs?: number
 }
 
 export interface TransactOptions extends TxnOptions {
   /**
-   * For all attempts together. Default 30 s. When a `withinMs` that was passed expires, or `signal` aborts, `transact` rolls back
-   * and rejects even if the body is still waiting for something else.
+   * The time limit for all attempts together. Default 30 s. If you set it and it expires, or if `signal` aborts, `transact` rolls back
+   * and rejects even while the body is waiting for something else.
    */
   readonly withinMs?: number
-  /** Before each repeat: why, and how often it was tried. */
+  /** Called before each retry, with the error and the number of attempts so far. */
   readonly onRetry?: (error: RetryableTxnError, attempts: number) => void
 }
 
@@ -57,7 +63,7 @@ export function checkLifetime(options: Pick<TxnOptions, 'idleMs' | 'lockTtlMs' |
   if (timeoutMs !== undefined) toTimeoutMs(timeoutMs)
   if (idleMs !== undefined) toTimeoutMs(idleMs, 'idleMs')
   if (lockTtlMs !== undefined && toTimeoutMs(lockTtlMs, 'lockTtlMs') < lockTtlMsMin) {
-    throw new InvalidArgumentError(`lockTtlMs is at least ${lockTtlMsMin}: locks are looked after twice a second`)
+    throw new InvalidArgumentError(`lockTtlMs must be at least ${lockTtlMsMin}, so that the client can renew locks in time`)
   }
 }
 
@@ -69,7 +75,7 @@ export function toTxnOptions<T extends TxnOptions>(options: T, clientLabels: Lab
   toReadFrom(readFrom, clientLabels)
   if (withinMs !== undefined) toTimeoutMs(withinMs, 'withinMs')
   if (isolation !== undefined && isolation !== 'snapshot' && (isolation as string) !== 'committed') {
-    throw new InvalidArgumentError('isolation is snapshot or committed')
+    throw new InvalidArgumentError('isolation must be snapshot or committed')
   }
   return { ...options }
 }

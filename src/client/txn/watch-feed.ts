@@ -11,22 +11,22 @@ import { outcomeError } from '../raw-scan.js'
 import type { TxnCalls } from './calls.js'
 import type { WatchBlockers } from './watch-blockers.js'
 
-/** A version of a key. */
+/** A committed change of one key. */
 export interface Change {
   readonly key: Uint8Array
-  /** undefined: it was deleted. */
+  /** undefined if the key was deleted. */
   readonly value: Uint8Array | undefined
-  /** All changes of a transaction have the same. */
+  /** The commit timestamp, which all changes of one transaction share. */
   readonly commitTs: bigint
 }
 
-/** All up to there is known: timestamps first, then keys. No key: all of that timestamp. Engine keys. */
+/** A position in the changes, ordered by timestamp and then by engine key. An empty key means after all changes at `ts`. */
 export interface Cursor {
   readonly ts: Ts
   readonly key: Uint8Array
 }
 
-/** Changes in order. Nothing else will come at `resolvedTs` or below. */
+/** Changes in order. No more will come at or below `resolvedTs`. */
 export interface Batch {
   readonly changes: readonly Change[]
   readonly resolvedTs: Ts
@@ -64,8 +64,8 @@ const changeHeaderBytes = 9
 const markOf = ({ cursor: { ts, key } }: Stretch): Ts => key.length === 0 ? ts : tsPrevious(ts)
 
 /**
- * What is committed in a range, from a cursor on, in the order of timestamps over all its regions. Each region is asked by itself, and
- * again from where it was when it is led elsewhere or cut; what it knows ahead of others waits for them.
+ * The changes committed in a range after a cursor, in timestamp order across regions. Each region is polled separately, and resumes
+ * from its own cursor after a leader change or a split. Its changes are held until the other regions catch up.
  */
 export class WatchFeed {
   readonly #calls: TxnCalls
@@ -87,7 +87,7 @@ export class WatchFeed {
     this.#stretches = [newStretch(engineKeyOf(range.start), engineKeyOf(range.end), cursor)]
   }
 
-  /** More than there was: changes, or that there are none up to a later time. Rejects with what ends it. */
+  /** Resolves with new changes or a later resolved timestamp. Rejects with the error that ended the feed. */
   async next(): Promise<Batch> {
     for (;;) {
       if (this.#isClosed) throw new ClosedError()

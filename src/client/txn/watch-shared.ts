@@ -56,7 +56,7 @@ export class SharedFeed {
   }
 }
 
-/** What a consumer has not taken yet. It is polled, not awaited: a thousand of them hear each batch. */
+/** The batches that one consumer has not taken yet. It is polled instead of awaited, because each batch may go to many listeners. */
 // hot path: bench watch
 export class Listener {
   #waiting: Heard[] = []
@@ -64,10 +64,10 @@ export class Listener {
   #error: Error | undefined
   /** It has missed something: all that it has heard is told, the rest is to be asked for. */
   #isBehind = false
-  /** Of what was taken: the last batch, and the last one with changes. */
+  /** The last batch taken, and the last one that had changes. */
   last: Batch | undefined
   lastChanged: Batch | undefined
-  /** `poll` has something new to say. */
+  /** Called when `poll` has a new result. */
   onNews: (() => void) | undefined
 
   constructor(readonly from: Ts, readonly leave: () => void) {}

@@ -21,19 +21,19 @@ import { SharedFeed } from './watch-shared.js'
 import type { Listener } from './watch-shared.js'
 
 export interface WatchOptions {
-  /** All keys that begin with it; or from `start` to before `end`; or `key` alone. None of them: all keys. */
+  /** Watch the keys with this prefix. Alternatives: the range [`start`, `end`), or a single `key`. Default: all keys. */
   readonly prefix?: TxnKeyInput
   readonly start?: TxnKeyInput
   readonly end?: TxnKeyInput
   readonly key?: TxnKeyInput
   /**
-   * Where to begin: behind a change that was seen, or behind all that was committed up to a timestamp. Default: now. A watch that was left
-   * goes on from its `resolvedTs`, or from the last change that was dealt with.
+   * Start after this change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch, pass its
+   * `resolvedTs` or the last change that you processed.
    */
   readonly from?: bigint | Pick<Change, 'key' | 'commitTs'>
   /**
-   * First what is there, as puts at the moment of the beginning; then what changes. Without `from`; there is no going on from
-   * the middle of the state, so begin again while `resolvedTs` is 0.
+   * First deliver the existing keys as puts at the watch's start timestamp, then the changes. Cannot be combined with `from`. The
+   * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
    */
   readonly withState?: boolean
   readonly signal?: AbortSignal
@@ -48,7 +48,7 @@ export class WatchFeeds {
   readonly barrier: WatchBarrier
   readonly #blockers: WatchBlockers
   readonly #shared = new Map<string, SharedFeed>()
-  /** Ends a watch that holds anything. */
+  /** For each watch that holds resources, a function that ends it. */
   readonly running = new Set<(reason: Error) => void>()
   #isClosed = false
 
@@ -86,9 +86,9 @@ export class WatchFeeds {
 interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
 
 /**
- * Changes as they are committed: each once, in the order of commits, over all regions and whoever leads them. `for await` it; leaving the
- * loop ends it. It lives through whatever the cluster lives through, and rejects with TooOldError when it was away for longer than old
- * versions are kept.
+ * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
+ * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
+ * point.
  */
 export class Watch implements AsyncIterable<Change> {
   readonly #feeds: WatchFeeds
@@ -119,7 +119,7 @@ export class Watch implements AsyncIterable<Change> {
       end.set(start)
       this.#range = { start, end }
     }
-    if (compareBytes(this.#range.start, this.#range.end) >= 0) throw new InvalidArgumentError('the start of a watch lies before its end')
+    if (compareBytes(this.#range.start, this.#range.end) >= 0) throw new InvalidArgumentError('the start of a watch must be before its end')
     if (from !== undefined) {
       this.#begin = cursorOf(from, keyspace)
       return
@@ -131,10 +131,10 @@ export class Watch implements AsyncIterable<Change> {
     this.#begin.then(idle, idle)
   }
 
-  /** All that was committed up to there has been handed out: a new watch may go on from here. 0: nothing yet. */
+  /** Everything committed up to this timestamp has been delivered, so a new watch can resume from it. 0: nothing yet. */
   get resolvedTs(): bigint { return this.#resolvedTs }
 
-  /** @throws InvalidArgumentError the second time */
+  /** @throws InvalidArgumentError if the watch was already iterated */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
     if (this.#isUsed) throw new InvalidArgumentError('a watch can be iterated only once; start a new one from the last change')
     this.#isUsed = true
@@ -229,12 +229,12 @@ function checked(options: WatchOptions): WatchOptions {
   const { key, from, withState, signal, prefix, start, end } = options
   checkSignal(signal)
   if ([key, prefix, start ?? end].filter(one => one !== undefined).length > 1) {
-    throw new InvalidArgumentError('a watch has a key, a prefix, or start and end')
+    throw new InvalidArgumentError('a watch takes only one of key, prefix, or start and end')
   }
-  if (from !== undefined && withState === true) throw new InvalidArgumentError('withState begins now: it has no from')
+  if (from !== undefined && withState === true) throw new InvalidArgumentError('withState cannot be combined with from')
   const ts: unknown = typeof from === 'object' ? (from as Partial<Change> | null)?.commitTs : from
   if (from !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
-    throw new InvalidArgumentError('from is a timestamp (a bigint above 0, of 64 bits), or a change that was seen')
+    throw new InvalidArgumentError('from must be a timestamp (a 64-bit bigint above 0) or a change from an earlier watch')
   }
   return options
 }

@@ -1,4 +1,4 @@
-/** Why a node does not start, or must not go on, in words for the operator. `code` is for machines and exit codes. */
+/** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
 export type StartupCode =
   | 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused'
   | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew'

@@ -43,7 +43,7 @@ export class Guest {
     return {
       name: this.name, seed: this.random.seed, client, clock: this.clock, random: diceOf(this.random), state,
       sleep: ms => {
-        if (!(ms >= 0 && ms < Infinity)) throw new InvalidArgumentError(`sleep takes ms from 0 on, not ${String(ms)}`)
+        if (!(ms >= 0 && ms < Infinity)) throw new InvalidArgumentError(`sleep takes a finite time of 0 ms or more, not ${String(ms)}`)
         return new Promise(resolve => { this.after(ms, resolve) })
       },
       log: text => {
@@ -59,7 +59,7 @@ function diceOf(random: SimRandom): Dice {
     below: (bound: number) => random.below(bound),
     chance: (probability: number) => random.chance(probability),
     pick: <T>(list: readonly T[]): T => {
-      if (list.length === 0) throw new RangeError('there is nothing to pick from')
+      if (list.length === 0) throw new RangeError('cannot pick from an empty list')
       return random.pick(list) as T
     },
     shuffled: <T>(list: readonly T[]): T[] => random.shuffled(list),

@@ -2,47 +2,47 @@ import type { ClientOptions } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
 
 /**
- * What may happen to the cluster while actors run. Each seed draws which of the allowed kinds strike at all, and how hard.
+ * The faults that may occur while the actors run. Each seed chooses which of the allowed kinds occur, and how severe they are.
  *
- *   kill        processes end, and come back after a while
- *   powerLoss   the same, and what was not yet synced to disk is lost; sometimes it strikes all machines at once
- *   pause       a process stands still for a while, and goes on as if nothing had been
- *   partition   machines do not hear each other, in one direction or both; connections break
- *   network     messages are slow, or held back
- *   disk        disks are slow, get stuck, or fail to sync
- *   clock       wall clocks jump, others run fast or slow
- *   regions     ranges of keys are cut in two, and their leaders and replicas move
+ *   kill        processes are killed, and restart later
+ *   powerLoss   the same, and unsynced writes are lost; sometimes on all machines at once
+ *   pause       a process is suspended, then resumes
+ *   partition   machines cannot reach each other, in one direction or both; connections break
+ *   network     messages are slow or held back
+ *   disk        disks are slow, stall, or fail to sync
+ *   clock       wall clocks jump, and other clocks run fast or slow
+ *   regions     regions split, and their leaders and replicas move
  */
 export const faultNames = ['kill', 'powerLoss', 'pause', 'partition', 'network', 'disk', 'clock', 'regions'] as const
 export type FaultName = (typeof faultNames)[number]
 
 export interface SimulateOptions {
-  /** So many seeds, one after the other, until one fails. Default 100. */
+  /** How many consecutive seeds to run. The run stops at the first failure. Default 100. */
   readonly seeds?: number
-  /** The first of them. Default 1. */
+  /** The first seed. Default 1. */
   readonly from?: number
-  /** This seed alone: to replay it. */
+  /** Run only this seed, to replay it. */
   readonly seed?: number
-  /** 3 to 7. Default: drawn from the seed. */
+  /** The number of stores, 3 to 7. Default: chosen by the seed. */
   readonly stores?: number
-  /** Members of the Placement Driver, 1 or 3. Default: drawn from the seed. */
+  /** The number of PD members, 1 or 3. Default: chosen by the seed. */
   readonly pd?: number
-  /** Default true: all kinds. false: a cluster that is well. */
+  /** The allowed kinds of fault. true (the default): all kinds. false: none. */
   readonly faults?: boolean | readonly FaultName[]
-  /** Simulated ms after which faults end, though actors go on. Default 8,000. */
+  /** Faults stop after this many simulated milliseconds, even if actors are still running. Default 8,000. */
   readonly faultsMs?: number
-  /** Simulated ms that `setup`, the actors together, and `check` may take each. Default 60,000. */
+  /** The limit in simulated milliseconds for each phase: `setup`, the actors, and `check`. Default 60,000. */
   readonly timeoutMs?: number
-  /** Real ms that the program may keep the thread without ever waiting: an endless loop is ended then. Default 10,000. */
+  /** How many real milliseconds the program may block the thread before it is stopped as an endless loop. Default 10,000. */
   readonly stuckMs?: number
-  /** Time-out and keyspace of the clients, as for `connect`. */
+  /** Options for the clients, as in `connect`. */
   readonly client?: ClientOptions
   /**
-   * What `Date`, `setTimeout`, `Math.random` and the like are for code under simulation. Default 'reported': whoever uses them
-   * fails the seed, because a replay would go another way. 'simulated': they tell simulated time and roll the seed's dice.
+   * What happens when simulated code uses `Date`, `setTimeout`, `Math.random` and similar globals. `reported` (the default): the seed
+   * fails, because a replay would differ. `simulated`: they use simulated time and the seed's random numbers.
    */
   readonly globals?: 'reported' | 'simulated'
-  /** Gets each line of the story as it comes: what actors log, and what strikes the cluster. */
+  /** Receives each line as it happens: the actors' log lines and the injected faults. */
   readonly print?: (line: string) => void
 }
 
@@ -70,16 +70,16 @@ const known: Readonly<Record<keyof SimulateOptions, true>> = {
 export function toSettings(options: SimulateOptions, only: number | undefined): Settings {
   const stranger = Object.keys(options).find(name => !(name in known))
   if (stranger !== undefined) {
-    throw new InvalidArgumentError(`"${stranger}" is no option of simulate; there are ${Object.keys(known).join(', ')}`)
+    throw new InvalidArgumentError(`"${stranger}" is not an option of simulate; use ${Object.keys(known).join(', ')}`)
   }
   const { faults = true, globals = 'reported', client = {}, print } = options
   const seed = only ?? (options.seed === undefined ? undefined : whole('seed', options.seed, 0))
   const names = faults === true ? faultNames : faults === false ? [] : faults
   if (!Array.isArray(names) || names.some(name => !faultNames.includes(name as FaultName))) {
-    throw new InvalidArgumentError(`faults is true, false or a list of ${faultNames.join(', ')}`)
+    throw new InvalidArgumentError(`faults must be true, false or a list of ${faultNames.join(', ')}`)
   }
-  if (globals !== 'reported' && globals !== 'simulated') throw new InvalidArgumentError('globals is "reported" or "simulated"')
-  if (options.pd !== undefined && options.pd !== 1 && options.pd !== 3) throw new InvalidArgumentError('pd is 1 or 3')
+  if (globals !== 'reported' && globals !== 'simulated') throw new InvalidArgumentError('globals must be "reported" or "simulated"')
+  if (options.pd !== undefined && options.pd !== 1 && options.pd !== 3) throw new InvalidArgumentError('pd must be 1 or 3')
   return {
     from: seed ?? whole('from', options.from ?? 1, 0), count: seed === undefined ? whole('seeds', options.seeds ?? 100, 1) : 1,
     stores: options.stores === undefined ? undefined : whole('stores', options.stores, 3, 7), pd: options.pd,
@@ -91,6 +91,6 @@ export function toSettings(options: SimulateOptions, only: number | undefined): 
 
 function whole(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value
-  const range = max === Number.MAX_SAFE_INTEGER ? `from ${min} on` : `from ${min} to ${max}`
-  throw new InvalidArgumentError(`${name} is a whole number ${range}, not ${String(value)}`)
+  const range = max === Number.MAX_SAFE_INTEGER ? `from ${min} up` : `from ${min} to ${max}`
+  throw new InvalidArgumentError(`${name} must be a whole number ${range}, not ${String(value)}`)
 }

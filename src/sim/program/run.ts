@@ -19,12 +19,12 @@ const stepMs = 250
 /** A healed cluster serves everything after that. */
 const recoverMsMax = 60_000
 
-/** Why a seed failed, and who was at it: an actor, `setup`, `check`, or karst itself. */
+/** Why a seed failed, and where: in an actor, `setup`, `check`, or karst itself. */
 export interface Breach { readonly where: string; readonly cause: unknown }
 
 export interface ProgramOutcome {
   readonly seed: number
-  /** Of all that happened. Two runs that differ in it are two stories. */
+  /** A hash of all events. Runs with different hashes behaved differently. */
   readonly hash: string
   readonly simulatedMs: number
   readonly faults: Readonly<Record<string, number>>
@@ -104,7 +104,7 @@ export class ProgramRun<S> {
     const { timeoutMs } = this.settings
     await this.#runUntil(scheduler.now + timeoutMs, () => open.size === 0)
     if (open.size > 0 && !this.#isOver) {
-      this.#fail([...open].join(', '), new Error(`not done after ${timeoutMs} ms of simulated time (timeoutMs): what does it wait for?`))
+      this.#fail([...open].join(', '), new Error(`not done after ${timeoutMs} ms of simulated time (timeoutMs): check what it waits for`))
     }
     return !this.#isOver
   }

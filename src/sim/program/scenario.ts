@@ -1,52 +1,52 @@
 import type { KarstClient } from '../../client/client.js'
 
-/** The seed's dice. Called, it is what `Math.random` is. */
+/** The seed's random number generator. Call it as you would `Math.random`. */
 export interface Dice {
   (): number
   /** A whole number from 0 to `bound` - 1. */
   below(bound: number): number
-  /** true with this probability. */
+  /** Returns true with this probability. */
   chance(probability: number): boolean
-  /** One of them. @throws RangeError when there is none */
+  /** A random element. @throws RangeError if the list is empty */
   pick<T>(list: readonly T[]): T
-  /** A copy in another order. */
+  /** A shuffled copy. */
   shuffled<T>(list: readonly T[]): T[]
 }
 
 /** Simulated time. */
 export interface ProgramClock {
-  /** What `Date.now` is: ms since 1970. */
+  /** Like `Date.now`: milliseconds since 1970. */
   now(): number
-  /** What `performance.now` is: ms with fraction, from some moment on. */
+  /** Like `performance.now`: fractional milliseconds from an arbitrary origin. */
   monotonic(): number
 }
 
-/** What simulated code is given in place of the real world. */
+/** What simulated code uses instead of the real network, clock and randomness. */
 export interface Stage<S = undefined> {
-  /** Of the machine that this code runs on: `setup`, `check`, or the actor's function and number, such as `teller-2`. */
+  /** The name of the simulated machine: `setup`, `check`, or the actor's function name and number, such as `teller-2`. */
   readonly name: string
   readonly seed: number
-  /** The ordinary client, as `connect` gives it, of a machine of its own. */
+  /** An ordinary client, as `connect` returns it, on this machine. */
   readonly client: KarstClient
   readonly clock: ProgramClock
   readonly random: Dice
-  /** Resolves after simulated ms. */
+  /** Resolves after this many simulated milliseconds. */
   readonly sleep: (ms: number) => Promise<void>
-  /** A line for the story that a failure tells. */
+  /** Adds a line to the event log that a failure reports. */
   readonly log: (text: string) => void
-  /** What `setup` has returned. */
+  /** The value that `setup` returned. */
   readonly state: S
 }
 
-/** Code under simulation. It fails the seed by throwing; what it returns is not looked at. */
+/** A function that runs under simulation. It fails the seed by throwing. Its return value is ignored. */
 export type Act<S = undefined> = (stage: Stage<S>) => unknown
 
-/** A program and what must hold of it. All of it runs anew for each seed: keep what belongs to one run in `state`. */
+/** A program and its checks. All of it runs again for each seed, so keep the data of one run in `state`. */
 export interface Scenario<S = undefined> {
-  /** First, alone, on a cluster that is well. What it returns is `state` for all others. */
+  /** Runs first, alone, on a healthy cluster. Its result becomes `state` for the actors and `check`. */
   readonly setup?: (stage: Stage) => S | Promise<S>
-  /** Side by side, each on a machine of its own, while faults strike. The same function may be there several times. */
+  /** Run concurrently, each on its own machine, while faults are injected. A function may appear more than once. */
   readonly actors: readonly Act<S>[]
-  /** Last, alone, after all faults have healed: what must be true now? */
+  /** Runs last, alone, after the cluster has recovered from all faults. Assert the program's invariants here. */
   readonly check?: Act<S>
 }

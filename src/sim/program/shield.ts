@@ -67,7 +67,7 @@ export class Shield {
       callSlice.runInThisContext({ timeout: this.stuckMs })
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
-      throw new StoppedInMidst(`it kept the thread for ${this.stuckMs} ms of real time (stuckMs) and never waited: an endless loop?`)
+      throw new StoppedInMidst(`it blocked the thread for ${this.stuckMs} ms of real time (stuckMs): check for an endless loop`)
     } finally {
       Reflect.deleteProperty(globalThis, sliceName)
     }
@@ -78,7 +78,7 @@ export class Shield {
     const { handle } = resource as { readonly handle?: unknown }
     if (handle !== undefined && this.#printing.includes(handle)) return
     const what = type === 'Timeout' || type === 'Immediate' ? 'a real timer' : `real input or output (${type})`
-    this.#report(`${what} has begun: the simulation does not wait for it, and a replay would go another way`, false)
+    this.#report(`${what} was started: the simulation does not wait for it, so a replay would differ`, false)
   }
 
   /** The console of a test runner may look at the clock; that is no part of the program. */

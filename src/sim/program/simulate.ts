@@ -21,28 +21,27 @@ export type { FaultName, SimulateOptions } from './options.js'
 export type { Act, Dice, ProgramClock, Scenario, Stage } from './scenario.js'
 export { SimulationError } from './simulation-error.js'
 
-/** What was run, when no seed failed. */
+/** The summary of a simulation in which no seed failed. */
 export interface SimulationReport {
   readonly seeds: number
-  /** Of all that happened in all seeds: the same options and program give the same hash, on every machine. */
+  /** A hash of all events of all seeds. The same options and program give the same hash on every machine. */
   readonly hash: string
   readonly simulatedMs: number
-  /** How often each kind of fault struck. */
+  /** How often each kind of fault was injected. */
   readonly faults: Readonly<Record<string, number>>
 }
 
 /**
- * Runs a program with the real client against a cluster of simulated machines, once for each seed. The seed decides what the
- * cluster is like, what strikes it and when, and who of those that wait goes first; so a seed that fails once fails always.
- * Everything is in this thread and takes no real time but that of the processor: a third of a second for a seed, so give a test of many
- * seeds minutes.
+ * Runs a program with the real client against a simulated cluster, once per seed. The seed determines the cluster's shape, the faults
+ * and the order of events, so a seed that fails once always fails. Everything runs in this thread and costs only CPU time, about a
+ * third of a second per seed: give a test with many seeds a timeout of minutes.
  *
- * Assertions are those that throw (node:assert, `expect`, chai). The first seed that fails ends the simulation. The environment variable
- * KARST_SIM_SEED, which the replay line sets, runs one seed and says so.
+ * Use any assertions that throw (node:assert, `expect`, chai). The first failing seed ends the simulation. Set the environment variable
+ * KARST_SIM_SEED to run a single seed, as the replay command does.
  *
- * @param scenario  a function alone is a scenario with one actor
- * @throws SimulationError       a seed failed; the message has the seed, what failed, and the line that replays it
- * @throws InvalidArgumentError  an option is not what it should be
+ * @param scenario  a Scenario, or a single function as its only actor
+ * @throws SimulationError if a seed fails. The message has the seed, the failure and the replay command
+ * @throws InvalidArgumentError if an option is invalid
  */
 export async function simulate<S = undefined>(options: SimulateOptions, scenario: Scenario<S> | Act): Promise<SimulationReport> {
   const settings = toSettings(options, seedFromOutside())
@@ -73,7 +72,7 @@ function mustBeScenario<S>(scenario: Scenario<S>): Scenario<S> {
   const { setup, actors, check } = scenario
   const isAct = (act: unknown): boolean => typeof act === 'function'
   if (!Array.isArray(actors) || !actors.every(isAct) || ![setup, check].every(act => act === undefined || isAct(act))) {
-    throw new InvalidArgumentError('a scenario is a function, or { setup, actors, check } with a list of functions as actors')
+    throw new InvalidArgumentError('a scenario must be a function, or { setup, actors, check } with a list of functions as actors')
   }
   return scenario
 }
@@ -82,7 +81,7 @@ function seedFromOutside(): number | undefined {
   const text = process.env[seedVariable]
   if (text === undefined || text === '') return undefined
   const seed = Number(text)
-  if (!Number.isSafeInteger(seed) || seed < 0) throw new InvalidArgumentError(`${seedVariable} is a seed, not "${text}"`)
-  process.stderr.write(`karst/sim: seed ${seed} alone, because ${seedVariable} is set\n`)
+  if (!Number.isSafeInteger(seed) || seed < 0) throw new InvalidArgumentError(`${seedVariable} must be a whole number, not "${text}"`)
+  process.stderr.write(`karst/sim: running only seed ${seed}, because ${seedVariable} is set\n`)
   return seed
 }

@@ -3,28 +3,28 @@ import type { ProgramOutcome } from './run.js'
 
 export const seedVariable = 'KARST_SIM_SEED'
 const storyLinesShown = 15
-const unsteady = 'A second run of this seed went another way: does the program keep anything from one run to the next, outside of `state`?'
+const unsteady = 'A second run of this seed behaved differently. Check whether the program keeps data between runs, outside of `state`.'
 
-/** A seed has failed. `cause` is what the program threw. */
+/** A seed failed. `cause` is what the program threw. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError'
   readonly seed: number
-  /** Of all that happened: a replay has the same. */
+  /** A hash of all events. A replay has the same hash. */
   readonly hash: string
-  /** Who was at it: an actor such as `teller-2`, `setup`, `check`; `karst` if the database itself broke a promise. */
+  /** Where it failed: an actor such as `teller-2`, `setup`, `check`, or `karst` if the database violated one of its guarantees. */
   readonly where: string
-  /** What the actors logged and what struck the cluster, in order. */
+  /** The actors' log lines and the injected faults, in order. */
   readonly story: readonly string[]
   /** A command that runs this seed again. */
   readonly replay: string
 
-  /** @param otherHash  of the second run, when it went another way */
+  /** @param otherHash  the hash of a second run, if that run behaved differently */
   constructor({ seed, hash, story, cluster, simulatedMs }: ProgramOutcome, where: string, cause: unknown, otherHash: string | undefined) {
     const replay = replayLine(seed)
     super([
       `seed ${seed} fails in ${where}, after ${(simulatedMs / 1_000).toFixed(1)} simulated seconds`,
       ...describeCause(cause).map(line => `  ${line}`),
-      ...where === 'karst' ? ['  This is no fault of the program: the database broke a promise of its own. Please report it.'] : [],
+      ...where === 'karst' ? ['  This is a bug in karst, not in your program. Please report it.'] : [],
       ...story.length === 0 ? [] : [`  story (the last ${Math.min(story.length, storyLinesShown)} of ${story.length} lines)`],
       ...story.slice(-storyLinesShown).map(line => `  ${line}`),
       `  cluster  ${cluster}`,

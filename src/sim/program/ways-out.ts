@@ -12,10 +12,10 @@ interface WayOut {
 }
 
 const insteadOf = {
-  clock: 'it tells real time: take `clock` of what the simulator hands in',
-  timer: 'it waits for real time: take `sleep` of what the simulator hands in',
-  dice: 'it rolls real dice: take `random` of what the simulator hands in',
-  network: 'there is no network but the simulated one',
+  clock: 'it reads real time: use the `clock` that the simulator passes in',
+  timer: 'it waits for real time: use the `sleep` that the simulator passes in',
+  dice: 'it uses real randomness: use the `random` that the simulator passes in',
+  network: 'only the simulated network is available',
 } as const
 
 const waysOut: readonly WayOut[] = [
