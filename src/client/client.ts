@@ -49,7 +49,9 @@ export const defaultTimeoutMs = 10_000
 
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 export class KarstClient {
+  /** The key-value API without transactions. */
   readonly raw: RawClient
+  /** Direct access to PD: timestamps, region routes and administration. */
   readonly pd: PdClient
   readonly #pool: StorePool
   readonly #txn: TxnClient

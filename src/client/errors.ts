@@ -11,6 +11,7 @@ export type KarstErrorCode =
   | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed'
   | 'TooOld' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded'
 
+/** The base class of the errors that the client throws. */
 export class KarstError extends Error {
   override readonly name: string = 'KarstError'
   readonly isUndetermined: boolean = false
@@ -61,6 +62,7 @@ export class LimitExceededError extends KarstError {
   }
 }
 
+/** An argument is invalid. Nothing was written. */
 export class InvalidArgumentError extends KarstError {
   override readonly name = 'InvalidArgumentError'
   constructor(reason: string) { super('InvalidArgument', reason) }
@@ -116,6 +118,7 @@ export class RefusedError extends KarstError {
   }
 }
 
+/** The client was closed. A write that fails with this error was not applied. */
 export class ClosedError extends KarstError {
   override readonly name = 'ClosedError'
   constructor() { super('Closed', 'the client is closed') }

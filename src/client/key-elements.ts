@@ -91,6 +91,7 @@ export const text: KeyElement<string> = {
   },
 }
 
+/** A byte string, in bytewise order. */
 export const bytes: KeyElement<Uint8Array> = {
   noun: 'bytes',
   encode: (value, into) => {
@@ -110,6 +111,7 @@ export const integer: KeyElement<number> = {
 }
 
 const isBigInteger = (value: unknown): value is bigint => typeof value === 'bigint' && value < 2n ** 64n && value > -(2n ** 64n)
+/** An integer from -(2^64 - 1) to 2^64 - 1. */
 export const bigInteger: KeyElement<bigint> = {
   noun: 'a bigint of less than 2^64',
   encode: (value, into) => { pushInteger(isBigInteger(value) ? value : refuse(bigInteger.noun, value), into) },

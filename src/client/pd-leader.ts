@@ -78,7 +78,7 @@ export class PdLeader {
   get #nowMs(): number { return this.#env.clock.monotonicMs() }
 
   get whyNone(): string {
-    return this.#answering.size === 0 ? 'no PD member answers' : `PD has no leader (reachable members: ${[...this.#answering].join(', ')})`
+    return this.#answering.size === 0 ? 'no PD member answers' : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
   }
 
   #channel(address: string): RpcChannel {

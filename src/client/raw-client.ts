@@ -40,6 +40,7 @@ export interface CasOptions extends ReadOptions {
 export interface ScanOptions extends ReadOptions {
   /** The maximum number of rows. Default: all. */
   readonly limit?: number
+  /** Return keys with empty values. */
   readonly keysOnly?: boolean
   /** The number of rows to fetch per request. Default 1024. */
   readonly pageRows?: number
@@ -143,6 +144,7 @@ export class RawClient {
     return this.#cas(key, expected, value, options)
   }
 
+  /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
   putIfAbsent(key: RawKeyInput, value: Bytes, options?: CasOptions): Promise<Swap> {
     return this.#cas(key, undefined, value, options)
   }
@@ -175,6 +177,7 @@ export class RawClient {
     }, this.#settings(writeKind(options), options)).run()
   }
 
+  /** Deletes many keys. Like `batchPut`, it is not atomic across requests. */
   async batchDelete(keys: readonly RawKeyInput[], options?: WriteOptions): Promise<void> {
     checkList(keys, 'keys')
     const wireKeys = keys.map(key => toWireKey(this.#keyspace, key))

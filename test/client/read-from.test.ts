@@ -44,14 +44,14 @@ t.test('all reads of a client go to followers, and see what was acknowledged', a
   const before = reads
   await client.snapshot(undefined, { readFrom: 'leader' }).get('row')
   t.same(await readsByReplicas(), before)
-  t.throws(() => client.snapshot(undefined, { readFrom: 'nobody' as 'leader' }), /readFrom is leader or follower/)
+  t.throws(() => client.snapshot(undefined, { readFrom: 'nobody' as 'leader' }), /readFrom must be leader, follower or nearest/)
 })
 
 t.test('a client that says where it stands is answered from there', async t => {
   const ids = cluster.stores.map(one => storeId(one.storeId))
   for (const [at, id] of ids.entries()) await pd.setStoreLabels(id, { zone: `z${at}`, rack: 'r' })
   t.throws(() => cluster.connection({ readFrom: 'nearest' }), /readFrom nearest needs the client's labels/)
-  t.throws(() => cluster.connection({ readFrom: 'nearest', labels: { zone: 7 as never } }), /labels are names with a text each/)
+  t.throws(() => cluster.connection({ readFrom: 'nearest', labels: { zone: 7 as never } }), /labels must be an object of non-empty strings/)
   const { leader } = (await pd.getRegion(encodeBytes(key('row'))))!
   for (const [at, id] of ids.entries()) {
     const near = cluster.connection({ readFrom: 'nearest', labels: { zone: `z${at}`, rack: 'r' } })

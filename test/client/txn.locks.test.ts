@@ -235,7 +235,7 @@ test('the priority of a transaction goes with its reads, locks and commit', asyn
     txn.put('low/locked', 'v')
   }, { pessimistic: true, priority: 'low', onePc: false, asyncCommit: false })
   t.same([...sent], ['KvGet low', 'KvPessimisticLock low', 'KvPrewrite low', 'KvCommit low'])
-  t.throws(() => begin({ priority: 'urgent' as 'high' }), /priority is low, normal or high/)
+  t.throws(() => begin({ priority: 'urgent' as 'high' }), /priority must be low, normal or high/)
 })
 
 test('a wait for a lock may be longer than the time-out that operations have by default', async t => {

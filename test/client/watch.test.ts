@@ -119,8 +119,8 @@ test('through splits and changes of leader: every version once, in order', async
 })
 
 test('raw keys cannot be watched, and options that make no sense are refused in words', async t => {
-  t.throws(() => client.watch({ key: 'a', prefix: 'b' }), /a key, a prefix, or start and end/)
-  t.throws(() => client.watch({ from: 1n, withState: true }), /begins now/)
+  t.throws(() => client.watch({ key: 'a', prefix: 'b' }), /only one of key, prefix, or start and end/)
+  t.throws(() => client.watch({ from: 1n, withState: true }), /withState cannot be combined with from/)
   const route = (await pd.getRegion(encodeBytes(Buffer.from('r\0\0\0a'))))!
   const address = cluster.stores.find(({ storeId }) => storeId === route.leader!.storeId)!.address
   const answer = await channel(address).call('KvWatch', {

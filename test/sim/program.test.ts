@@ -33,7 +33,7 @@ t.test('a read outside of its transaction is found in less than 100 seeds, and r
   const found = await failureOf({ seeds: 99 }, bankScenario(bank.carelessTransfer))
   t.match(found.message, /^seed \d+ fails in check, after [\d.]+ simulated seconds\n {2}AssertionError: money was made or lost\n/)
   t.match(found.cause, { name: 'AssertionError', expected: 300 })
-  t.notMatch(found.message, 'went another way')
+  t.notMatch(found.message, 'behaved differently')
   const again = await failureOf({ seed: found.seed }, bankScenario(bank.carelessTransfer))
   t.equal(again.hash, found.hash)
   t.same(again.story, found.story)
@@ -79,13 +79,13 @@ t.test('what setup returns is the state of one run; raw keys, clock and dice are
 })
 
 const waysOut: readonly (readonly [string, Act, RegExp])[] = [
-  ['Date.now', () => Date.now(), /Date\.now\(\) or new Date\(\): it tells real time: take `clock`/],
+  ['Date.now', () => Date.now(), /Date\.now\(\) or new Date\(\): it reads real time: use the `clock`/],
   ['new Date', () => new Date(), /Date\.now\(\) or new Date\(\)/],
-  ['setTimeout', () => new Promise(resolve => { setTimeout(resolve, 1) }), /setTimeout\(\): it waits for real time: take `sleep`/],
-  ['a call whose error is caught', () => { try { Math.random() } catch { /* too late */ } }, /Math\.random\(\): it rolls real dice: take `random`/],
+  ['setTimeout', () => new Promise(resolve => { setTimeout(resolve, 1) }), /setTimeout\(\): it waits for real time: use the `sleep`/],
+  ['a call whose error is caught', () => { try { Math.random() } catch { /* too late */ } }, /Math\.random\(\): it uses real randomness: use the `random`/],
   ['a named import of node:crypto', () => randomUUID(), /node:crypto\.randomUUID\(\)/],
-  ['fetch', () => fetch('http://127.0.0.1:1'), /fetch\(\): there is no network but the simulated one/],
-  ['a file', () => readFile('/dev/null'), /real input or output \(FSREQ[A-Z]+\) has begun/],
+  ['fetch', () => fetch('http://127.0.0.1:1'), /fetch\(\): only the simulated network is available/],
+  ['a file', () => readFile('/dev/null'), /real input or output \(FSREQ[A-Z]+\) was started/],
   ['AbortSignal.timeout', () => AbortSignal.timeout(5), /a real timer has begun/],
 ]
 
@@ -141,7 +141,7 @@ t.test('what never ends is ended: a promise by simulated time, a loop by real ti
       }
     }
     const { message, where } = await failureOf({ ...calm, stuckMs: 4_000 }, spin)
-    t.match(message, /it kept the thread for 4000 ms of real time .* an endless loop\?/)
+    t.match(message, /it blocked the thread for 4000 ms of real time .* check for an endless loop/)
     t.equal(where, 'spin-1')
   }
   await simulate(calm, () => {})
@@ -158,17 +158,18 @@ t.test('a program that keeps something from run to run is told that its replay w
     await sleep(10 * ++runs)
     throw new Error('each time later')
   })
-  t.match(message, 'A second run of this seed went another way')
+  t.match(message, 'A second run of this seed behaved differently')
 })
 
 t.test('options and scenarios are checked before anything runs', async t => {
   const act = (): void => {}
   for (const [options, text] of [
-    [{ sedes: 3 }, /"sedes" is no option of simulate; there are seeds, /], [{ seeds: 0 }, /seeds is a whole number from 1 on, not 0/],
-    [{ stores: 2 }, /stores is a whole number from 3 to 7/], [{ pd: 2 }, /pd is 1 or 3/], [{ faults: ['fire'] }, /faults is true, false or a list of kill, /],
-    [{ globals: 'real' }, /globals is/], [{ timeoutMs: NaN }, /timeoutMs is/],
+    [{ sedes: 3 }, /"sedes" is not an option of simulate; use seeds, /], [{ seeds: 0 }, /seeds must be a whole number from 1 up, not 0/],
+    [{ stores: 2 }, /stores must be a whole number from 3 to 7/], [{ pd: 2 }, /pd must be 1 or 3/],
+    [{ faults: ['fire'] }, /faults must be true, false or a list of kill, /],
+    [{ globals: 'real' }, /globals must be/], [{ timeoutMs: NaN }, /timeoutMs must be/],
   ] as const) {
     await t.rejects(simulate(options as unknown as SimulateOptions, act), { name: 'InvalidArgumentError', message: text })
   }
-  await t.rejects(simulate({}, { actors: act } as unknown as Scenario), { message: /a scenario is a function, or/ })
+  await t.rejects(simulate({}, { actors: act } as unknown as Scenario), { message: /a scenario must be a function, or/ })
 })

@@ -9,6 +9,7 @@ export const pageRowsDefault = 1_024
 export interface TxnScanOptions {
   /** The maximum number of rows. Default: all. */
   readonly limit?: number
+  /** Return keys with empty values. */
   readonly keysOnly?: boolean
   /** The number of rows to fetch per request. Default 1024. */
   readonly pageRows?: number

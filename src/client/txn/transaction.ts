@@ -85,6 +85,7 @@ export class Transaction {
   readonly #isPessimistic: boolean
   readonly #activity: Activity
   readonly #attempt: Attempt
+  /** The number of this attempt in `transact`, from 1. */
   readonly attempt: number
   #startTs: Ts | undefined
   /** Nothing above it is read: the start timestamp, unless contended keys were locked first. */
@@ -185,6 +186,7 @@ export class Transaction {
    * @throws KeyExistsError if the key is already known to exist; otherwise `commit` rejects with it
    */
   insert(key: TxnKeyInput, value: Bytes): void { this.#write(key, value, (wire, bytes) => { this.#buffer.insert(wire, bytes) }) }
+  /** Buffers a delete until `commit`. */
   delete(key: TxnKeyInput): void { this.#write(key, emptyBytes, wire => { this.#buffer.delete(wire) }) }
 
   #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): void {

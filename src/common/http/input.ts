@@ -32,7 +32,7 @@ export class Input {
 
   integer(min: number, max = Infinity): number {
     if (Number.isSafeInteger(this.#number) && this.#number >= min && this.#number <= max) return this.#number
-    throw this.wrong(`a whole number from ${min} ${max === Infinity ? 'up' : `to ${max}`}`)
+    throw this.wrong(`a whole number from ${min} ${max === Infinity ? 'on' : `to ${max}`}`)
   }
 
   id(): number { return this.integer(1) }

@@ -108,7 +108,7 @@ t.test('explain: true returns the waterfall with the reply', t => play(t, shape,
   await client.transact(txn => { txn.delete('t') })
   const { value, waterfall } = await client.begin().get('t', { explain: true })
   t.same([value, waterfall?.versionsSkipped], [undefined, 1])
-  t.equal(await refusalOf(client.raw.get('k', { explain: 1 as unknown as true })), 'explain is true or false')
+  t.equal(await refusalOf(client.raw.get('k', { explain: 1 as unknown as true })), 'explain must be true or false')
 }))
 
 t.test('the log takes a line a second, and the worst are kept for an hour', async t => {
