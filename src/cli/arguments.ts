@@ -8,8 +8,8 @@ import { usageError } from './output.js'
 /** Parsers of commander: what they throw becomes a usage error, exit code 2. */
 export function durationOption(text: string): number {
   const ms = parseDurationMs(text)
-  if (ms === undefined || ms <= 0) throw new InvalidArgumentError('a duration such as 500ms, 10s or 2m is expected.')
-  if (ms > timeoutMsMax) throw new InvalidArgumentError('at most 24 days: no timer takes more.')
+  if (ms === undefined || ms <= 0) throw new InvalidArgumentError('Expected a duration such as 500ms, 10s or 2m.')
+  if (ms > timeoutMsMax) throw new InvalidArgumentError('The duration must be at most 24 days.')
   return ms
 }
 
@@ -25,7 +25,7 @@ export function addressesOption(text: string): readonly string[] {
 /** @param min, max inclusive */
 export const integerOption = (min: number, max: number) => (text: string): number => {
   const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
-  if (!(value >= min && value <= max)) throw new InvalidArgumentError(`a whole number from ${min} to ${max} is expected.`)
+  if (!(value >= min && value <= max)) throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`)
   return value
 }
 

@@ -50,7 +50,7 @@ export async function withConnection<T>(options: ConnectOptions, run: (connectio
     if (error instanceof PdUnavailableError && connection.pd.clusterId === 0n) {
       const address = await (isCutOff ? storeAddress : probe())
       if (address !== undefined) throw notPd(address)
-      throw isCutOff ? new PdUnavailableError(`no answer from ${options.pd.join(', ')} within ${timeoutMs} ms`) : error
+      throw isCutOff ? new PdUnavailableError(`no response from ${options.pd.join(', ')} within ${timeoutMs} ms`) : error
     }
     const isClosedError = error instanceof PdUnavailableError || (error instanceof KarstError && !error.isUndetermined)
     throw isCutOff && isClosedError ? timeoutError() : error
@@ -93,7 +93,7 @@ async function findStore(connection: Connection, addresses: readonly string[]): 
 }
 
 const notPd = (address: string): CommandError => new CommandError('NotPd',
-  `${address} is a store, not a member of PD: --pd wants the client address of PD (port 2379 unless told otherwise)`)
+  `${address} is a store, not a member of PD: pass a PD client address to --pd (port 2379 by default)`)
 
 export async function withClient<T>(options: ConnectOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
   return await withConnection(options, async ({ client }) => {

@@ -3,6 +3,7 @@ import { KarstError } from '../client/errors.js'
 import { OutdatedError } from '../common/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { StartupError } from '../server/process/startup-error.js'
+import { isSecretMismatch, wrongSecretHint } from '../transport/handshake.js'
 import { CommandError, exitCodes, printJson } from './output.js'
 
 interface Failure {
@@ -24,7 +25,8 @@ export function failureOf(error: unknown): Failure {
     return { code: error.code, message: error.message, exitCode, details }
   }
   if (error instanceof PdUnavailableError) {
-    const message = `PD does not answer (${error.message}). Is the cluster up, and --pd right? \`karst playground\` starts one.`
+    const message = isSecretMismatch(error.message) ? `cannot authenticate with PD: ${wrongSecretHint}`
+      : `PD is unavailable (${error.message}). Check --pd and that the cluster is running. \`karst playground\` starts a local one.`
     return { code: 'PdUnavailable', message, exitCode: exitCodes.failed }
   }
   if (error instanceof PdRefusedError) {
@@ -41,7 +43,7 @@ export function failureOf(error: unknown): Failure {
     return { code: 'openFiles', message, exitCode: exitCodes.failed }
   }
   const bug = error instanceof Error ? error.stack ?? error.message : String(error)
-  return { code: 'Internal', message: `this should not happen: ${bug}`, exitCode: exitCodes.failed }
+  return { code: 'Internal', message: `internal error (this is a bug in karst): ${bug}`, exitCode: exitCodes.failed }
 }
 
 /** Prints a failure where it belongs: JSON on stdout for machines, one line on stderr for people. */

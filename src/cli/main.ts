@@ -7,31 +7,32 @@ import { reportFailure } from './failures.js'
 interface CommandModule { readonly register: (program: Command) => void }
 
 const commands: readonly { readonly name: string; readonly about: string; readonly load: () => Promise<CommandModule> }[] = [
-  { name: 'playground', about: 'a whole cluster on this machine: PD and 3 stores',
+  { name: 'playground', about: 'run a local cluster: PD and 3 stores',
     load: () => import('./playground/playground-command.js') },
-  { name: 'kv', about: 'get, put, delete, scan and swap keys', load: () => import('./kv/kv-command.js') },
-  { name: 'ctl', about: 'look at and steer a cluster: stores, regions, members', load: () => import('./ctl/ctl-command.js') },
-  { name: 'top', about: 'stores, hot ranges, slow requests and lock waits, refreshed', load: () => import('./top/top-command.js') },
-  { name: 'pd', about: 'run a member of the Placement Driver', load: () => import('./node/pd-command.js') },
+  { name: 'kv', about: 'read, write, scan and watch keys, and run transactions', load: () => import('./kv/kv-command.js') },
+  { name: 'ctl', about: 'inspect and manage a cluster: stores, regions, PD members', load: () => import('./ctl/ctl-command.js') },
+  { name: 'top', about: 'show a live view of stores, hot ranges, slow requests and lock waits',
+    load: () => import('./top/top-command.js') },
+  { name: 'pd', about: 'run a Placement Driver (PD) member', load: () => import('./node/pd-command.js') },
   { name: 'store', about: 'run a store', load: () => import('./node/store-command.js') },
   { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./node/setup-command.js') },
-  { name: 'bench', about: 'measure a cluster, also against etcd', load: () => optional('bench', '../../bench/bench-command.js') },
+  { name: 'bench', about: 'benchmark a cluster, or compare it with etcd', load: () => optional('bench', '../../bench/bench-command.js') },
   { name: 'verify', about: 'check consistency while nodes are killed', load: () => optional('verify', '../verify/verify-command.js') },
-  { name: 'sim', about: 'run clusters in a simulator, replay a seed', load: () => optional('sim', '../sim/cli.js') },
+  { name: 'sim', about: 'simulate clusters under faults, or replay a seed', load: () => optional('sim', '../sim/cli.js') },
 ]
 
 const examples = `
 Examples:
-  karst playground                        start PD and 3 stores here; Ctrl-C ends it
-  karst kv put hello world                write a key
-  karst kv get hello                      read it
-  karst kv scan --prefix user/ --limit 10 rows in key order
-  karst ctl region                        which store leads what
-  karst ctl store --json                  the same for machines
+  karst playground                          start PD and 3 stores; Ctrl-C stops them
+  karst kv put hello world                  write a key
+  karst kv get hello                        read it
+  karst kv scan --prefix user/ --limit 10   list keys in order
+  karst ctl region                          list regions and their leaders
+  karst ctl store --json                    list stores as JSON
   karst store --config store.toml --config-check
 
-Every command has --help with examples, and --json. Behind -- nothing is an option: karst kv get -- -5
-Exit codes: 0 done, 1 failed or not found, 2 wrong usage, 3 a write may or may not have happened.`
+Every command accepts --help and --json. Arguments after -- are never options: karst kv get -- -5
+Exit codes: 0 success, 1 failed or not found, 2 usage error, 3 a write may or may not have been applied.`
 
 async function optional(name: string, specifier: string): Promise<CommandModule> {
   try {
@@ -45,7 +46,7 @@ async function optional(name: string, specifier: string): Promise<CommandModule>
 
 /** Commander writes its own errors; with --json they become one JSON object instead. */
 function prepare(command: Command, isJson: boolean): void {
-  command.exitOverride().showHelpAfterError(`(karst ${pathOf(command)}--help says more)`).showSuggestionAfterError()
+  command.exitOverride().showHelpAfterError(`(run karst ${pathOf(command)}--help for usage)`).showSuggestionAfterError()
   if (isJson) command.configureOutput({ writeErr: () => {} })
   for (const child of command.commands) prepare(child, isJson)
 }
@@ -58,7 +59,7 @@ function pathOf(command: Command): string {
 
 async function main(args: readonly string[]): Promise<number> {
   const isJson = args.includes('--json') || args.some(arg => arg.startsWith('--json='))
-  const program = new Command('karst').description('karst: a replicated key-value database. Regions, Raft, RocksDB.')
+  const program = new Command('karst').description('karst: a distributed transactional key-value database')
     .version(karstVersion(), '-V, --version').helpOption('-h, --help').addHelpText('after', examples)
   const words = args.filter(arg => !arg.startsWith('-'))
   const wanted = commands.find(({ name }) => name === (words[0] === 'help' ? words[1] : words[0]))

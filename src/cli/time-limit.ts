@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { CommandError } from './output.js'
 
-export const timeoutHelp = 'limit for the whole command; without it, each request gets 10s'
+export const timeoutHelp = 'time limit for the whole command; without this flag, each request gets 10s'
 
 /** A process runs one command, so there is one limit. */
 let limit: { readonly timeoutMs: number; readonly endMs: number } | undefined

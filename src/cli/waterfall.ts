@@ -14,7 +14,7 @@ export function waterfallSummary({ totalMs, stages, blocksRead, versionsSkipped 
 
 /** On standard error: standard output is for the value. */
 export function printWaterfall(waterfall: Waterfall | undefined): void {
-  const lines = waterfall === undefined ? ['karst: this store does not time its requests'] : chart(waterfall)
+  const lines = waterfall === undefined ? ['karst: request timing is off on this store (server.time-requests)'] : chart(waterfall)
   process.stderr.write(`${lines.join('\n')}\n`)
 }
 

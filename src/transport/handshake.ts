@@ -68,6 +68,10 @@ function isSame(left: Uint8Array, right: Uint8Array): boolean {
 const hasNonce = (hello: Hello): boolean => hello.nonce?.length === nonceBytes
 const nameOf = ({ role, nodeId }: Hello): string =>
   role === 'client' ? 'a client' : nodeId === 0 ? `a ${role} without an id yet` : `${role} ${nodeId}`
+/** Does the reason of a failed call say that the two sides have different cluster secrets? */
+export const isSecretMismatch = (reason: string): boolean => reason.includes('another cluster secret')
+export const wrongSecretHint = 'the cluster secret is wrong: pass the file that PD uses to --cluster-secret-file '
+  + '(a playground keeps it in DATA-DIR/cluster-secret)'
 const otherSecret = (theirs: Hello): string => `${nameOf(theirs)} has another cluster secret than this node: `
   + 'all nodes of a cluster need the same --cluster-secret-file'
 const noProof = (theirs: Hello): string =>

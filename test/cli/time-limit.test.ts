@@ -32,7 +32,7 @@ t.test('commands that would wait or retry for longer end at the limit', async t 
   await cluster.killStore(cluster.stores.indexOf(dead))
   const words = `ctl region transfer-leader --region ${region.regionId} --to-store ${dead.storeId} --timeout 1s --pd ${cluster.pdAddresses.join()}`
   // On a busy machine the second may pass before PD has answered, which is another error.
-  const transfer = await karstUntil(words.split(' '), ({ err }) => !err.includes('PD does not answer'))
+  const transfer = await karstUntil(words.split(' '), ({ err }) => !err.includes('PD is unavailable'))
   t.match(transfer, { code: 1, err: /not done within --timeout 1000 ms/ })
 })
 
@@ -41,5 +41,5 @@ t.test('a PD address that accepts connections and never answers', async t => {
   await new Promise<void>(resolve => { silent.listen(0, '127.0.0.1', resolve) })
   t.teardown(() => { silent.close() })
   const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
-  for (const words of ['ctl status', 'kv get a']) t.match(await run(words, '300ms', address), { code: 1, err: /PD does not answer/ })
+  for (const words of ['ctl status', 'kv get a']) t.match(await run(words, '300ms', address), { code: 1, err: /PD is unavailable/ })
 })

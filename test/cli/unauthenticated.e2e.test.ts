@@ -30,7 +30,8 @@ t.test('ctl reads from anywhere, and changes with the cluster secret', async t =
   const change = ['ctl', 'member', 'transfer-leader', 'pd', '--pd', address, '--timeout', '50s']
   t.match(await karst(change), { code: 1, err: /TransferPdLeader .*loopback.*--cluster-secret-file/ })
   t.match(await karst([...change, '--cluster-secret-file', secret]), { code: 0 })
-  t.match(await karst(['ctl', 'operator', 'add', 'constructor', '--region', '1', '--store', '1']), { code: 2, err: /is no operator: add-learner/ })
+  t.match(await karst(['ctl', 'operator', 'add', 'constructor', '--region', '1', '--store', '1']),
+    { code: 2, err: /unknown operator "constructor"; choose from add-learner/ })
 
   const status = `http://${String(statusAddress)}`
   const setLevel = async (headers = {}): Promise<number> => (await fetch(`${status}/pd/api/v1/admin/log`, { method: 'POST', body: '"warn"', headers })).status

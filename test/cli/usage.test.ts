@@ -26,21 +26,21 @@ const wrong: readonly Case[] = [
   { args: ['kv', 'put', 'a', 'b', '--ttl', '0'], code: 2, says: /a whole number from 1/ },
   { args: ['kv', 'cas', 'a', 'b'], code: 2, says: /either --expect VALUE or --absent/ },
   { args: ['kv', 'cas', 'a', 'b', '--absent', '--delete'], code: 2, says: /a value to write, or --delete/ },
-  { args: ['kv', 'batch-put', 'a', 'b', 'c'], code: 2, says: /pairs: an even number of words/ },
-  { args: ['kv', 'scan', '--prefix', 'a', '--start', 'b'], code: 2, says: /--prefix stands alone/ },
+  { args: ['kv', 'batch-put', 'a', 'b', 'c'], code: 2, says: /pairs: give an even number of arguments/ },
+  { args: ['kv', 'scan', '--prefix', 'a', '--start', 'b'], code: 2, says: /--prefix cannot be combined/ },
   { args: ['kv', 'del-range'], code: 2, says: /--start or --end, or --prefix/ },
   { args: ['kv', 'del-range', '--end', ''], code: 2, says: /--start or --end, or --prefix/ },
   { args: ['kv', 'get', 'a', '--timeout', '30d'], code: 2, says: /at most 24 days/ },
-  { args: ['kv', 'get', 'a', ...nowhere], code: 1, says: /PD does not answer.*karst playground/ },
-  { args: ['kv', 'put', 'a', 'b', ...nowhere], code: 1, says: /PD does not answer/ },
+  { args: ['kv', 'get', 'a', ...nowhere], code: 1, says: /PD is unavailable.*karst playground/ },
+  { args: ['kv', 'put', 'a', 'b', ...nowhere], code: 1, says: /PD is unavailable/ },
   { args: ['ctl', 'regon'], code: 2, says: /Did you mean region\?/ },
   { args: ['ctl', 'region', 'split'], code: 2, says: /--key KEY or --region ID/ },
   { args: ['ctl', 'region', 'transfer-leader', '--region', '1'], code: 2, says: /'--to-store <id>' not specified/ },
-  { args: ['ctl', 'operator', 'add', 'foo', '--region', '1', '--store', '2'], code: 2, says: /"foo" is no operator: add-learner/ },
+  { args: ['ctl', 'operator', 'add', 'foo', '--region', '1', '--store', '2'], code: 2, says: /unknown operator "foo"; choose from add-learner/ },
   { args: ['ctl', 'store', 'zero'], code: 2, says: /a whole number/ },
-  { args: ['ctl', 'status', ...nowhere], code: 1, says: /PD does not answer/ },
+  { args: ['ctl', 'status', ...nowhere], code: 1, says: /PD is unavailable/ },
   { args: ['store', '--adr', 'x:1', '--log-level', 'loud'], code: 2,
-    says: /2 mistakes.*\n.*--adr is no flag of this command; did you mean --addr\?\n.*--log-level must be one of debug/ },
+    says: /2 errors.*\n.*--adr is not a flag of this command; did you mean --addr\?\n.*--log-level must be one of debug/ },
   { args: ['store', '--set', 'raftstore.raft-heartbeat-tiks=3', '--set', 'x'], code: 2,
     says: /did you mean raftstore\.raft-heartbeat-ticks\?[^]*|--set x: key=value/ },
   { args: ['store', 'word'], code: 2, says: /"word" is not expected here/ },
@@ -98,13 +98,13 @@ t.test('--config-check: every mistake with its line, nothing is started', async 
   const run = await karst(['store', '--config', file, '--config-check', '--labels', '=', '--lables', 'zone=a'])
   t.equal(run.code, 2)
   for (const line of [2, 3, 6, 7, 9]) t.match(run.err, new RegExp(`store\\.toml:${line}:`), `line ${line}`)
-  t.match(run.err, /--lables is no flag.*--labels/)
+  t.match(run.err, /--lables is not a flag.*--labels/)
   t.match(run.err, /--labels has the label name/)
-  t.match(run.err, /7 mistakes/)
+  t.match(run.err, /7 errors/)
   const json = await karst(['store', '--config', file, '--config-check', '--json'])
   t.equal((JSON.parse(json.out) as { error: { details: { mistakes: unknown[] } } }).error.details.mistakes.length, 5)
   writeFileSync(file, '[server]\naddr = "127.0.0.1:7"\n')
-  t.match(await karst(['store', '--config', file, '--config-check']), { code: 0, out: /store\.toml: no mistakes/ })
+  t.match(await karst(['store', '--config', file, '--config-check']), { code: 0, out: /store\.toml: no errors/ })
   const good = await karst(['store', '--config', file, '--config-check', '--json', '--set', 'pd.endpoints=a:1,b:2'])
   t.match(JSON.parse(good.out), { ok: true, config: { 'server.addr': '127.0.0.1:7', 'pd.endpoints': ['a:1', 'b:2'] } })
   const info = JSON.parse((await karst(['pd', '--config-info', 'json'])).out) as { keys: { name: string; description: string }[] }

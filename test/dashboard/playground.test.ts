@@ -38,7 +38,7 @@ t.test('a store has one fault at a time, and is started once however often that 
   const story: string[] = []
   const control = controlOf(2, story)
   await t.rejects(control.act({ action: 'heal', id: 1 }), /has no fault/)
-  await t.rejects(control.act({ action: 'pause', id: 1 }), /can kill, slow, cut/)
+  await t.rejects(control.act({ action: 'pause', id: 1 }), /supports only these faults: kill, slow, cut/)
   await control.act({ action: 'kill', id: 1 })
   await t.rejects(control.act({ action: 'slow', id: 1 }), /heal it first/)
   await Promise.allSettled([control.act({ action: 'heal', id: 1 }), control.act({ action: 'heal', id: 1 })])
@@ -68,7 +68,7 @@ t.test('a demo in memory is alive in top; its buttons refuse strangers; it ends 
   await waitFor('a second screen', patienceMs, () => screens.split('STORES')[2])
   demo.signal('SIGTERM')
   t.match(await demo.ended, { code: 0 })
-  await t.resolves(waitFor('top says that PD is gone', patienceMs, () => screens.includes('wants the address') || undefined))
+  await t.resolves(waitFor('top says that PD is gone', patienceMs, () => screens.includes('address to --status-addr') || undefined))
   top.stdin.write('q')
   t.same(await once(top, 'close'), [0, null])
   t.match(screens, '\x1b[?25h\x1b[?1049l', 'the terminal is given back')
@@ -85,6 +85,6 @@ t.test('each member of PD has the data, for this machine only; none takes a faul
     t.equal((await fetch(`${api}playground?action=kill&id=1`, { method: 'POST' })).status, 405)
     t.equal((await fetch(`http://${address}/dashboard/..%2f..%2fpackage.json`)).status, 404)
   }
-  t.match(await karst(['top', '--status-addr', cluster.stores[0]!.statusAddress]), { code: 1, err: /wants the address of the dashboard/ })
+  t.match(await karst(['top', '--status-addr', cluster.stores[0]!.statusAddress]), { code: 1, err: /Pass the dashboard's address to --status-addr/ })
   t.match(await karst(['top', '--interval', 'soon']), { code: 2, err: /a duration such as/ })
 })

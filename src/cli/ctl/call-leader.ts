@@ -32,7 +32,7 @@ export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'K
     else if (answer.result.ok) return answer.result.value as Responses[N]
     else if (!transient.has(answer.result.error.kind)) {
       const { error } = answer.result
-      throw new CommandError(error.kind, `store ${leader.storeId} refuses: ${errorText(error)}`)
+      throw new CommandError(error.kind, `store ${leader.storeId} rejected the request: ${errorText(error)}`)
     } else reason = 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
   }
   throw new CommandError('Timeout', `gave up: ${reason}`)

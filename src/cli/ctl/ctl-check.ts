@@ -11,9 +11,9 @@ import { CommandError, exitCodes, printJson, printLine } from '../output.js'
 import { timeLeftMs } from '../time-limit.js'
 
 const help = `
-Each replica reads all that a reader may see at one entry of the region's log; reads and writes go on meanwhile. Nothing is repaired:
-\`karst ctl region remove-peer\` takes a replica away that differs, and PD builds another from the leader's rows.
-Exit codes: 0 all equal, 1 a replica differs or cannot be read, 3 something could not be compared.`
+Each replica checksums its readable data at the same Raft log index. Reads and writes continue during the check.
+The check repairs nothing. Remove a replica that differs with \`karst ctl region remove-peer\`; PD then rebuilds it from the leader.
+Exit codes: 0 all replicas are equal, 1 a replica differs or is unreadable, 3 the check is incomplete.`
 
 const regionMsMax = 300_000
 /** A safe point that moved, or a replica that was just being made, is seldom in the way twice. */
@@ -26,8 +26,8 @@ interface Checked {
 }
 
 export function addCheck(parent: Command): void {
-  parent.command('check').argument('[id]', 'the region; without it all, one after the other', idOption)
-    .description('do all replicas hold the same? names those that differ').addHelpText('after', help)
+  parent.command('check').argument('[id]', 'region id; omit it to check every region in turn', idOption)
+    .description('compare the replicas of a region and report those that differ').addHelpText('after', help)
     .action(async (given: number | undefined, _options: unknown, command: Command) => {
       const id = given ?? command.optsWithGlobals<{ id?: number }>().id
       await onCluster(command, async (connection, { json }) => {
@@ -38,7 +38,7 @@ export function addCheck(parent: Command): void {
           const key = all.at(-1)?.region.endKey ?? emptyBytes
           const checked = await check(connection, () => id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)))
           if (checked === undefined) {
-            throw new CommandError('RegionNotFound', `PD knows no region ${id ?? `behind the ${all.length} that were checked`}`)
+            throw new CommandError('RegionNotFound', `PD knows no region ${id ?? `after the ${all.length} that were checked`}`)
           }
           if (!json) print(checked)
           all.push(checked)

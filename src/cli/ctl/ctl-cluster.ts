@@ -24,7 +24,7 @@ export interface KeyOptions {
 }
 
 export const withKeyOptions = (command: Command): Command =>
-  command.option('--hex', 'keys are hex').option('--keyspace <id>', 'of the keys', integerOption(0, 0xff_ffff), 0)
+  command.option('--hex', 'keys are hex-encoded').option('--keyspace <id>', 'keyspace of the keys', integerOption(0, 0xff_ffff), 0)
 
 export const engineKey = (text: string, { keyspace, hex }: KeyOptions): Uint8Array =>
   engineKeyOf(wireKey(keyspace, bytesArgument(text, hex === true)))

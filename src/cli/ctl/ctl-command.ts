@@ -22,53 +22,53 @@ import { timeoutHelp } from '../time-limit.js'
 
 const help = `
 Examples:
-  karst ctl status                                  is all well?
-  karst ctl store                                   stores and how much each holds
-  karst ctl region                                  regions, leaders, replicas
-  karst ctl region --key hello                      the region of a key
-  karst ctl region show 4                           what each of its replicas says
-  karst ctl region check                            do all replicas hold the same? with an id: of one region
-  karst ctl region split --key m                    cut the region of the key there
-  karst ctl region split --region 4                 cut it in about two halves
+  karst ctl status                                  check the cluster's health
+  karst ctl store                                   list stores with their leader and region counts
+  karst ctl region                                  list regions, leaders and replicas
+  karst ctl region --key hello                      find the region of a key
+  karst ctl region show 4                           show the Raft state of each replica
+  karst ctl region check                            compare the replicas of every region
+  karst ctl region split --key m                    split a region at a key
+  karst ctl region split --region 4                 split a region roughly in half
   karst ctl region transfer-leader --region 4 --to-store 2
   karst ctl region add-peer --region 4 --store 5
   karst ctl region remove-peer --region 4 --store 2
   karst ctl region move-peer --region 4 --store 2 --to 5
-  karst ctl region merge 4 7                        region 4 becomes part of region 7, its neighbour
+  karst ctl region merge 4 7                        merge region 4 into the adjacent region 7
   karst ctl operator add promote-learner --region 4 --store 5
-  karst ctl operator show                           what is being moved; 'history': what was
-  karst ctl region scatter --split-at g m t         cut there, and spread the parts over the stores
-  karst ctl scheduler                               what balances the cluster, and what each concluded
-  karst ctl scheduler add evict-leader 3            no leaders on store 3; 'remove', 'pause', 'resume' alike
-  karst ctl scheduler pause all                     nothing moves by itself, not even for a repair
-  karst ctl explain region 42                       why it moves or stays; also: store 3, scheduler balance-region
-  karst ctl hot write                               the busiest regions
-  karst ctl store progress                          stores that are being filled or emptied, and the time left
-  karst ctl store limit 3 60                        regions a minute that store 3 gets or gives away
-  karst ctl store remove 3 --wait                   empty it, if that can be done; ends when it is safe to stop
-  karst ctl store offline 3                         move its replicas away; 'up' takes it back
-  karst ctl store tombstone 3                       bury it; says what would be lost, --force does it all the same
-  karst ctl store label 3 zone=dc1                  where it stands; zone= takes that away
-  karst ctl placement                               which replicas are to stand where; 'set FILE' takes PD's JSON
-  karst ctl placement check                         regions that do not, and why
-  karst ctl member                                  members of PD
-  karst ctl member transfer-leader pd-2             let it lead PD
-  karst ctl member remove pd-2                      take it out; 'karst pd --join' adds one
-  karst ctl member replace pd-2                     a lost member out, an empty one in under its name
-  karst ctl recover-pd --stores 10.0.0.2:20160      PD's data is gone: make it anew; a dry run without --yes
-  karst ctl unsafe-recover --stores 4,5             a majority is lost for good: go on without it; a dry run without --yes
-  karst ctl mvcc hello                              versions and lock of a transactional key
-  karst ctl lock                                    who waits for whose lock, and since when; all locks
-  karst ctl slow --since 10m                        the slowest requests, and where their time went
-  karst ctl gc                                      old versions: collected up to where, and who keeps them
-  karst ctl resolved                                up to when followers answer alone, and which lock holds that back
-  karst ctl tso
+  karst ctl operator show                           list active operators; 'history' lists finished ones
+  karst ctl region scatter --split-at g m t         split at these keys and spread the new regions over the stores
+  karst ctl scheduler                               list schedulers and their last decisions
+  karst ctl scheduler add evict-leader 3            move all leaders off store 3; undo it with 'remove'
+  karst ctl scheduler pause all                     pause all scheduling, including repairs; undo it with 'resume'
+  karst ctl explain region 42                       explain PD's decisions; also: store 3, scheduler balance-region
+  karst ctl hot write                               list the regions with the most writes
+  karst ctl store progress                          show the progress of stores that are filling or draining
+  karst ctl store limit 3 60                        limit store 3 to 60 region moves per minute
+  karst ctl store remove 3 --wait                   drain store 3 and wait until it is safe to stop
+  karst ctl store offline 3                         start draining store 3; undo it with 'up'
+  karst ctl store tombstone 3                       remove an offline store permanently
+  karst ctl store label 3 zone=dc1                  set a label; zone= removes it
+  karst ctl placement                               list placement rules; 'set FILE' loads PD's JSON format
+  karst ctl placement check                         list regions that violate the rules
+  karst ctl member                                  list PD members
+  karst ctl member transfer-leader pd-2             make pd-2 the PD leader
+  karst ctl member remove pd-2                      remove a member; 'karst pd --join' adds one
+  karst ctl member replace pd-2                     replace a lost member with an empty one of the same name
+  karst ctl recover-pd --stores 10.0.0.2:20160      rebuild PD from the stores (dry run without --yes)
+  karst ctl unsafe-recover --stores 4,5             recover regions that lost quorum (dry run without --yes)
+  karst ctl mvcc hello                              show the versions and the lock of a transactional key
+  karst ctl lock                                    list lock waits and locks
+  karst ctl slow --since 10m                        list the slowest requests with a time breakdown
+  karst ctl gc                                      show the GC safe point and what holds it back
+  karst ctl resolved                                show each store's resolved timestamp
+  karst ctl tso                                     get a timestamp
 
-Commands that change something in PD need --cluster-secret-file, unless its leader is reached over loopback.
-Exit codes: 0 done, 1 refused, not found or not well (status), 2 wrong usage.`
+Commands that change PD's state need --cluster-secret-file, unless they reach the PD leader over loopback.
+Exit codes: 0 success, 1 rejected, not found or unhealthy (status), 2 usage error.`
 
 export function register(program: Command): void {
-  const ctl = program.command('ctl').description('Look at and steer a cluster').addHelpText('after', help)
+  const ctl = program.command('ctl').description('inspect and manage a cluster').addHelpText('after', help)
   addStatus(ctl)
   addStores(ctl)
   addRegions(ctl)
@@ -91,11 +91,11 @@ function addCommonOptions(command: Command): void {
   for (const child of command.commands) {
     addCommonOptions(child)
     child
-      .option('--pd <addresses>', 'client addresses of PD members, host:port', addressesOption, ['127.0.0.1:2379'])
+      .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, ['127.0.0.1:2379'])
       .option('--timeout <duration>', timeoutHelp, durationOption, 10_000)
-      .option('--json', 'one JSON object on stdout')
+      .option('--json', 'print one JSON object on stdout')
     if (child.options.some(option => option.long === '--cluster-secret-file')) continue
-    child.option('--cluster-secret-file <path>', 'as the nodes have it; changes need it unless PD is reached over loopback')
+    child.option('--cluster-secret-file <path>', 'the nodes\' cluster secret; required for changes unless PD is reached over loopback')
   }
 }
 
@@ -108,7 +108,7 @@ const labelsText = (labels: Readonly<Record<string, string>>): string =>
   Object.entries(labels).map(([name, value]) => `${name}=${value}`).join(',')
 
 function addStores(ctl: Command): void {
-  const store = ctl.command('store').description('the stores; with an id, one of them').argument('[id]', 'store id', idOption)
+  const store = ctl.command('store').description('list all stores, or show one').argument('[id]', 'store id', idOption)
     .action(async (id: number | undefined, _options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const { pd } = connection
@@ -130,11 +130,11 @@ function addStores(ctl: Command): void {
     })
   addStoreLabels(store)
   addStoreLife(store)
-  const states = [['offline', 'move its replicas away and take it out'], ['up', 'take an offline store back'],
-    ['tombstone', 'bury an offline store for good']] as const
+  const states = [['offline', 'start moving a store\'s replicas to other stores'], ['up', 'return an offline store to service'],
+    ['tombstone', 'remove an offline store permanently']] as const
   for (const [state, about] of states) {
     const child = store.command(`${state} <id>`).description(about)
-    if (state === 'tombstone') child.option('--force', 'although replicas are lost; without it, what would be lost is said')
+    if (state === 'tombstone') child.option('--force', 'proceed even if replicas are lost; without it, PD reports what would be lost')
     child.action(async (text: string, given: { readonly force?: true }, command: Command) => {
       const id = idOption(text)
       await onCluster(command, async ({ pd }, options) => {
@@ -149,7 +149,8 @@ function addStores(ctl: Command): void {
 }
 
 function addTso(ctl: Command): void {
-  ctl.command('tso').description('a timestamp, and what it is made of').action(async (_options: unknown, command: Command) => {
+  ctl.command('tso').description('get a timestamp and show its physical and '
+    + 'logical parts').action(async (_options: unknown, command: Command) => {
     await onCluster(command, async ({ pd }, options) => {
       const ts = await pd.tso(1)
       const physicalMs = physicalOf(ts)

@@ -9,7 +9,7 @@ import { CommandError, printJson, printLine, printTable, showBytes } from '../ou
 
 /** Up to where old versions are collected, and who keeps them. */
 export function addGc(ctl: Command): void {
-  const gc = ctl.command('gc').description('garbage collection of old versions: up to where, and who holds it back')
+  const gc = ctl.command('gc').description('show the GC safe point and what holds it back')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const [status, { stores }] = await Promise.all([pd.getGcStatus(), pd.getHealth()])
@@ -23,18 +23,18 @@ export function addGc(ctl: Command): void {
             resolved: slowest === undefined ? null : resolvedJson(slowest),
           })
         }
-        const of = status.safePoint === 0n ? 'nothing was collected yet'
-          : `${status.safePoint}, ${seconds(ageMs)} ago: who reads older versions is refused`
+        const of = status.safePoint === 0n ? 'none yet'
+          : `${status.safePoint}, ${seconds(ageMs)} ago; reads at older timestamps are rejected`
         printLine(`safe point  ${of}`)
-        printLine(`life time   ${status.lifeTimeMs === 0 ? 'for ever' : seconds(status.lifeTimeMs)}`)
-        printLine(`held by     ${status.heldBy === '' ? 'nobody' : status.heldBy}`)
+        printLine(`life time   ${status.lifeTimeMs === 0 ? 'unlimited' : seconds(status.lifeTimeMs)}`)
+        printLine(`held by     ${status.heldBy === '' ? 'none' : status.heldBy}`)
         printLine(`resolved    ${resolvedText(slowest)}`)
         if (barriers.length === 0) return
-        printTable(['barrier', 'needs', 'for another', 'reason'], barriers.map(one => [one.owner, `${seconds(one.ageMs)} ago`,
+        printTable(['barrier', 'needs', 'expires in', 'reason'], barriers.map(one => [one.owner, `${seconds(one.ageMs)} ago`,
           one.unmovedMs === undefined ? seconds(one.leftMs) : `unlimited, not moved for ${seconds(one.unmovedMs)}`, one.reason]))
       })
     })
-  gc.command('drop <owner>').description('remove a barrier or service safe point, such as gc_worker, whose owner is gone')
+  gc.command('drop <owner>').description('remove an abandoned GC barrier or service safe point, such as gc_worker')
     .action(async (owner: string, _options: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const { barriers } = await pd.getGcStatus()
@@ -42,7 +42,7 @@ export function addGc(ctl: Command): void {
         if (!isThere) throw new CommandError('NotFound', `${owner} has no barrier: \`karst ctl gc\` lists them`)
         await pd.dropGcBarrier(owner)
         if (options.json) printJson({ ok: true, owner })
-        else printLine(`${owner} holds nothing any more`)
+        else printLine(`removed the GC barrier of ${owner}`)
       })
     })
 }
@@ -53,7 +53,7 @@ const slowestOf = (stores: readonly StoreHealth[], now: Ts): Resolved | undefine
     .sort((left, right) => Number(left.resolvedTs - right.resolvedTs))[0]
 
 function resolvedText(slowest: Resolved | undefined): string {
-  if (slowest === undefined || slowest.behindMs === null) return 'not told yet'
+  if (slowest === undefined || slowest.behindMs === null) return 'not reported yet'
   const { resolvedTs, behindMs, storeId, lock } = slowest
   const text = `${resolvedTs}, ${seconds(behindMs)} ago, on store ${storeId}`
   return lock === null ? text : `${text}: held by the lock on ${showBytes(lock.key)} of transaction ${lock.startTs}, `

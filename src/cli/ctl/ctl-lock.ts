@@ -25,7 +25,7 @@ const askMsMax = 5_000
 const shownWaiters = 5
 
 export function addLock(ctl: Command): void {
-  const about = 'who waits for whose lock, the longest queue first; then the locks in the order of keys'
+  const about = 'list lock waits (longest queue first), then locks in key order'
   withKeyOptions(ctl.command('lock').description(about), 100)
     .action(async (given: KeyOptions, command: Command) => {
       await onCluster(command, async (connection, options) => {
@@ -33,10 +33,10 @@ export function addLock(ctl: Command): void {
         const view = new LockView(await connection.pd.tso(1), given.hex === true)
         if (options.json) return printJson({ locks: locks.map(lock => view.lockJson(lock)), waits: waits.map(wait => view.waitJson(wait)) })
         if (waits.length > 0) {
-          printTable(['key', 'locked by', 'which began', 'waits', 'since'], waits.flatMap(wait => view.waitRows(wait)))
+          printTable(['key', 'locked by', 'holder began', 'waiter', 'since'], waits.flatMap(wait => view.waitRows(wait)))
           printLine('')
         }
-        printTable(['key', 'type', 'transaction', 'began', 'lives', 'primary'], locks.map(lock => view.lockRow(lock)))
+        printTable(['key', 'type', 'transaction', 'began', 'ttl', 'primary'], locks.map(lock => view.lockRow(lock)))
       })
     })
 }
@@ -64,7 +64,7 @@ class LockView {
 
   /** A line for each that waits, in the order in which they will have the lock. */
   waitRows({ key, holder, waiting, waiters }: Wait): unknown[][] {
-    const owner = holder === undefined ? ['nobody now', ''] : [holder.lockVersion, ago(this.#ageMs(holder.lockVersion))]
+    const owner = holder === undefined ? ['none', ''] : [holder.lockVersion, ago(this.#ageMs(holder.lockVersion))]
     const lock = [showBytes(userKey(key)), ...owner]
     const rows = waiters.map(({ txn, waitedMs }, at) => [...at === 0 ? lock : ['', '', ''], txn, ago(waitedMs)])
     return waiting > waiters.length ? [...rows, ['', '', '', `and ${waiting - waiters.length} more`, '']] : rows
@@ -88,7 +88,7 @@ async function waitsOf(connection: Connection, given: KeyOptions): Promise<Wait[
     const answer = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: askMsMax })
     if (answer.answered && answer.result.ok) return answer.result.value.queues
     const reason = !answer.answered ? answer.failure.reason : answer.result.ok ? '' : answer.result.error.kind
-    process.stderr.write(`store ${storeId} does not say who waits there: ${reason}\n`)
+    process.stderr.write(`could not get lock waits from store ${storeId}: ${reason}\n`)
     return []
   }))
   const ours = queues.flat().filter(({ key }) => compareBytes(key, start) >= 0 && compareBytes(key, end) < 0)

@@ -10,10 +10,10 @@ import { CommandError, printJson, printLine, printTable } from '../output.js'
 const askMsMax = 1_000
 
 const replaceHelp = `
-For a member whose folder is lost, or whose machine does not come back. The others must have a leader.
-  1. karst ctl member replace pd-2 --pd ADDRESSES-OF-THE-OTHERS
-  2. start pd-2 as ever (the same --name and --initial-cluster, or --join CLIENT-URLS), with an empty --data-dir
-It comes in under a new id: first it catches up, then it votes.`
+Use this when a member has lost its data directory or its machine. The remaining members must have a leader.
+  1. Run: karst ctl member replace pd-2 --pd ADDRESSES-OF-THE-OTHERS
+  2. Start pd-2 with an empty --data-dir and its usual flags (the same --name and --initial-cluster, or --join CLIENT-URLS).
+The new member gets a new id. It catches up as a learner and then becomes a voter.`
 
 interface Seen {
   readonly member: Member
@@ -22,20 +22,20 @@ interface Seen {
 }
 
 export function addMembers(ctl: Command): void {
-  const member = ctl.command('member').description('members of PD, and which of them answer')
+  const member = ctl.command('member').description('list PD members and whether they respond')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => { printMembers(await look(connection, options.pd), options.json === true) })
     })
   addChanges(member)
-  member.command('replace <name>').description('a lost member out, a new and empty one in under its name')
-    .option('--peer-urls <urls>', 'where the new one is reached by members, if not where the old one was')
+  member.command('replace <name>').description('replace a lost member with an empty one of the same name')
+    .option('--peer-urls <urls>', 'peer URLs of the new member, if they differ from the old member\'s')
     .addHelpText('after', replaceHelp)
     .action(async (name: string, _options: unknown, command: Command) => {
       const { peerUrls } = command.opts<{ peerUrls?: string }>()
       await onCluster(command, async ({ pd }, options) => {
         const memberId = await pd.replaceMember(name, peerUrls === undefined ? [] : peerUrls.split(','))
         if (options.json) printJson({ ok: true, name, memberId })
-        else printLine(`${name} is out; member ${memberId} is awaited in its place: start ${name} with an empty --data-dir`)
+        else printLine(`${name} is removed and member ${memberId} will replace it: start ${name} with an empty --data-dir`)
       })
     })
 }
@@ -51,11 +51,12 @@ function addChanges(member: Command): void {
       })
     })
   }
-  add('add <name>', 'await one more member; `karst pd --join` does this by itself', (pd, name) => pd.addMember(name),
-    'is awaited: start it with --join and an empty --data-dir')
-  add('remove <name>', 'take a member out for good, unless that costs the majority; a leader hands over first',
-    (pd, name) => withMember(pd, name, id => pd.removeMember(id)), 'is removed, and ends by itself in a few seconds')
-  add('transfer-leader <name>', 'let this member lead PD', (pd, name) => withMember(pd, name, id => pd.transferPdLeader(id)), 'leads PD')
+  add('add <name>', 'register a new member; `karst pd --join` does this automatically', (pd, name) => pd.addMember(name),
+    'is registered: start it with --join and an empty --data-dir')
+  add('remove <name>', 'remove a member permanently, unless PD would lose quorum; a leader transfers leadership first',
+    (pd, name) => withMember(pd, name, id => pd.removeMember(id)), 'is removed and will exit in a few seconds')
+  add('transfer-leader <name>', 'make this member the '
+    + 'PD leader', (pd, name) => withMember(pd, name, id => pd.transferPdLeader(id)), 'leads PD')
 }
 
 /** @returns its id @throws CommandError NotFound */
@@ -80,7 +81,7 @@ async function look(connection: Connection, addresses: readonly string[]): Promi
     left = [...new Set(named)].filter(address => !asked.has(address))
   }
   const views = [...asked.values()].filter(members => members !== undefined)
-  if (views.length === 0) throw new PdUnavailableError(`no PD member answers at ${addresses.join(', ')}`)
+  if (views.length === 0) throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}`)
   // The leader knows most, and after it who names one.
   const ofLeader = [...asked].find(([at, members]) => members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)))
   const best = ofLeader?.[1] ?? views.find(members => members.some(member => member.isLeader)) ?? views[0]!
@@ -94,8 +95,8 @@ function printMembers(seen: readonly Seen[], isJson: boolean): void {
     printJson({ members: seen.map(one => ({ ...one.member, isLeader: leads(one), answers: one.answers })) })
     return
   }
-  printTable(['name', 'id', 'role', 'leader', 'answers', 'clients', 'peers'], seen.map(one => [one.member.name, one.member.memberId,
+  printTable(['name', 'id', 'role', 'leader', 'responds', 'clients', 'peers'], seen.map(one => [one.member.name, one.member.memberId,
     one.member.role, leads(one) ? 'yes' : '', one.answers ? 'yes' : 'no', one.member.clientUrls.join(' '),
     one.member.peerUrls.join(' ')]))
-  if (!seen.some(leads)) process.stderr.write('no member leads: PD answers nothing else until a majority of them is up\n')
+  if (!seen.some(leads)) process.stderr.write('PD has no leader: it serves no other requests until a majority of its members is up\n')
 }

@@ -16,12 +16,12 @@ export interface KeyOptions {
 }
 
 export const withKeyOptions = (command: Command, limit: number): Command => command
-  .option('--keyspace <id>', 'of the keys', integerOption(0, 0xff_ffff), 0)
-  .option('--limit <count>', 'versions or locks at most', integerOption(1, 1_024), limit)
-  .option('--hex', 'keys are hex, in and out')
+  .option('--keyspace <id>', 'keyspace of the keys', integerOption(0, 0xff_ffff), 0)
+  .option('--limit <count>', 'maximum number of versions or locks', integerOption(1, 1_024), limit)
+  .option('--hex', 'read and print keys as hex')
 
 export function addMvcc(ctl: Command): void {
-  withKeyOptions(ctl.command('mvcc <key>').description('what is stored of a transactional key: lock, commits, values; newest first'), 20)
+  withKeyOptions(ctl.command('mvcc <key>').description('show the lock, commit records and values of a transactional key, newest first'), 20)
     .action(async (text: string, given: KeyOptions, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const key = toTxnKey(given.keyspace, bytesArgument(text, given.hex === true))
@@ -29,7 +29,7 @@ export function addMvcc(ctl: Command): void {
           context => ({ context, key, versionsMax: given.limit }))
         const inspection = forPeople(decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }))
         if (options.json) return printJson(jsonOf(inspection, given.hex === true))
-        printLine(describeInspection(inspection) || `nothing is stored of ${text}`)
+        printLine(describeInspection(inspection) || `no records for ${text}`)
       })
     })
 }

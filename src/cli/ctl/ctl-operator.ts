@@ -23,34 +23,34 @@ interface OperatorOptions {
 }
 
 const withPlace = (command: Command): Command => command
-  .requiredOption('--region <id>', 'the region', idOption).requiredOption('--store <id>', 'the store of the replica', idOption)
-  .option('--force', 'also where it costs the region its quorum; without it, PD says what would be lost')
+  .requiredOption('--region <id>', 'region id', idOption).requiredOption('--store <id>', 'id of the replica\'s store', idOption)
+  .option('--force', 'proceed even if the region would lose quorum; without it, PD reports what would be lost')
 
 export function addOperators(ctl: Command): void {
-  const operator = ctl.command('operator').description('wishes PD passes to the leader of a region')
+  const operator = ctl.command('operator').description('list and add scheduling operators')
   addOperatorLists(operator)
-  withPlace(operator.command('add <kind>').description(`one of ${Object.keys(kinds).join(', ')}`))
+  withPlace(operator.command('add <kind>').description(`add an operator: ${Object.keys(kinds).join(', ')}`))
     .action(async (word: string, _given: unknown, command: Command) => {
       const kind = Object.hasOwn(kinds, word) ? kinds[word] : undefined
-      if (kind === undefined) throw usageError(`"${word}" is no operator: ${Object.keys(kinds).join(', ')}`)
+      if (kind === undefined) throw usageError(`unknown operator "${word}"; choose from ${Object.keys(kinds).join(', ')}`)
       await ask(command, kind, word)
     })
 }
 
 /** What people want most, under `region`. */
 export function addReplicaCommands(region: Command): void {
-  withPlace(region.command('add-peer').description('a replica on another store: it learns, then votes'))
+  withPlace(region.command('add-peer').description('add a replica on a store, first as a learner and then as a voter'))
     .action(async (_given: unknown, command: Command) => { await ask(command, 'addLearner', 'add-peer') })
-  withPlace(region.command('remove-peer').description('drop the replica of a store; PD puts another one elsewhere if it can'))
+  withPlace(region.command('remove-peer').description('remove the replica on a store; PD adds a replacement elsewhere if it can'))
     .action(async (_given: unknown, command: Command) => { await ask(command, 'removePeer', 'remove-peer') })
-  withPlace(region.command('move-peer').description('a replica on another store learns, takes the vote of this one, and this one goes'))
-    .requiredOption('--to <id>', 'the store that gets it', idOption)
+  withPlace(region.command('move-peer').description('move a replica to another store'))
+    .requiredOption('--to <id>', 'id of the destination store', idOption)
     .action(async (_given: unknown, command: Command) => { await move(command) })
 }
 
 /** @param into  its neighbour, which has its keys afterwards */
 export function addMergeCommand(region: Command): void {
-  region.command('merge <region> <into>').description('make a region part of its neighbour; its replicas are moved first if need be')
+  region.command('merge <region> <into>').description('merge a region into an adjacent one, moving its replicas first if needed')
     .action(async (source: string, into: string, _given: unknown, command: Command) => {
       const [from, target] = [idOption(source), idOption(into)]
       await onCluster(command, async ({ pd }, options) => {
@@ -58,7 +58,7 @@ export function addMergeCommand(region: Command): void {
         if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(from))
         await pd.addOperator({ kind: 'mergeRegion', regionId: regionId(from), epoch: route.region.epoch, target: regionId(target) })
         if (options.json) printJson({ ok: true, kind: 'mergeRegion', region: from, target })
-        else printLine(`PD will have region ${from} become part of region ${target}`)
+        else printLine(`PD will merge region ${from} into region ${target}`)
       })
     })
 }
@@ -72,7 +72,7 @@ async function move(command: Command): Promise<void> {
     const peers: PeerRef[] = [{ peerId: peerId(0), storeId: storeId(to), role: 'voter' }, { ...existing, role: 'learner' }]
     await pd.addOperator({ kind: 'changePeers', regionId: id, epoch, peers, ...(force === true && { isForced: true }) })
     if (options.json) printJson({ ok: true, kind: 'changePeers', region, store, to })
-    else printLine(`PD will have region ${region} moved from store ${store} to store ${to}`)
+    else printLine(`PD will move region ${region} from store ${store} to store ${to}`)
   })
 }
 
@@ -111,7 +111,7 @@ async function ask(command: Command, kind: Kind, word: string): Promise<void> {
     const peer: PeerRef = existing ?? { peerId: peerId(0), storeId: storeId(given.store), role: 'learner' }
     const place = { regionId: region.regionId, epoch: region.epoch }
     await pd.addOperator({ kind, ...place, peer, ...(given.force === true && { isForced: true }) })
-    if (!options.json) return printLine(`PD will ask the leader of region ${given.region}: ${word} on store ${given.store}`)
+    if (!options.json) return printLine(`operator added for region ${given.region}: ${word} on store ${given.store}`)
     printJson({ ok: true, kind, region: given.region, store: given.store, peer: existing?.peerId ?? await newPeerId(pd, given) })
   })
 }

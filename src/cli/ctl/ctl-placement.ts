@@ -12,18 +12,18 @@ const keysText = ({ start_key: start, end_key: end }: RuleJson): string =>
 
 /** Where replicas are to stand, and where they do not. */
 export function addPlacement(ctl: Command): void {
-  const placement = ctl.command('placement').description('placement rules: which replicas stand where').action(show)
-  placement.command('show').description('the rules, in the order in which they hold').action(show)
-  placement.command('set <file>').description('PD\'s JSON: a rule, a group with all of its rules, or a list of these; - reads stdin')
+  const placement = ctl.command('placement').description('list and change placement rules').action(show)
+  placement.command('show').description('list the rules in the order in which they apply').action(show)
+  placement.command('set <file>').description('load a rule, a group with its rules, or a list of these in PD\'s JSON format; - reads stdin')
     .action(async (file: string, _options: unknown, command: Command) => {
       const rules = readText(file)
       await onCluster(command, async ({ pd }, options) => {
         await pd.setPlacement(rules)
         if (options.json) printJson({ ok: true })
-        else printLine('the rules hold from now on; karst ctl placement check tells how far replicas are')
+        else printLine('the rules are set; run karst ctl placement check to see which regions do not satisfy them yet')
       })
     })
-  placement.command('delete <group> [id]').description('a rule, or a group with all of its rules')
+  placement.command('delete <group> [id]').description('delete a rule, or a group with all its rules')
     .action(async (group: string, id: string | undefined, _options: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const bundles = await bundlesOf(pd.getPlacement())
@@ -32,10 +32,10 @@ export function addPlacement(ctl: Command): void {
         }
         await pd.setPlacement(JSON.stringify(id === undefined ? { group_id: group, rules: [] } : { group_id: group, id, action: 'del' }))
         if (options.json) printJson({ ok: true, group, ...(id !== undefined && { id }) })
-        else printLine(`${id === undefined ? `group ${group}` : `rule ${group}/${id}`} is gone`)
+        else printLine(`${id === undefined ? `group ${group}` : `rule ${group}/${id}`} is deleted`)
       })
     })
-  placement.command('check').description('regions that are not as the rules want them; exit code 1 if there are any').action(check)
+  placement.command('check').description('list regions that violate the rules; exits with 1 if there are any').action(check)
 }
 
 const bundlesOf = async (text: Promise<string>): Promise<readonly BundleJson[]> => JSON.parse(await text) as readonly BundleJson[]
@@ -52,7 +52,7 @@ async function show(_options: unknown, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const bundles = await bundlesOf(pd.getPlacement())
     if (options.json) return printJson({ groups: bundles })
-    printTable(['group', 'rule', 'role', 'count', 'stores', 'apart by', 'keys'], bundles.flatMap(bundle => bundle.rules.map(rule => [
+    printTable(['group', 'rule', 'role', 'count', 'stores', 'isolation', 'keys'], bundles.flatMap(bundle => bundle.rules.map(rule => [
       `${bundle.group_id}${bundle.group_override ? ' (overrides)' : ''}`, `${rule.id}${rule.override === true ? ' (overrides)' : ''}`,
       rule.role, rule.count, whereText(rule), rule.isolation_level ?? rule.location_labels?.join(', '), keysText(rule),
     ])))
@@ -67,16 +67,16 @@ async function check(_options: unknown, command: Command): Promise<void> {
       const list = violations.map(({ subject, text }) => ({ region: subject, text }))
       return printJson({ regions, holes, countedMsAgo, violationCount, violations: list })
     }
-    if (holes > 0) printLine(`! PD knows no region for ${holes} stretches of keys`)
+    if (holes > 0) printLine(`! PD knows no region for ${holes} key ranges`)
     for (const { text } of violations) printLine(`! ${text}`)
     if (violationCount > violations.length) printLine(`! and ${violationCount - violations.length} more`)
-    if (violationCount === 0) printLine(`${regions} regions are as the rules want them`)
+    if (violationCount === 0) printLine(`${regions} regions satisfy the rules`)
   })
 }
 
 /** `zone=dc1`, and `zone=` for none. */
 export function addStoreLabels(store: Command): void {
-  store.command('label <id> <labels...>').description('where a store stands: zone=dc1 host=h7; zone= takes a label away')
+  store.command('label <id> <labels...>').description('set a store\'s labels, such as zone=dc1 host=h7; zone= removes a label')
     .action(async (text: string, words: readonly string[], _options: unknown, command: Command) => {
       const labels = Object.fromEntries(words.map(word => {
         const at = word.indexOf('=')

@@ -15,17 +15,17 @@ import { CommandError, exitCodes, printJson, printLine } from '../output.js'
 import { openTrusted } from './trusted-channels.js'
 
 const help = `
-For when the data of PD is gone: of its only member, or of all. Where one has its data still, \`karst ctl member replace\` is the way.
-Also for a PD that refuses to serve because its data is an old copy: first stop all members and move their data folders away.
-  1. leave the stores running, or start them: they wait for PD
-  2. on the host of PD, with the flags or the --config of \`karst pd\`, and the cluster's secret file:
+Use this when every PD member has lost its data. If the group still has a leader, use \`karst ctl member replace\` instead.
+It also applies when PD refuses to serve because its data is an old copy: first stop all members and move their data directories away.
+  1. Keep the stores running, or start them. They wait for PD.
+  2. On PD's host, run this with the flags or --config of \`karst pd\`, including the cluster secret file:
        karst ctl recover-pd --stores 10.0.0.2:20160 --data-dir /var/lib/karst/pd
-     says what would be made, and what is missing or contradictory; one store is enough if it knows the others
-  3. the same with --yes makes it, in an empty folder
-  4. start \`karst pd\` as ever, and its other members, if there were any, with empty folders
-  5. set placement rules, labels and schedulers again, for no store knows them; then: karst ctl scheduler resume all
-Ids and timestamps go on above all that was ever given away. What comes back of the old PD is obeyed by no store.
-Until step 5 all scheduling is paused: no replica moves, and none that is lost is replaced.`
+     This dry run prints the plan and anything missing or contradictory. One store is enough if it knows the others.
+  3. Repeat the command with --yes to write the new state into an empty directory.
+  4. Start \`karst pd\` as usual. Start any other members with empty data directories.
+  5. Set placement rules, labels and schedulers again, because stores do not keep them. Then run: karst ctl scheduler resume all
+New ids and timestamps are higher than all that were issued before. Stores reject members of the old PD if they return.
+All scheduling is paused until step 5: no replica is moved or repaired.`
 
 const lost = ['placement rules', 'labels given by ctl', 'schedulers and store limits', 'barriers against garbage collection']
 
@@ -37,10 +37,10 @@ interface RecoverOptions extends NodeOptions {
 
 /** Of this machine, not of a cluster that answers: it has the options of \`karst pd\`, not those of its neighbours. */
 export function addRecoverPd(ctl: Command): void {
-  const command = ctl.command('recover-pd').description('make PD anew from what the stores know, when its data is gone')
-    .requiredOption('--stores <addresses>', 'stores that answer, host:port; they tell of the others', addressesOption)
-    .option('--yes', 'do it; without it nothing is changed')
-    .option('--force', 'do it although something is missing or contradictory')
+  const command = ctl.command('recover-pd').description('rebuild PD\'s lost data from the stores')
+    .requiredOption('--stores <addresses>', 'addresses of running stores (host:port); the others are discovered from them', addressesOption)
+    .option('--yes', 'write the new state; without it, this is a dry run')
+    .option('--force', 'write the new state even if information is missing or contradictory')
   addNodeOptions(command, pdSchema).addHelpText('after', help).action(async (options: RecoverOptions) => {
     const values = await readNodeOptions(command, pdSchema)
     if (values !== undefined) await recover(pdSettings(values), options)
@@ -90,8 +90,8 @@ const listed = (doubts: readonly string[]): string => doubts.map(doubt => `\n  $
 
 function mustBeSure({ doubts }: Rebuild, { force }: RecoverOptions): void {
   if (doubts.length === 0 || force === true) return
-  throw new CommandError('Doubtful', `something is missing or contradictory:${listed(doubts)}\nNothing was made. `
-    + 'Start the stores that are missing; --force does without them', exitCodes.failed, { doubts })
+  throw new CommandError('Doubtful', `information is missing or contradictory:${listed(doubts)}\nNothing was changed. Start the missing `
+    + 'stores, or use --force to proceed without them', exitCodes.failed, { doubts })
 }
 
 function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Rebuild, { json }: RecoverOptions, isDone = false): void {
@@ -105,14 +105,14 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
     })
   }
   printLine(`cluster     ${parts.clusterId}`)
-  const stores = parts.stores.map(({ storeId, address }) => `${storeId} (${address === '' ? 'not heard' : address})`)
+  const stores = parts.stores.map(({ storeId, address }) => `${storeId} (${address === '' ? 'no response' : address})`)
   printLine(`stores      ${stores.join(', ')}`)
   printLine(`regions     ${regionCount}`)
   printLine(`ids         above ${parts.idBound}`)
   printLine(`timestamps  from ${new Date(parts.tsoBoundMs).toISOString()}`)
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)
-  printLine(`No store knows these, so they are gone; set them again as soon as PD runs: ${lost.join(', ')}.`)
-  printLine('Meanwhile nothing is moved or repaired. Afterwards: karst ctl scheduler resume all')
-  printLine(isDone ? `Made in ${resolve(dataDir)}. Start it: karst pd --name ${name} --data-dir ${dataDir}, and all else as ever.`
-    : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} makes this PD in ${resolve(dataDir)}.`)
+  printLine(`Stores do not keep these settings, so set them again once PD is running: ${lost.join(', ')}.`)
+  printLine('Scheduling and repairs stay paused until you run: karst ctl scheduler resume all')
+  printLine(isDone ? `Created in ${resolve(dataDir)}. Start PD with its usual flags: karst pd --name ${name} --data-dir ${dataDir}`
+    : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} creates this PD in ${resolve(dataDir)}.`)
 }

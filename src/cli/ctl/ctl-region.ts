@@ -27,10 +27,10 @@ interface RegionOptions {
 }
 
 export function addRegions(ctl: Command): void {
-  const region = ctl.command('region').description('regions: their range, leader and replicas')
-    .option('--key <key>', 'the region of a key').option('--id <id>', 'one region', idOption)
-    .option('--limit <count>', 'regions at most', integerOption(1, 1e9))
-    .option('--hex', 'the key is hex').option('--keyspace <id>', 'of the key', integerOption(0, 0xff_ffff), 0)
+  const region = ctl.command('region').description('list regions with their key range, leader and replicas')
+    .option('--key <key>', 'show the region that contains this key').option('--id <id>', 'show the region with this id', idOption)
+    .option('--limit <count>', 'maximum number of regions', integerOption(1, 1e9))
+    .option('--hex', 'the key is hex-encoded').option('--keyspace <id>', 'keyspace of the key', integerOption(0, 0xff_ffff), 0)
     .action(async (given: RegionOptions, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         if (given.key !== undefined && given.id !== undefined) throw usageError('give --key or --id, not both')
@@ -39,7 +39,7 @@ export function addRegions(ctl: Command): void {
         else printRegions(routes)
       })
     })
-  region.command('list').description('the same')
+  region.command('list').description('list all regions')
     .action(async (_given: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const routes = (await allRegions(pd)).slice(0, command.optsWithGlobals<RegionOptions>().limit)
@@ -58,7 +58,7 @@ export function addRegions(ctl: Command): void {
 
 /** One region, with what each of its replicas says of itself. */
 function addShow(region: Command): void {
-  region.command('show').argument('<id>', 'the region', idOption).description('a region and the state of each of its replicas')
+  region.command('show').argument('<id>', 'region id', idOption).description('show a region and the Raft state of each replica')
     .action(async (id: number, _given: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const route = await mustRegion(connection.pd, id)
@@ -66,9 +66,9 @@ function addShow(region: Command): void {
         if (options.json) return printJson({ ...regionJson(route), replicas })
         printRegions([route])
         printLine('')
-        const head = ['store', 'peer', 'is', 'raft', 'term', 'committed', 'applied', 'log', 'lease']
+        const head = ['store', 'peer', 'role', 'raft', 'term', 'committed', 'applied', 'log', 'lease']
         printTable(head, replicas.map(({ store, peer, role, raft }) =>
-          [store, peer, role, ...raft === null ? ['no answer'] : [raft.role, raft.term, raft.committed, raft.applied,
+          [store, peer, role, ...raft === null ? ['no response'] : [raft.role, raft.term, raft.committed, raft.applied,
             `${raft.firstIndex}..${raft.lastIndex}`, raft.leaseValid ? 'valid' : '']]))
       })
     })
@@ -134,9 +134,9 @@ function printRegions(routes: readonly RegionRoute[]): void {
 }
 
 function addSplit(region: Command): void {
-  region.command('split').description('cut a region at a key, or in about two halves')
-    .option('--key <key>', 'first key of the right part').option('--region <id>', 'the region to halve', idOption)
-    .option('--hex', 'the key is hex').option('--keyspace <id>', 'of the key', integerOption(0, 0xff_ffff), 0)
+  region.command('split').description('split a region at a key, or roughly in half')
+    .option('--key <key>', 'split key: the first key of the right region').option('--region <id>', 'region to split in half', idOption)
+    .option('--hex', 'the key is hex-encoded').option('--keyspace <id>', 'keyspace of the key', integerOption(0, 0xff_ffff), 0)
     .action(async (_given: RegionOptions, command: Command) => {
       const given = command.optsWithGlobals<RegionOptions>()
       if (given.key === undefined && given.region === undefined) throw usageError('give --key KEY or --region ID')
@@ -169,8 +169,8 @@ async function routesOf(pd: Connection['pd'], regions: readonly Region[]): Promi
 }
 
 function addTransfer(region: Command): void {
-  region.command('transfer-leader').description('hand a region over to the replica on another store')
-    .requiredOption('--region <id>', 'the region', idOption).requiredOption('--to-store <id>', 'its new leader', idOption)
+  region.command('transfer-leader').description('transfer a region\'s leadership to another store')
+    .requiredOption('--region <id>', 'region id', idOption).requiredOption('--to-store <id>', 'store id of the new leader', idOption)
     .action(async (_given: RegionOptions, command: Command) => {
       const { region: id = 0, toStore = 0 } = command.optsWithGlobals<RegionOptions>()
       await onCluster(command, async (connection, options) => {
@@ -181,7 +181,7 @@ function addTransfer(region: Command): void {
         await callLeader(connection, () => mustRegion(connection.pd, id), 'TransferLeader',
           context => ({ context, toStoreId: storeId(toStore) }))
         if (options.json) printJson({ ok: true, region: id, toStore })
-        else printLine(`region ${id} goes to store ${toStore}`)
+        else printLine(`transferring the leadership of region ${id} to store ${toStore}`)
       })
     })
 }

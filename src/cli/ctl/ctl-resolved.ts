@@ -30,17 +30,17 @@ export const resolvedJson = ({ lock, ...rest }: Resolved): object =>
 /** Up to when nothing is committed any more, by store, and the lock that keeps it from going on. */
 export function addResolved(ctl: Command): void {
   ctl.command('resolved')
-    .description('up to when followers answer by themselves and watchers have heard all, and which lock holds that back')
+    .description('show each store\'s resolved timestamp, which bounds stale reads and watches, and the lock that holds it back')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const [now, { stores }] = await Promise.all([pd.tso(1), pd.getHealth()])
         const rows = stores.map(store => resolvedOf(store, now))
         if (options.json) return printJson(rows.map(resolvedJson))
         const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
-        const ofLock = (lock: Resolved['lock']): readonly unknown[] => lock === null ? ['nobody', '', '', '']
+        const ofLock = (lock: Resolved['lock']): readonly unknown[] => lock === null ? ['none', '', '', '']
           : [showBytes(lock.key), lock.startTs, `${seconds(lock.ageMs)} ago`, showBytes(lock.primary)]
         printTable(['store', 'resolved', 'held by the lock on', 'of transaction', 'began', 'primary'],
-          rows.map(({ storeId, behindMs: ms, lock }) => [storeId, ms === null ? 'not told' : `${seconds(ms)} ago`, ...ofLock(lock)]))
+          rows.map(({ storeId, behindMs: ms, lock }) => [storeId, ms === null ? 'not reported' : `${seconds(ms)} ago`, ...ofLock(lock)]))
       })
     })
 }

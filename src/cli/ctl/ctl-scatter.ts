@@ -28,17 +28,18 @@ const lookMs = 250
 
 /** Under `region`, whose --hex and --keyspace hold for the keys. */
 export function addScatter(region: Command): void {
-  region.command('scatter').description('spread regions and their leaders over the stores; exit code 1 if any was not')
-    .argument('[ids...]', 'regions', (text: string, ids: readonly number[]) => [...ids, idOption(text)], [])
-    .option('--all', 'every region').option('--split-at <keys...>', 'split there first, and scatter the regions that begin with these keys')
-    .option('--group <name>', 'spread evenly together with others of this name')
-    .option('--wait <duration>', 'how long to wait for them to arrive', durationOption, 600_000).action(run)
+  region.command('scatter').description('spread regions and their leaders over the stores; exits with 1 if any region fails')
+    .argument('[ids...]', 'region ids', (text: string, ids: readonly number[]) => [...ids, idOption(text)], [])
+    .option('--all', 'scatter all regions').option('--split-at <keys...>', 'split at these keys first, then scatter the regions that '
+      + 'start at them')
+    .option('--group <name>', 'spread evenly together with other regions scattered under this group name')
+    .option('--wait <duration>', 'how long to wait for the moves to finish', durationOption, 600_000).action(run)
 }
 
 async function run(named: readonly number[], _given: unknown, command: Command): Promise<void> {
   const given = command.optsWithGlobals<ScatterOptions>()
   const keys = (given.splitAt ?? []).map(text => engineKey(text, given)).sort(compareBytes)
-  if (named.length + keys.length === 0 && given.all !== true) throw usageError('give ids of regions, --split-at KEY… or --all')
+  if (named.length + keys.length === 0 && given.all !== true) throw usageError('give region ids, --split-at KEY… or --all')
   await onCluster(command, async (connection, options) => {
     const { pd } = connection
     const wanted = new Set(named.map(regionId))
@@ -64,9 +65,9 @@ export async function regionFrom(connection: Connection, key: Uint8Array): Promi
     const route = await pd.getRegion(key)
     if (route !== undefined && equalBytes(route.region.startKey, key)) return route.region.regionId
     if (attempt === 0) await callLeader(connection, () => pd.getRegion(key), 'SplitRegion', context => ({ context, keys: [key] }))
-    else await pause(attempt * pauseMs / 4, 'PD has not heard of a split yet')
+    else await pause(attempt * pauseMs / 4, 'a split has not been reported to PD yet')
   }
-  throw new CommandError('Timeout', 'PD has not heard of a split; the keys before it are split, and nothing is scattered')
+  throw new CommandError('Timeout', 'a split was not reported to PD in time; the earlier keys are split, but nothing was scattered')
 }
 
 async function scatter(pd: PdClient, ids: readonly RegionId[], group: string, untilMs: number): Promise<readonly Failure[]> {

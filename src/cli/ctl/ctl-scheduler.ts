@@ -9,8 +9,9 @@ import type { KeyOptions } from './ctl-cluster.js'
 import { printJson, printLine, printTable, usageError } from '../output.js'
 
 const actions = [
-  ['add', 'added', `one of ${schedulerNamesText}`], ['remove', 'removed', 'take a scheduler away'],
-  ['pause', 'paused', 'it starts nothing until it is resumed; "all" stops repairs and merges, too'], ['resume', 'resumed', 'or "all"'],
+  ['add', 'added', `add a scheduler: ${schedulerNamesText}`], ['remove', 'removed', 'remove a scheduler'],
+  ['pause', 'paused', 'pause a scheduler; "all" also pauses repairs and merges'], ['resume', 'resumed', 'resume a '
+    + 'scheduler, or "all"'],
 ] as const
 
 const agoText = (ms: number): string => `${Math.round(ms / 1_000)} s ago`
@@ -18,11 +19,12 @@ const agoText = (ms: number): string => `${Math.round(ms / 1_000)} s ago`
 const nameOf = ([kind = '', ...rest]: readonly string[]): string => [kind.replace(/-scheduler$/, ''), ...rest].join('-')
 
 export function addScheduling(ctl: Command): void {
-  const scheduler = ctl.command('scheduler').description('what moves leaders and replicas by itself').action(show)
-  scheduler.command('show').description('the schedulers, and what each concluded last').action(show)
+  const scheduler = ctl.command('scheduler').description('list and change the schedulers that move leaders and replicas').action(show)
+  scheduler.command('show').description('list the schedulers and the last decision of each').action(show)
   for (const [action, done, about] of actions) {
     const child = scheduler.command(`${action} <name...>`).description(about)
-    if (action === 'add') withKeyOptions(child.option('--from <key>', 'of a scatter-range').option('--to <key>', 'its end, exclusive'))
+    if (action === 'add') withKeyOptions(child.option('--from <key>', 'start key of a scatter-range').option('--to <key>', 'end key of a '
+      + 'scatter-range (exclusive)'))
     child.action(async (words: readonly string[], given: KeyOptions & { from?: string; to?: string }, command: Command) => {
       const bound = (text: string | undefined): Uint8Array => text === undefined ? emptyBytes : engineKey(text, given)
       const wish = { action, scheduler: nameOf(words), start: bound(given.from), end: bound(given.to) }
@@ -33,18 +35,18 @@ export function addScheduling(ctl: Command): void {
       })
     })
   }
-  ctl.command('explain <subject> <name...>').description('why PD moves something or does not: region ID, store ID, scheduler NAME')
+  ctl.command('explain <subject> <name...>').description('explain PD\'s scheduling decisions for: region ID, store ID or scheduler NAME')
     .action(explain)
-  ctl.command('hot [kind]').description('the busiest regions; "read" or "write" for one kind of load')
-    .option('--limit <count>', 'regions at most', integerOption(1, 1_000), 20).action(hot)
+  ctl.command('hot [kind]').description('list the busiest regions; pass "read" or "write" to rank by one kind of load')
+    .option('--limit <count>', 'maximum number of regions', integerOption(1, 1_000), 20).action(hot)
 }
 
 async function show(_given: unknown, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const { isPaused, schedulers } = await pd.getScheduling()
     if (options.json) return printJson({ isPaused, schedulers })
-    if (isPaused) printLine('! all scheduling is paused, and nothing is repaired: karst ctl scheduler resume all')
-    printTable(['scheduler', 'operators', 'last verdict'], schedulers.map(one => [one.name, one.operators, one.verdict]))
+    if (isPaused) printLine('! all scheduling is paused, including repairs. To resume it, run: karst ctl scheduler resume all')
+    printTable(['scheduler', 'operators', 'last decision'], schedulers.map(one => [one.name, one.operators, one.verdict]))
   })
 }
 
@@ -53,7 +55,7 @@ async function explain(subject: string, words: readonly string[], _given: unknow
     const explanation = await pd.explain(subject, nameOf(words))
     if (options.json) return printJson(explanation)
     for (const fact of explanation.facts) printLine(fact)
-    for (const obstacle of explanation.obstacles) printLine(`against a removal: ${obstacle}`)
+    for (const obstacle of explanation.obstacles) printLine(`blocks removal: ${obstacle}`)
     if (explanation.decisions.length > 0) printLine('\ndecisions')
     for (const { scheduler, msAgo, text, rejected } of explanation.decisions) {
       printLine(`  ${agoText(msAgo)}, ${scheduler}: ${text}`)
@@ -63,7 +65,7 @@ async function explain(subject: string, words: readonly string[], _given: unknow
 }
 
 async function hot(kind: string | undefined, { limit }: { readonly limit: number }, command: Command): Promise<void> {
-  if (kind !== undefined && kind !== 'read' && kind !== 'write') throw usageError(`"${kind}" is no kind of load: read, write`)
+  if (kind !== undefined && kind !== 'read' && kind !== 'write') throw usageError(`unknown kind of load "${kind}"; choose read or write`)
   const heatOf = ({ reads, writes }: HotRegion): number => (kind === 'write' ? 0 : reads) + (kind === 'read' ? 0 : writes)
   await onCluster(command, async ({ pd }, options) => {
     const all = (await pd.getHotRegions()).filter(one => heatOf(one) > 0)
@@ -78,9 +80,10 @@ export const isOpen = ({ status }: { readonly status: string }): boolean => stat
 
 /** Under `operator`. */
 export function addOperatorLists(operator: Command): void {
-  for (const [name, about] of [['show', 'those under way'], ['history', 'those that have ended under this leader of PD']] as const) {
-    operator.command(name).description(about).option('--region <id>', 'of one region', idOption)
-      .option('--limit <count>', 'operators at most', integerOption(1, 10_000), 100)
+  for (const [name, about] of [['show', 'list waiting and running operators'], ['history', 'list operators that finished under the current '
+    + 'PD leader']] as const) {
+    operator.command(name).description(about).option('--region <id>', 'show only this region\'s operators', idOption)
+      .option('--limit <count>', 'maximum number of operators', integerOption(1, 10_000), 100)
       .action(async ({ region, limit }: { readonly region?: number; readonly limit: number }, command: Command) => {
         await onCluster(command, async ({ pd }, options) => {
           const all = await pd.getOperators(region === undefined ? [] : [regionId(region)])

@@ -15,11 +15,11 @@ type Found = SlowRequest & { readonly storeId: number }
 const askMsMax = 5_000
 
 export function addSlow(ctl: Command): void {
-  ctl.command('slow').description('the slowest requests of the last hour over all stores; exits 1 when a store does not answer')
-    .option('--limit <requests>', 'requests at most', integerOption(1, slowRequestsMax), 20)
-    .option('--since <duration>', 'only those that ended within this time', durationOption, slowKeptMs)
+  ctl.command('slow').description('list the slowest requests of the last hour on all stores; exits with 1 if a store does not respond')
+    .option('--limit <requests>', 'maximum number of requests', integerOption(1, slowRequestsMax), 20)
+    .option('--since <duration>', 'show only requests that finished within this time', durationOption, slowKeptMs)
     .action(async ({ limit, since }: { readonly limit: number; readonly since: number }, command: Command) => {
-      if (since < 1 || since > slowKeptMs) throw usageError('--since is from 1ms to 1h: stores keep no more')
+      if (since < 1 || since > slowKeptMs) throw usageError('--since must be from 1ms to 1h: stores keep slow requests for one hour')
       await onCluster(command, async (connection, options) => {
         const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
         const answers = await Promise.all(stores.map(store => ask(connection, store, { slowMax: limit, slowWithinMs: Math.ceil(since) })))
@@ -27,7 +27,7 @@ export function addSlow(ctl: Command): void {
         const worst = worstOf(answers.flatMap(answer => answer ?? []), limit)
         if (options.json) printJson({ requests: worst.map(jsonOf), storesWithoutAnswer })
         else if (worst.length === 0) printLine('no slow requests')
-        else printTable(['took', 'on', 'request', 'region', 'key', 'ended', 'outcome', 'where the time went'], worst.map(rowOf))
+        else printTable(['took', 'on', 'request', 'region', 'key', 'ended', 'outcome', 'time breakdown'], worst.map(rowOf))
         if (storesWithoutAnswer.length > 0) process.exitCode = exitCodes.failed
       })
     })
@@ -38,7 +38,7 @@ async function ask(connection: Connection, store: StoreMeta, request: Requests['
   const answer = await connection.channel(address).call('StoreVitals', request, { timeoutMs: askMsMax })
   const result = answer.answered ? answer.result : { ok: false as const, error: answer.failure }
   if (result.ok) return result.value.slow.map(one => ({ storeId, ...one }))
-  process.stderr.write(`store ${storeId} does not tell its slow requests: ${result.error.kind}\n`)
+  process.stderr.write(`could not get slow requests from store ${storeId}: ${result.error.kind}\n`)
   return undefined
 }
 

@@ -5,6 +5,7 @@ import type { Connection } from '../../server/connection.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
+import { isSecretMismatch } from '../../transport/handshake.js'
 import { exitCodes, printJson, printLine, printTable } from '../output.js'
 
 const askMsMax = 1_500
@@ -23,7 +24,7 @@ interface MemberView extends Member {
 }
 
 export function addStatus(ctl: Command): void {
-  ctl.command('status').description('is all well? PD, stores and regions; exits 1 and says what is wrong when it is not')
+  ctl.command('status').description('check the health of PD, stores and regions; lists problems and exits with 1 if there are any')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const members = await askMembers(connection, options.pd)
@@ -60,7 +61,7 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
   const lists = (await Promise.all(addresses.map(ask))).filter(list => list !== undefined)
   // Who named no leader may know less than one who does.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
-  if (members === undefined) throw new PdUnavailableError(`GetMembers: none of ${addresses.join(', ')} answers`)
+  if (members === undefined) throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}`)
   return await Promise.all(members.map(async member => {
     // A sole member may not know its own address: it is where we asked.
     const urls = member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
@@ -90,7 +91,7 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
     ])
     return { stores, health, gc, scheduling }
   } catch (error) {
-    if (error instanceof PdUnavailableError) return undefined
+    if (error instanceof PdUnavailableError && !isSecretMismatch(error.message)) return undefined
     throw error
   }
 }
@@ -106,22 +107,22 @@ export async function silentStores(connection: Connection, stores: readonly Stor
 function memberProblems(members: readonly MemberView[], hasLeader: boolean): readonly Problem[] {
   const problems: Problem[] = []
   for (const { name, answers, knowsLeader } of members) {
-    if (!answers) problems.push({ kind: 'pd-member-down', subject: name, text: `PD member ${name} does not answer` })
+    if (!answers) problems.push({ kind: 'pd-member-down', subject: name, text: `PD member ${name} does not respond` })
     else if (!knowsLeader) problems.push({ kind: 'pd-member-leaderless', subject: name, text: `PD member ${name} knows no leader` })
   }
   const up = members.filter(member => member.answers).length
   const needed = Math.floor(members.length / 2) + 1
   if (up < needed) {
-    const text = `PD has no quorum: ${up} of ${members.length} members answer, ${needed} are needed`
+    const text = `PD has no quorum: ${up} of ${members.length} members respond, ${needed} are needed`
     problems.push({ kind: 'pd-without-quorum', subject: 0, text })
   }
-  const text = 'PD has no leader that serves: stores and regions are not known'
+  const text = 'PD has no leader that serves requests, so the state of stores and regions is unknown'
   if (!hasLeader) problems.push({ kind: 'pd-without-leader', subject: 0, text })
   return problems
 }
 
 const storeProblems = (silent: readonly StoreMeta[]): readonly Problem[] => silent.map(({ storeId, address }) =>
-  ({ kind: 'store-no-answer', subject: storeId, text: `store ${storeId} does not answer at ${address}` }))
+  ({ kind: 'store-no-answer', subject: storeId, text: `store ${storeId} does not respond at ${address}` }))
 
 const pausedProblem: Problem = {
   kind: 'scheduling-paused', subject: 0,
@@ -185,13 +186,13 @@ function print(view: View, stores: readonly StoreMeta[], silent: ReadonlySet<num
 }
 
 export const stateText = (store: StoreMeta, silent: ReadonlySet<number>): string =>
-  `${store.state}${silent.has(store.storeId) ? ' (no answer)' : ''}`
+  `${store.state}${silent.has(store.storeId) ? ' (no response)' : ''}`
 
 function regionsText(health: ClusterHealth): string {
   const counts: readonly (readonly [number, string])[] = [
     [health.withoutLeader, 'without a leader'], [health.withMissingReplicas, 'with too few replicas'],
-    [health.withDownReplicas, 'with a replica that does not answer'], [health.withPendingReplicas, 'with one that lags'],
-    [health.withExtraReplicas, 'with too many'],
+    [health.withDownReplicas, 'with a down replica'], [health.withPendingReplicas, 'with a lagging replica'],
+    [health.withExtraReplicas, 'with too many replicas'],
   ]
   return [String(health.regions), ...counts.filter(([count]) => count > 0).map(([count, text]) => `${count} ${text}`)].join(', ')
 }

@@ -22,17 +22,19 @@ function progressText({ state, progress }: StoreStatus): string {
 
 /** Under `store`. */
 export function addStoreLife(store: Command): void {
-  store.command('progress').description('preparing, serving, removing or removed; how far, and the time left').action(showProgress)
-  store.command('remove').description('as offline, but refused if the other stores could not take its replicas')
-    .argument('<id>', 'store id', idOption).option('--wait', 'until it is empty and safe to stop').action(remove)
-  store.command('limit').description('how many regions a minute a store gets, and gives away').argument('<id>', 'store id', idOption)
-    .argument('<regions>', '0: as configured (schedule.store-limit)', integerOption(0, storeLimitMax))
+  store.command('progress').description('show each store\'s state (preparing, serving, removing, removed), progress and '
+    + 'remaining time').action(showProgress)
+  store.command('remove').description('drain a store like "offline", but fail if the other stores cannot take its replicas')
+    .argument('<id>', 'store id', idOption).option('--wait', 'wait until the store is empty and safe to stop').action(remove)
+  store.command('limit').description('set how many regions per minute a store may receive, and how many it '
+    + 'may give up').argument('<id>', 'store id', idOption)
+    .argument('<regions>', 'regions per minute; 0 restores schedule.store-limit', integerOption(0, storeLimitMax))
     .action(async (id: number, wanted: number, _given: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         await pd.changeScheduling({ action: 'limit', storeId: storeId(id), limit: wanted })
         const { limit } = await statusOf(pd, id)
         if (options.json) printJson({ ok: true, id, limit })
-        else printLine(`store ${id}: ${limit} regions a minute`)
+        else printLine(`store ${id}: ${limit} regions per minute`)
       })
     })
 }
@@ -42,7 +44,8 @@ async function showProgress(_given: unknown, command: Command): Promise<void> {
     const { unknown, stores } = await pd.getScheduling()
     if (options.json) return printJson({ unknown: unknown || null, stores })
     if (unknown !== '') printLine(`! the figures are not complete: ${unknown}`)
-    printTable(['id', 'state', 'heard', 'leaders', 'regions', 'MiB', 'requests/s', 'slow score', 'limit', 'progress'], stores.map(one => [
+    const head = ['id', 'state', 'liveness', 'leaders', 'regions', 'MiB', 'requests/s', 'slow score', 'limit', 'progress']
+    printTable(head, stores.map(one => [
       one.storeId, one.state, one.liveness, one.leaders, one.regions, Math.round(one.regionBytes / 2 ** 20), one.requests,
       one.slowScore || '', one.limit, progressText(one),
     ]))
@@ -85,7 +88,7 @@ async function untilKnown(pd: PdClient): Promise<void> {
   for (let looks = 0; ; looks++) {
     const { unknown } = await pd.getScheduling()
     if (unknown === '') return
-    if (looks === unknownLooksMax) throw new CommandError('Timeout', `PD cannot tell what the store holds: ${unknown}`)
+    if (looks === unknownLooksMax) throw new CommandError('Timeout', `PD does not know the store's regions yet: ${unknown}`)
     await pause(lookMs, unknown)
   }
 }
@@ -94,7 +97,7 @@ async function untilRemoved(pd: PdClient, id: number, tell: (line: string) => vo
   for (let [stuckLooks, before] = [0, -1]; ; await pause(lookMs, `store ${id} is still being emptied`)) {
     const status = await statusOf(pd, id)
     if (status.state === 'removed') return
-    if (status.state !== 'removing') throw new CommandError('Cancelled', `somebody has taken store ${id} back`)
+    if (status.state !== 'removing') throw new CommandError('Cancelled', `the removal was cancelled: store ${id} was returned to service`)
     if (status.regions !== before) tell(`${status.regions} regions left: ${progressText(status)}`)
     const obstacles = status.regions === before ? await obstaclesOf(pd, id) : []
     stuckLooks = obstacles.length === 0 ? 0 : stuckLooks + 1

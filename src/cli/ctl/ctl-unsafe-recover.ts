@@ -12,13 +12,14 @@ import { timeLeftMs } from '../time-limit.js'
 import { openTrusted } from './trusted-channels.js'
 
 const help = `
-For when regions have lost their majority with stores that never come back. If one of them can be started, start it instead.
-  1. make sure that the lost stores do not run, and that all others and PD do
-  2. karst ctl unsafe-recover --stores 4,5          says which keys go on from which replica, and of which nothing is left
-  3. the same with --yes buries these stores for good and does it
-Acknowledged writes may be lost, and transactions may be left in part. Ctrl-C stops between two steps and undoes nothing; the same
-command goes on from there. Each run lists only what it has done itself: keep its output.
-Exit codes: 0 planned or finished, 1 refused, aborted or stuck.`
+Use this when regions have lost quorum because stores are permanently lost. If one of those stores can be started, start it instead.
+  1. Make sure that the lost stores are not running, and that PD and all other stores are.
+  2. Run: karst ctl unsafe-recover --stores 4,5
+     This dry run shows which replica each key range would be recovered from, and which ranges have no replica left.
+  3. Repeat the command with --yes to tombstone the lost stores and recover the regions.
+Acknowledged writes may be lost, and transactions may be left partly applied. Ctrl-C stops between two steps and undoes nothing.
+Run the same command again to continue. Each run lists only the ranges that it recovered itself, so keep its output.
+Exit codes: 0 planned or finished, 1 rejected, aborted or stuck.`
 
 interface Flags {
   readonly stores: readonly StoreId[]
@@ -27,10 +28,11 @@ interface Flags {
 }
 
 export function addUnsafeRecover(ctl: Command): void {
-  ctl.command('unsafe-recover').description('serve again what has lost its majority for good, at the price of data')
-    .requiredOption('--stores <ids>', 'the stores that are lost', text => [...new Set(text.split(',').map(id => storeId(idOption(id))))])
-    .option('--yes', 'do it; without it nothing is changed')
-    .option('--cluster-secret-file <path>', 'as the nodes have it', '')
+  ctl.command('unsafe-recover').description('recover regions that permanently lost quorum (may lose data)')
+    .requiredOption('--stores <ids>', 'ids of the lost stores, '
+      + 'comma-separated', text => [...new Set(text.split(',').map(id => storeId(idOption(id))))])
+    .option('--yes', 'run the recovery; without it, this is a dry run')
+    .option('--cluster-secret-file <path>', 'the nodes\' cluster secret (empty: ~/.karst/cluster-secret)', '')
     .addHelpText('after', help)
     .action(async (flags: Flags, command: Command) => {
       await onCluster(command, async ({ pd }, { json }) => {
@@ -61,10 +63,10 @@ function lossText({ startKey, endKey, source, isBehind, regionId }: RecoveredLos
 }
 
 const lastWords: Readonly<Record<RecoveryReport['outcome'], string>> = {
-  planned: 'Nothing was changed. --yes buries these stores for good and recovers.',
+  planned: 'Nothing was changed. --yes tombstones these stores permanently and recovers the regions.',
   finished: 'Finished: every key is served. PD adds replicas to the new regions where there are stores for them.',
-  aborted: 'Aborted, NOT finished. The same command goes on from here.',
-  stuck: 'Stuck, NOT finished. The same command goes on from here.',
+  aborted: 'Aborted, NOT finished. Run the same command again to continue.',
+  stuck: 'Stuck, NOT finished. Run the same command again to continue.',
 }
 
 function print({ outcome, losses, obstacles }: RecoveryReport, isJson: boolean): void {

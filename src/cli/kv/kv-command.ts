@@ -38,26 +38,26 @@ interface ScanCommandOptions extends RangeOptions {
 const help = `
 Examples:
   karst kv put hello world
-  karst kv put session/42 "{...}" --ttl 3600        gone after an hour
+  karst kv put session/42 "{...}" --ttl 3600        expires after an hour
   karst kv get hello
-  karst kv get hello --explain                      and where the store's time went
+  karst kv get hello --explain                      also show the store's time breakdown
   karst kv del hello
-  karst kv cas counter 6 --expect 5                 writes 6 if the value is 5
-  karst kv cas lock me --absent                     writes if there is no such key
+  karst kv cas counter 6 --expect 5                 write 6 if the value is 5
+  karst kv cas lock me --absent                     write only if the key does not exist
   karst kv batch-put a 1 b 2 c 3
   karst kv batch-get a b c
   karst kv scan --prefix user/ --limit 10
   karst kv scan --start a --end m --reverse --keys-only
   karst kv del-range --prefix tmp/
-  karst kv txn 'begin; put a 1; put b 2; commit'    both or none; without words it is a prompt
-  karst kv watch --prefix user/                     what transactions commit there, as it happens
-  karst kv put --hex 00ff 0a0b                      keys and values as hex
-  karst kv put -- -5 --value                        behind -- nothing is an option
+  karst kv txn 'begin; put a 1; put b 2; commit'    write both keys atomically; without arguments, open a prompt
+  karst kv watch --prefix user/                     stream the changes that transactions commit
+  karst kv put --hex 00ff 0a0b                      pass keys and values as hex
+  karst kv put -- -5 --value                        arguments after -- are never options
 
-Exit codes: 0 done, 1 not found, not swapped or failed, 2 wrong usage, 3 the write may or may not have happened.`
+Exit codes: 0 success, 1 not found, not swapped or failed, 2 usage error, 3 the write may or may not have been applied.`
 
 export function register(program: Command): void {
-  const kv = program.command('kv').description('Keys and values, from a shell').addHelpText('after', help)
+  const kv = program.command('kv').description('read, write, scan and watch keys, and run transactions').addHelpText('after', help)
   addGet(kv)
   addPut(kv)
   addDelete(kv)
@@ -69,12 +69,12 @@ export function register(program: Command): void {
   addWatch(kv, onCluster)
   for (const command of kv.commands) {
     command
-      .option('--pd <addresses>', 'client addresses of PD members, host:port', addressesOption, ['127.0.0.1:2379'])
-      .option('--timeout <duration>', command.name() === 'watch' ? 'limit for connecting and for each request' : timeoutHelp,
+      .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, ['127.0.0.1:2379'])
+      .option('--timeout <duration>', command.name() === 'watch' ? 'time limit for connecting and for each request' : timeoutHelp,
         durationOption, 10_000)
-      .option('--keyspace <id>', 'keyspaces see nothing of each other', integerOption(0, 0xff_ffff), 0)
-      .option('--hex', 'keys and values are hex, in and out')
-      .option('--json', 'one JSON object on stdout')
+      .option('--keyspace <id>', 'keyspace to use; keyspaces are isolated from each other', integerOption(0, 0xff_ffff), 0)
+      .option('--hex', 'read and print keys and values as hex')
+      .option('--json', 'print one JSON object on stdout')
       // A watch runs until it is interrupted.
       .hook('preAction', () => { command.setOptionValue('isTotal', hasTimeout(command) && command.name() !== 'watch') })
   }
@@ -104,7 +104,7 @@ function notFound(key: string, options: KvOptions, more: object = {}): void {
 }
 
 function addGet(kv: Command): void {
-  kv.command('get <key>').description('value of a key').option('--explain', 'also where the time went in the store')
+  kv.command('get <key>').description('print the value of a key').option('--explain', 'also show the store\'s time breakdown')
     .action(async (key: string, options: KvOptions & { explain?: true }) => {
       const [bytes, { explain }] = [input(key, options), options]
       const { value, waterfall } = await onCluster(options, async ({ raw }) =>
@@ -115,7 +115,8 @@ function addGet(kv: Command): void {
       else printBytes(value, options)
       if (explain && !options.json) printWaterfall(waterfall)
     })
-  kv.command('ttl <key>').description('seconds a key has left; 0 is for ever').action(async (key: string, options: KvOptions) => {
+  kv.command('ttl <key>').description('print the seconds until a key expires; 0 '
+    + 'means never').action(async (key: string, options: KvOptions) => {
     const bytes = input(key, options)
     const ttl = await onCluster(options, client => client.raw.getTtl(bytes))
     if (ttl === undefined) notFound(key, options)
@@ -126,8 +127,8 @@ function addGet(kv: Command): void {
 
 function addPut(kv: Command): void {
   kv.command('put <key> <value>').description('write a key')
-    .option('--ttl <seconds>', 'gone after this time', integerOption(1, ttlSecondsMax))
-    .option('--if-absent', 'only if there is no such key')
+    .option('--ttl <seconds>', 'expire the key after this many seconds', integerOption(1, ttlSecondsMax))
+    .option('--if-absent', 'write only if the key does not exist')
     .action(async (key: string, value: string, options: KvOptions & { ttl?: number; ifAbsent?: true }) => {
       const ttl = options.ttl === undefined ? {} : { ttlSeconds: options.ttl }
       if (options.ifAbsent) return await swap(key, undefined, value, { ...options, ...ttl })
@@ -139,7 +140,7 @@ function addPut(kv: Command): void {
 }
 
 function addDelete(kv: Command): void {
-  kv.command('del <key>').alias('delete').description('delete a key; it need not be there')
+  kv.command('del <key>').alias('delete').description('delete a key; succeeds if the key does not exist')
     .action(async (key: string, options: KvOptions) => {
       const bytes = input(key, options)
       await onCluster(options, client => client.raw.delete(bytes))
@@ -150,10 +151,10 @@ function addDelete(kv: Command): void {
 
 function addSwap(kv: Command): void {
   kv.command('cas <key> [value]').description('write only if the key has the expected value')
-    .option('--expect <value>', 'what the key must have')
-    .option('--absent', 'the key must not be there')
+    .option('--expect <value>', 'the value that the key must have')
+    .option('--absent', 'require that the key does not exist')
     .option('--delete', 'delete instead of writing')
-    .option('--ttl <seconds>', 'gone after this time', integerOption(1, ttlSecondsMax))
+    .option('--ttl <seconds>', 'expire the key after this many seconds', integerOption(1, ttlSecondsMax))
     .action(async (key: string, value: string | undefined,
       options: KvOptions & { expect?: string; absent?: true; delete?: true; ttl?: number }) => {
       if ((options.expect === undefined) === (options.absent === undefined)) throw usageError('give either --expect VALUE or --absent')
@@ -183,7 +184,7 @@ async function swap(
 }
 
 function addBatches(kv: Command): void {
-  kv.command('batch-get <keys...>').description('values of many keys').action(async (keys: string[], options: KvOptions) => {
+  kv.command('batch-get <keys...>').description('print the values of several keys').action(async (keys: string[], options: KvOptions) => {
     const wanted = keys.map(key => input(key, options))
     const values = await onCluster(options, client => client.raw.batchGet(wanted))
     const rows = keys.map((key, at) => ({ key, value: values[at] && bytesJson(values[at], isHex(options)) }))
@@ -191,17 +192,17 @@ function addBatches(kv: Command): void {
     else printTable(['key', 'value'], rows.map(row => [row.key, row.value === undefined ? '(absent)' : shown(row.value)]))
     if (rows.some(row => row.value === undefined)) process.exitCode = exitCodes.failed
   })
-  kv.command('batch-put <pairs...>').description('write many keys: key value key value …')
-    .option('--ttl <seconds>', 'gone after this time', integerOption(1, ttlSecondsMax))
+  kv.command('batch-put <pairs...>').description('write several keys: key value key value …')
+    .option('--ttl <seconds>', 'expire the keys after this many seconds', integerOption(1, ttlSecondsMax))
     .action(async (words: string[], options: KvOptions & { ttl?: number }) => {
-      if (words.length % 2 !== 0) throw usageError('batch-put takes pairs: an even number of words')
+      if (words.length % 2 !== 0) throw usageError('batch-put takes key-value pairs: give an even number of arguments')
       const pairs = Array.from({ length: words.length / 2 }, (_, at) =>
         [input(words[at * 2] ?? '', options), input(words[at * 2 + 1] ?? '', options)] as const)
       await onCluster(options, client => client.raw.batchPut(pairs, options.ttl === undefined ? {} : { ttlSeconds: options.ttl }))
       if (options.json) printJson({ ok: true, keys: pairs.length })
       else printLine(`ok, ${pairs.length} keys`)
     })
-  kv.command('batch-del <keys...>').description('delete many keys').action(async (keys: string[], options: KvOptions) => {
+  kv.command('batch-del <keys...>').description('delete several keys').action(async (keys: string[], options: KvOptions) => {
     const doomed = keys.map(key => input(key, options))
     await onCluster(options, client => client.raw.batchDelete(doomed))
     if (options.json) printJson({ ok: true, keys: keys.length })
@@ -215,20 +216,20 @@ const shown = (value: Shown): string => typeof value === 'string' ? value : `x'$
 function rangeOf(options: RangeOptions): KeyRangeInput {
   const { start, end, prefix } = options
   if (prefix !== undefined) {
-    if (start !== undefined || end !== undefined) throw usageError('--prefix stands alone; --start and --end go together')
+    if (start !== undefined || end !== undefined) throw usageError('--prefix cannot be combined with --start or --end')
     return { prefix: input(prefix, options) }
   }
   return { ...(start !== undefined && { start: input(start, options) }), ...(end !== undefined && { end: input(end, options) }) }
 }
 
 const withRange = (command: Command): Command => command
-  .option('--start <key>', 'first key').option('--end <key>', 'first key that is not in it; "" is no bound')
-  .option('--prefix <key>', 'all keys that begin so')
+  .option('--start <key>', 'start key (inclusive)').option('--end <key>', 'end key (exclusive); "" means no upper bound')
+  .option('--prefix <key>', 'all keys with this prefix')
 
 function addScan(kv: Command): void {
-  withRange(kv.command('scan').description('rows in the order of keys'))
-    .addOption(new Option('--limit <rows>', 'rows at most').argParser(integerOption(1, 1e9)).default(100))
-    .option('--reverse', 'from the end downwards').option('--keys-only', 'without values')
+  withRange(kv.command('scan').description('list keys and values in key order'))
+    .addOption(new Option('--limit <rows>', 'maximum number of rows').argParser(integerOption(1, 1e9)).default(100))
+    .option('--reverse', 'scan in descending order').option('--keys-only', 'omit the values')
     .action(async (options: ScanCommandOptions) => {
       const { limit, keysOnly = false } = options
       const range = rangeOf(options)
@@ -246,7 +247,7 @@ function addScan(kv: Command): void {
         let count = 0
         for await (const row of scan) {
           if (++count > limit) {
-            process.stderr.write(`karst: ${limit} rows shown, there are more: --limit takes another number\n`)
+            process.stderr.write(`karst: ${limit} rows shown, there are more: raise --limit to see them\n`)
             return
           }
           const { key, value } = shownRow(row)
@@ -260,7 +261,7 @@ function addDeleteRange(kv: Command): void {
   withRange(kv.command('del-range').description('delete all keys of a range or prefix')).action(async (options: RangeOptions) => {
     const range = rangeOf(options)
     const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-    if (!isBounded) throw usageError('give --start or --end, or --prefix (--prefix "" is everything)')
+    if (!isBounded) throw usageError('give --start or --end, or --prefix (--prefix "" deletes all raw keys of the keyspace)')
     await onCluster(options, client => client.raw.deleteRange(range))
     if (options.json) printJson({ ok: true })
     else printLine('ok')

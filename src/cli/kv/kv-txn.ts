@@ -23,28 +23,28 @@ export interface TxnCommandOptions {
 const idleMs = 30 * 60_000
 
 const help = `
-  begin [pessimistic]        commit        rollback
-  get KEY                    put KEY VALUE        insert KEY VALUE        del KEY
-  lock KEY...                getForUpdate KEY     the latest value, and nobody changes it before the end
-  scan [PREFIX] [LIMIT]      quit
-Words with spaces stand in double quotes. Outside of begin … commit each line is a transaction of its own.`
+begin [pessimistic]        commit        rollback
+get KEY                    put KEY VALUE        insert KEY VALUE        del KEY
+lock KEY...                getForUpdate KEY     (reads the latest value and locks the key)
+scan [PREFIX] [LIMIT]      quit
+Put arguments that contain spaces in double quotes. Outside begin … commit, each statement is its own transaction.`
 
 const examples = `
 Examples:
-  karst kv txn 'begin; put a 1; put b 2; commit'     one line
-  karst kv txn --file transfer.txt                   a line each; --file - reads standard input
-  karst kv txn                                       a prompt; help tells the words
+  karst kv txn 'begin; put a 1; put b 2; commit'     run statements from the command line
+  karst kv txn --file transfer.txt                   run one statement per line; --file - reads standard input
+  karst kv txn                                       open a prompt; type help to list the statements
 ${help}
 
-The first line that fails ends a file or one line, and rolls its transaction back.
-Keys are those of transactions: karst kv get does not see them.`
+A script stops at the first statement that fails, and rolls back its open transaction.
+Transactional keys are separate from raw keys: karst kv get does not see them.`
 
 export function addTxn(kv: Command): void {
-  kv.command('txn [words...]').description('transactions: begin … commit, at a prompt, from a file or in one line')
-    .option('--file <path>', 'lines to run; - is standard input')
+  kv.command('txn [words...]').description('run transactions at a prompt, from a file or from the command line')
+    .option('--file <path>', 'file of statements to run; - reads standard input')
     .addHelpText('after', examples)
     .action(async (words: string[], options: TxnCommandOptions) => {
-      if (words.length > 0 && options.file !== undefined) throw usageError('give either words or --file')
+      if (words.length > 0 && options.file !== undefined) throw usageError('give either statements or --file')
       // Standard input is a session: there the timeout limits each statement.
       const isTotal = options.isTotal && (words.length > 0 || (options.file ?? '-') !== '-')
       await withClient({ pd: options.pd, timeoutMs: options.timeout, isTotal, keyspace: options.keyspace }, async client => {
@@ -86,7 +86,7 @@ class TxnSession {
   async script(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
     try {
       for await (const line of lines) if (await this.#line(line) === 'quit') break
-      if (this.#txn !== undefined) throw new CommandError('TxnOpen', 'the end came before commit: the transaction was rolled back')
+      if (this.#txn !== undefined) throw new CommandError('TxnOpen', 'the input ended before commit: the transaction was rolled back')
     } finally {
       await this.#txn?.rollback()
     }
@@ -120,7 +120,7 @@ class TxnSession {
         return undefined
       case 'begin':
         if (this.#txn !== undefined) throw usageError('a transaction is open: commit or rollback')
-        if (rest.length > 1 || (rest.length === 1 && rest[0] !== 'pessimistic')) throw usageError('begin, or begin pessimistic')
+        if (rest.length > 1 || (rest.length === 1 && rest[0] !== 'pessimistic')) throw usageError('expected "begin" or "begin pessimistic"')
         this.#txn = this.#client.begin({ pessimistic: rest[0] === 'pessimistic', idleMs })
         return undefined
       case 'commit': case 'rollback': {
@@ -143,7 +143,7 @@ class TxnSession {
     const [key, value] = bytes
     const takes = (least: number, most = least): void => {
       if (words.length >= least && words.length <= most) return
-      throw usageError(`${word} takes ${least}${most > least ? ' or more' : ''} words; help tells which`)
+      throw usageError(`${word} takes ${least}${most > least ? ' or more' : ''} arguments; run "help" for the syntax`)
     }
     switch (word.toLowerCase()) {
       case 'get': case 'getforupdate': {
@@ -169,7 +169,7 @@ class TxnSession {
         for await (const row of txn.scan(key === undefined ? {} : { prefix: key }, { limit })) this.#row(this.#text(row.key), row.value)
         return
       }
-      default: throw usageError(`no word ${word}: help tells them`)
+      default: throw usageError(`unknown statement ${word}; run "help" to list the statements`)
     }
   }
 

@@ -22,12 +22,12 @@ interface WatchCommandOptions {
  * @param onCluster  for as long as it runs
  */
 export function addWatch(kv: Command, onCluster: <T>(options: never, run: (client: KarstClient) => Promise<T>) => Promise<T>): void {
-  kv.command('watch [key]').description('what transactions commit to a key, or to those with a prefix, as it happens')
-    .option('--prefix <key>', 'all keys that begin so')
-    .option('--start <key>', 'first key').option('--end <key>', 'first key that is not in it')
-    .option('--from <timestamp>', 'all that was committed since; each line tells its own')
-    .option('--state', 'first what is there')
-    .option('--limit <changes>', 'end after so many', integerOption(1, Number.MAX_SAFE_INTEGER))
+  kv.command('watch [key]').description('stream the changes that transactions commit to a key, prefix or range')
+    .option('--prefix <key>', 'all keys with this prefix')
+    .option('--start <key>', 'start key (inclusive)').option('--end <key>', 'end key (exclusive)')
+    .option('--from <timestamp>', 'replay changes committed after this timestamp; each output line starts with its commit timestamp')
+    .option('--state', 'print the current values first')
+    .option('--limit <changes>', 'exit after this many changes', integerOption(1, Number.MAX_SAFE_INTEGER))
     .action(async (key: string | undefined, options: WatchCommandOptions) => {
       const asked = askedFor(key, options)
       const isHex = options.hex === true
@@ -50,8 +50,9 @@ function askedFor(key: string | undefined, { prefix, start, end, from, state, he
   const bytes = (text: string): Uint8Array => bytesArgument(text, hex === true)
   const given = [key, prefix, start ?? end].filter(one => one !== undefined)
   if (given.length > 1) throw usageError('give a key, --prefix, or --start and --end')
-  if (from !== undefined && !/^\d{1,20}$/.test(from)) throw usageError('--from takes a timestamp, as lines begin with')
-  if (from !== undefined && state) throw usageError('--state begins now: it has no --from')
+  if (from !== undefined && !/^\d{1,20}$/.test(from)) throw usageError('--from takes a timestamp, such as the first column of this '
+    + 'command\'s output')
+  if (from !== undefined && state) throw usageError('--state cannot be combined with --from')
   return {
     ...(key !== undefined && { key: bytes(key) }), ...(prefix !== undefined && { prefix: bytes(prefix) }),
     ...(start !== undefined && { start: bytes(start) }), ...(end !== undefined && { end: bytes(end) }),

@@ -28,14 +28,14 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
     command.addOption(new Option(`--${field.flag} <${placeholder(field)}>`, `${field.doc} [${field.key}${defaultText(field)}]`))
   }
   return command
-    .option('--config <file>', 'TOML file; flags win over it')
-    .option('--set <key=value>', 'any key of the file, once or more', collect)
-    .option('--config-check', 'report every mistake in file and flags, start nothing')
-    .addOption(new Option('--config-info <format>', 'print every key with its meaning and default').choices(['json']))
-    .option('--json', 'one JSON line when it is ready, or an error as JSON')
+    .option('--config <file>', 'TOML configuration file; flags override it')
+    .option('--set <key=value>', 'set any configuration key; may be repeated', collect)
+    .option('--config-check', 'validate the file and flags, report all errors, and exit')
+    .addOption(new Option('--config-info <format>', 'print every key with its description and default').choices(['json']))
+    .option('--json', 'print one JSON line when the node is ready, or the error as JSON')
     .addOption(new Option('--failpoint <name=action>', 'for tests').argParser(collect).hideHelp())
-    .addOption(new Option('--stop-with-stdin', 'the end of standard input ends it').hideHelp())
-    .addOption(new Option('--in-playground', 'the parent process may cause faults').hideHelp())
+    .addOption(new Option('--stop-with-stdin', 'stop when standard input closes').hideHelp())
+    .addOption(new Option('--in-playground', 'let the parent process inject faults').hideHelp())
     .allowUnknownOption().allowExcessArguments()
 }
 
@@ -85,7 +85,7 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
   if (options.configCheck === undefined) return loaded.values
   if (options.json) printJson({ ok: true, mistakes: [], config: loaded.values.all() })
-  else printLine(`${options.config ?? 'flags'}: no mistakes`)
+  else printLine(`${options.config ?? 'flags'}: no errors`)
   return undefined
 }
 
@@ -95,7 +95,7 @@ export function liveConfig(values: ConfigValues, command: Command, schema: Schem
 }
 
 function mistakesError(mistakes: readonly ConfigMistake[]): CommandError {
-  const count = mistakes.length === 1 ? '1 mistake' : `${mistakes.length} mistakes`
+  const count = mistakes.length === 1 ? '1 error' : `${mistakes.length} errors`
   const lines = mistakes.map(({ where, text }) => text.startsWith(where) ? `  ${text}` : `  ${where}: ${text}`)
   return new CommandError('config', `${count} in the configuration:\n${lines.join('\n')}`, exitCodes.usage, { mistakes })
 }
@@ -140,7 +140,7 @@ function unknownWords(command: Command): ConfigMistake[] {
     if (word.startsWith('-') && word !== '-') {
       const name = word.replace(/=.*$/, '')
       const meant = nearest(name, known)
-      mistakes.push({ where: name, text: `${name} is no flag of this command${meant === undefined ? '' : `; did you mean ${meant}?`}` })
+      mistakes.push({ where: name, text: `${name} is not a flag of this command${meant === undefined ? '' : `; did you mean ${meant}?`}` })
       isValue = !word.includes('=')
     } else {
       // The word behind an unknown flag is most likely its value.

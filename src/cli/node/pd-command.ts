@@ -10,20 +10,21 @@ import { playgroundOfParent } from '../playground/playground-link.js'
 
 const help = `
 Examples:
-  karst pd --data-dir ./data/pd                          one member, clients on 127.0.0.1:2379, HTTP on 127.0.0.1:2380
+  karst pd --data-dir ./data/pd                          a single member: clients on 127.0.0.1:2379, HTTP on 127.0.0.1:2380
   karst pd --name pd-1 --client-urls http://10.0.0.1:2379 --peer-urls http://10.0.0.1:2380 \\
-           --initial-cluster pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380,pd-3=http://10.0.0.3:2380
+    --initial-cluster pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380,pd-3=http://10.0.0.3:2380
   karst pd --name pd-4 --client-urls http://10.0.0.4:2379 --peer-urls http://10.0.0.4:2380 --join http://10.0.0.1:2379
-  karst pd --config pd.toml --config-check               all mistakes at once, with their lines
+  karst pd --config pd.toml --config-check               report all configuration errors with line numbers
   karst pd --set replication.max-replicas=5
-  karst pd --config-info json                            every key, its meaning and default
+  karst pd --config-info json                            list every key with its description and default
 
-SIGTERM or Ctrl-C hands leadership over, then ends; a second signal ends at once.
-SIGHUP reopens the log file and takes what changed under [log] in --config; other keys wait for a restart, and the log names them.
-Exit codes: 0 stopped as asked, 1 does not start or was removed, 2 configuration, 70 a broken disk or a bug (the last log line says which).`
+SIGTERM or Ctrl-C transfers leadership and then exits. A second signal exits immediately.
+SIGHUP reopens the log file and reloads [log] from --config. Other changed keys are logged and need a restart.
+Exit codes: 0 clean stop, 1 failed to start or was removed, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
-  addNodeOptions(program.command('pd').description('run a member of PD: ids, timestamps, where every region is'), pdSchema)
+  addNodeOptions(program.command('pd').description('run a Placement Driver (PD) member, which issues ids and timestamps and '
+    + 'schedules regions'), pdSchema)
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, pdSchema)

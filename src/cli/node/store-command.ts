@@ -12,11 +12,11 @@ const help = `
 Examples:
   karst store --pd 127.0.0.1:2379 --data-dir ./data/store-1
   karst store --addr 0.0.0.0:20160 --advertise-addr 10.0.0.7:20160 --labels zone=a,host=h7 --pd 10.0.0.1:2379,10.0.0.2:2379
-  karst store --config store.toml --config-check         all mistakes at once, with their lines
+  karst store --config store.toml --config-check         report all configuration errors with line numbers
   karst store --set raftstore.raft-log-gc-count-limit=50000
-  karst store --config-info json                         every key, its meaning and default
+  karst store --config-info json                         list every key with its description and default
 
-The same as a file:
+Example configuration file:
   [server]
   addr = "127.0.0.1:20160"
   labels = { zone = "a", host = "h7" }
@@ -25,12 +25,12 @@ The same as a file:
   [storage]
   data-dir = "./data/store-1"
 
-SIGTERM or Ctrl-C hands leaderships over, then ends; a second signal ends at once.
-SIGHUP reopens the log file and takes [log] and server.time-requests from --config; other keys wait for a restart, the log names them.
-Exit codes: 0 stopped as asked, 1 does not start, 2 configuration, 70 a broken disk or a bug (the last log line says which).`
+SIGTERM or Ctrl-C transfers the store's leaders and then exits. A second signal exits immediately.
+SIGHUP reopens the log file and reloads [log] and server.time-requests from --config. Other changed keys are logged and need a restart.
+Exit codes: 0 clean stop, 1 failed to start, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
-  addNodeOptions(program.command('store').description('run a store: keeps replicas of regions, serves clients'), storeSchema)
+  addNodeOptions(program.command('store').description('run a store, which holds region replicas and serves clients'), storeSchema)
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, storeSchema)

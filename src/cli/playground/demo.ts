@@ -15,12 +15,12 @@ export interface Scene {
 }
 
 const scenes: readonly Scene[] = [
-  { seconds: 20, text: 'A shop opens: items and users are read, orders are written one after another. PD spreads the leaders.' },
-  { seconds: 40, stress: 'hot reads', text: `A hot spot: everybody wants the items near ${hotItem}. A band appears in the heat map.` },
-  { seconds: 25, fault: 'kill', text: 'A crash: STORE is killed. The others elect new leaders, and requests go on.' },
-  { seconds: 30, stress: 'hot lock', text: 'A queue: slow payments wait for the lock of one account. See the lock waits below.' },
-  { seconds: 30, fault: 'slow', text: 'A bad disk: STORE syncs slowly. Writes suffer until PD has moved its leaders away.' },
-  { seconds: 35, text: 'Your turn: harm a store with its buttons, or click the heat map and split a region.' },
+  { seconds: 20, text: 'Normal load: clients read items and users, and write orders in key order. PD balances the leaders.' },
+  { seconds: 40, stress: 'hot reads', text: `A hot spot: many clients read the items near ${hotItem}. A band appears in the heat map.` },
+  { seconds: 25, fault: 'kill', text: 'A crash: STORE is killed. The other stores elect new leaders, and requests continue.' },
+  { seconds: 30, stress: 'hot lock', text: 'Lock contention: slow payments wait for the lock on one account. See the lock waits below.' },
+  { seconds: 30, fault: 'slow', text: 'A slow disk: STORE syncs slowly. Writes are slow until PD has moved its leaders away.' },
+  { seconds: 35, text: 'Your turn: inject a fault with a store\'s buttons, or click the heat map and split a region.' },
 ]
 
 const tickMs = 100
@@ -53,7 +53,7 @@ export async function runDemo(playground: Playground & { scene: string }, connec
   let stress: Stress = 'none'
   let ticker: NodeJS.Timeout | undefined
   signal.addEventListener('abort', () => { connection.close() })
-  playground.scene = 'The shelves are being filled.'
+  playground.scene = 'Loading the demo data.'
   while (!signal.aborted) {
     try {
       if (ticker === undefined) await prepareDemo(connection)
@@ -64,7 +64,7 @@ export async function runDemo(playground: Playground & { scene: string }, connec
         await sleep(1_000 * scene.seconds, undefined, { signal })
       })
     } catch (error) {
-      if (!signal.aborted) say(`It begins again: ${(error as Error).message}`)
+      if (!signal.aborted) say(`Restarting the demo after an error: ${(error as Error).message}`)
       await sleep(againMs, undefined, { signal }).catch((end: unknown) => { ignore(end, 'the loop ends') })
     }
   }

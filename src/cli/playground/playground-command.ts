@@ -7,7 +7,7 @@ import { integerOption } from '../arguments.js'
 import { CommandError, exitCodes, printJson, printLine } from '../output.js'
 import { PlaygroundControl } from './playground-control.js'
 import type { FaultyStore } from './playground-control.js'
-import { Child, isOfPd, spawnPlayground } from './playground-processes.js'
+import { Child, extraStoreArgs, isOfPd, spawnPlayground } from './playground-processes.js'
 import type { PlaygroundPlan } from './playground-processes.js'
 
 interface PlaygroundOptions {
@@ -40,16 +40,16 @@ interface Running {
 
 const help = `
 Examples:
-  karst playground                          PD and 3 stores, data in ./karst-data; start it again and the data is there
-  karst playground --demo                   with a load, a hot spot and faults in turn: open the dashboard and watch
+  karst playground                          PD and 3 stores; the data in ./karst-data survives restarts
+  karst playground --demo                   add load, a hot spot and a series of faults to watch on the dashboard
   karst playground --stores 5 --pd 3
-  karst playground --in-memory              nothing on disk, one process; gone when it ends
-  karst playground --pd-port 0 --json       any free ports; one line with endpoints and pids, then it stays up
+  karst playground --in-memory              one process, nothing on disk
+  karst playground --pd-port 0 --json       use free ports, print endpoints and pids as one JSON line, and keep running
 
-Every node but in --in-memory is a process of its own: kill -9 a store and see the others go on. The playground does not
-start it again by itself; it prints the command that does. The dashboard has buttons that harm and heal stores.
-Ctrl-C stops all of them and keeps the data.
-Exit codes: 0 stopped as asked, 1 a node did not start, 2 wrong usage.`
+Each node is a separate process, except with --in-memory. If you kill a store, the others keep serving, and the playground prints the
+command that restarts it. It also prints a command that adds a store. The dashboard has buttons that inject and heal faults.
+Ctrl-C stops the nodes that the playground started and keeps the data.
+Exit codes: 0 clean stop, 1 a node failed to start, 2 usage error.`
 
 const defaultPdPort = 2379
 const settleMsMax = 30_000
@@ -61,17 +61,18 @@ const anyPort = '127.0.0.1:0'
 const sameSignalMs = 500
 
 export function register(program: Command): void {
-  program.command('playground').description('a whole cluster on this machine').addHelpText('after', help)
-    .option('--stores <count>', 'stores', integerOption(1, 32), 3)
-    .option('--pd <count>', 'members of PD: 1, 3 or 5', integerOption(1, 7), 1)
-    .option('--data-dir <folder>', 'where the nodes have their folders', './karst-data')
-    .option('--pd-port <port>', 'of the first PD member; if it is taken, any free one. 0: any free ports for all nodes',
+  program.command('playground').description('run a local cluster').addHelpText('after', help)
+    .option('--stores <count>', 'number of stores', integerOption(1, 32), 3)
+    .option('--pd <count>', 'number of PD members, usually 1, 3 or 5', integerOption(1, 7), 1)
+    .option('--data-dir <folder>', 'parent directory of the nodes\' data directories', './karst-data')
+    .option('--pd-port <port>', 'client port of the first PD member (a free one if it is taken); 0 picks free ports for all nodes',
       integerOption(0, 65_000), defaultPdPort)
-    .option('--in-memory', 'nothing on disk, all nodes in this process')
-    .option('--demo', 'a load on keys under demo/, a hot spot and faults in turn')
-    .addOption(new Option('--set <key=value>', 'a setting of every store, or (schedule.*, replication.*, gc.life-time) of PD; once or more')
+    .option('--in-memory', 'run all nodes in this process and write nothing to disk')
+    .option('--demo', 'generate load on keys under demo/, with a hot spot and a series of faults')
+    .addOption(new Option('--set <key=value>', 'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be '
+      + 'repeated')
       .argParser((text: string, before: readonly string[] = []) => [...before, text]))
-    .option('--json', 'one JSON line with endpoints and pids when it is ready')
+    .option('--json', 'print endpoints and pids as one JSON line when the cluster is ready')
     .action(async (given: PlaygroundOptions) => {
       const options = given.demo ? { ...given, set: [...demoSettings, ...given.set ?? []] } : given
       process.exitCode = options.inMemory ? await runInMemory(options) : await runProcesses(options)
@@ -98,10 +99,11 @@ async function runProcesses(options: PlaygroundOptions): Promise<number> {
   }
   let running: Running
   try {
-    running = await Promise.race([rowsOf(children), stopped.then(() => { throw new CommandError('Stopped', 'stopped while it started') })])
+    running = await Promise.race([rowsOf(children), stopped.then(() => { throw new CommandError('Stopped', 'stopped during startup') })])
     const problem = await settle(running, Math.min(stores, 3))
     await takeControl(control, options, { pd: running.pd.map(one => one.address), stores: faulty(children.stores, watch) }, stopping.signal)
-    announce(options, running, { startedAtMs, problem })
+    const addStore = commandLine(extraStoreArgs(plan, running.pd.map(one => one.address)))
+    announce(options, running, { startedAtMs, problem, addStore })
   } catch (error) {
     stopChildren(children)
     await allGone(all())
@@ -170,11 +172,12 @@ async function settle(running: Running, replicas: number): Promise<string | unde
 function tellOfDeath(child: Child, end: string): void {
   const { plan, line, errors } = child
   const who = line?.storeId === undefined ? plan.name : `store ${line.storeId}`
-  const rest = plan.kind === 'store' ? 'The others go on.' : 'Stores go on with what they know.'
-  process.stderr.write(`\n${who} (pid ${line?.pid}) is gone: ${end}. ${rest}\n${errors.slice(-3).map(text => `  ${text}\n`).join('')}`
-    + `Start it again, in another shell, with:\n  ${[karst(), ...plan.args].map(quoted).join(' ')}\n`)
+  const rest = plan.kind === 'store' ? 'The other nodes keep running.' : 'Stores keep serving their regions.'
+  process.stderr.write(`\n${who} (pid ${line?.pid}) exited: ${end}. ${rest}\n${errors.slice(-3).map(text => `  ${text}\n`).join('')}To `
+    + `restart it, run in another shell:\n  ${commandLine(plan.args)}\n`)
 }
 
+const commandLine = (args: readonly string[]): string => [karst(), ...args].map(quoted).join(' ')
 const quoted = (word: string): string => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`
 
 /** Stores first: each of them still has PD while it closes. */
@@ -252,9 +255,14 @@ async function runInMemory(options: PlaygroundOptions): Promise<number> {
 
 // —— words
 
-interface Outcome { readonly startedAtMs: number; readonly problem: string | undefined }
+interface Outcome {
+  readonly startedAtMs: number
+  readonly problem: string | undefined
+  /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
+  readonly addStore?: string
+}
 
-function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem }: Outcome): void {
+function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem, addStore }: Outcome): void {
   const tookMs = Math.round(performance.now() - startedAtMs)
   const dashboard = `http://${running.pd[0]?.statusAddress}/`
   const dataDir = options.inMemory ? null : options.dataDir
@@ -275,19 +283,20 @@ function announce(options: PlaygroundOptions, running: Running, { startedAtMs, p
   const victim = stores[stores.length - 1]
   printLine([
     problem === undefined ? `karst is ready (${(tookMs / 1000).toFixed(1)} s)`
-      : `karst is up, but ${problem}; karst ctl status says more`, '',
+      : `karst is up, but ${problem}; run karst ctl status for details`, '',
     ...running.pd.map(one => row(running.pd.length === 1 ? 'PD' : `PD ${one.name}`, one)),
     ...stores.map(one => row(`store ${one.storeId}`, one)), '',
     `  dashboard  ${dashboard}`,
     `  for TiKV's clients, PD is at ${running.pd.map(one => one.grpcAddress).join(',')}`,
-    dataDir === null ? '  data       in memory, gone when this ends'
-      : `  data       ${dataDir} (a folder each, logs in ${dataDir}/logs)`, '',
+    dataDir === null ? '  data       in memory, lost on exit'
+      : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`, '',
     'Try it, in another shell:', '',
     `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
     `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
     ...(dataDir === null || running.stores.length < 3 ? []
-      : [`  kill -9 ${victim?.pid}   # store ${victim?.storeId} dies; the others go on`]), '',
-    'Ctrl-C stops everything.',
+      : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]), '',
+    ...addStore === undefined ? [] : ['Add a store:', '', `  ${addStore}`, ''],
+    'Ctrl-C stops the playground.',
   ].join('\n'))
 }
 

@@ -20,7 +20,7 @@ export interface ControlledCluster {
 
 const notesMax = 30
 const words: Record<Fault, readonly [caused: string, healed: string]> = {
-  kill: ['is killed', 'is started again'], pause: ['is paused', 'goes on'], cut: ['is cut off', 'is connected again'],
+  kill: ['is killed', 'is restarted'], pause: ['is paused', 'is resumed'], cut: ['is cut off', 'is reconnected'],
   slow: [`gets a slow disk: +${slowDiskMs} ms for each write`, 'has its disk repaired'],
 }
 
@@ -64,7 +64,7 @@ export class PlaygroundControl implements Playground {
   }
 
   async #harm(store: FaultyStore, fault: Fault): Promise<string> {
-    if (!this.faults.includes(fault)) throw new Error(`this playground can ${this.faults.join(', ')}`)
+    if (!this.faults.includes(fault)) throw new Error(`this playground supports only these faults: ${this.faults.join(', ')}`)
     if (this.#faultOf(store) !== null) throw new Error(`store ${store.storeId} has a fault already: heal it first`)
     this.#suffered.set(store.storeId, fault)
     if (fault === 'kill') await store.kill()

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve as resolvePath } from 'node:path'
 import { createInterface } from 'node:readline'
 import { addonPath } from '#first-use'
 import { programPath } from '#package'
@@ -124,6 +124,20 @@ function parseLine(line: string): { readonly ready?: boolean; readonly error?: {
   }
 }
 
+const secretFileOf = (dataDir: string): string => join(dataDir, 'cluster-secret')
+
+/** Arguments of `karst` that add a store to a running playground. Its paths are absolute. */
+export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly string[]): readonly string[] {
+  const [dataDir, anyPort, number] = [resolvePath(plan.dataDir), '127.0.0.1:0', plan.stores + 1]
+  return ['store', '--addr', anyPort, '--status-addr', anyPort, '--grpc-addr', anyPort, '--pd', pdAddresses.join(','),
+    '--data-dir', join(dataDir, `store-${number}`), '--cluster-secret-file', secretFileOf(dataDir),
+    ...zoneLabels(plan, plan.stores), ...storeSets(plan)]
+}
+
+const zoneLabels = (plan: PlaygroundPlan, at: number): readonly string[] =>
+  plan.hasZones ? ['--labels', `zone=${'abc'[at % 3]},host=host-${at + 1}`] : []
+const storeSets = (plan: PlaygroundPlan): readonly string[] => plan.set.filter(one => !isOfPd(one)).flatMap(one => ['--set', one])
+
 const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260 }
 
 /** All nodes at once: the stores ask PD until it answers. */
@@ -143,7 +157,7 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
   const local = (port: number | undefined): string => `127.0.0.1:${port}`
   const logDir = join(plan.dataDir, 'logs')
   mkdirSync(logDir, { recursive: true })
-  const secret = join(plan.dataDir, 'cluster-secret')
+  const secret = secretFileOf(plan.dataDir)
   createClusterSecretFile(secret)
   const cluster = peers.map((port, at) => `pd-${at + 1}=http://${local(port)}`).join(',')
   const pd = clients.map((port, at): ChildPlan => ({
@@ -158,8 +172,7 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
       '--grpc-addr', local(doors[at]),
       '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
       '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
-      ...plan.hasZones ? ['--labels', `zone=${'abc'[at % 3]},host=host-${at + 1}`] : [],
-      ...plan.set.filter(one => !isOfPd(one)).flatMap(one => ['--set', one])],
+      ...zoneLabels(plan, at), ...storeSets(plan)],
   }))
   return { pd: pd.map(one => new Child(one, logDir)), stores: stores.map(one => new Child(one, logDir)) }
 }

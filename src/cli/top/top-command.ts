@@ -22,22 +22,23 @@ interface TopOptions {
 
 const help = `
 Examples:
-  karst top                                  the playground on this machine; q or Ctrl-C ends it
-  karst top --json                           once, for machines
+  karst top                                  watch the local playground; q or Ctrl-C quits
+  karst top --json                           print one sample as JSON
   karst top --status-addr 10.0.0.1:3380,10.0.0.2:3380 --token-file ./status-token
 
-It shows what the dashboard does, and asks the same address. Into a pipe or a file it prints one screen.`
+It shows the dashboard's overview and uses the dashboard's address. When stdout is not a terminal, it prints one screen and exits.`
 
 const answerMsMax = 10_000
 /** The alternate screen, without cursor and without wrapping: wide characters take more columns than they count. */
 const terminal = { enter: '\x1b[?1049h\x1b[?25l\x1b[?7l', leave: '\x1b[?7h\x1b[?25h\x1b[?1049l', home: '\x1b[H\x1b[J' }
 
 export function register(program: Command): void {
-  program.command('top').description('stores, hottest ranges, slowest requests and lock waits, refreshed').addHelpText('after', help)
-    .option('--status-addr <host:port,…>', 'HTTP of members of PD; the first that answers is used', addressesOption, ['127.0.0.1:2380'])
-    .option('--token-file <file>', 'PD\'s status token, needed from other machines')
-    .option('--interval <duration>', 'between two screens', durationOption, 2_000)
-    .option('--json', 'one JSON object, then it ends')
+  program.command('top').description('show a live view of stores, hot ranges, slow requests and lock waits').addHelpText('after', help)
+    .option('--status-addr <host:port,…>', 'HTTP addresses of PD members; the first that '
+      + 'responds is used', addressesOption, ['127.0.0.1:2380'])
+    .option('--token-file <file>', 'file with PD\'s status token; required from other machines')
+    .option('--interval <duration>', 'refresh interval', durationOption, 2_000)
+    .option('--json', 'print one JSON object and exit')
     .action(async (options: TopOptions) => {
       const token = options.tokenFile === undefined ? undefined : readSecretFile(options.tokenFile, 'the status token')
       const fetchNext = (signal?: AbortSignal): Promise<Overview> => fetchOverview(options.statusAddr, token, signal)
@@ -55,16 +56,17 @@ async function fetchOverview(addresses: readonly string[], token: string | undef
   for (const address of addresses) {
     try {
       const request = get(`http://${address}${apiPrefix}overview`, { headers, signal, timeout: answerMsMax })
-      request.on('timeout', () => request.destroy(new Error('no answer'))).on('error', error => { ignore(error, 'the awaits hear of it') })
+      request.on('timeout', () => request.destroy(new Error('no '
+        + 'response'))).on('error', error => { ignore(error, 'the awaits hear of it') })
       const [response] = await once(request, 'response') as [IncomingMessage]
       const body = await json(response) as Overview | { readonly error?: string }
       if ('hottest' in body) return body
       failures.push(`${address}: ${body.error ?? 'this is not PD'}`)
     } catch (error) {
-      failures.push(`${address}: ${error instanceof SyntaxError ? 'this is not the HTTP of PD' : (error as Error).message}`)
+      failures.push(`${address}: ${error instanceof SyntaxError ? 'this is not PD\'s HTTP address' : (error as Error).message}`)
     }
   }
-  throw new CommandError('PdUnreachable', printable(`${failures.join('; ')}. --status-addr wants the address of the dashboard`))
+  throw new CommandError('PdUnreachable', printable(`${failures.join('; ')}. Pass the dashboard's address to --status-addr`))
 }
 
 /** Until a key or a signal ends it. While PD is away the last screen stays, under a line that says so. */

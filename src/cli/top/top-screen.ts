@@ -35,7 +35,7 @@ function headOf({ atMs, members, stores, regions, operatorsRunning, latest, prob
     `karst ${time}  ${counts.join(', ')}; ${members.find(one => one.role === 'leader')?.name} leads PD`,
     `reads ${countText(latest.reads)}/s, p99 ${durationText(latest.readP99)}   writes ${countText(latest.writes)}/s, `
       + `p99 ${durationText(latest.writeP99)}   TSO p99 ${durationText(latest.tsoP99)}`,
-    problemCount === 0 ? 'all is well' : `! ${problems[0]}${problemCount > 1 ? ` (and ${problemCount - 1} more)` : ''}`,
+    problemCount === 0 ? 'healthy' : `! ${problems[0]}${problemCount > 1 ? ` (and ${problemCount - 1} more)` : ''}`,
   ]
 }
 

@@ -8,8 +8,8 @@ export const sizes = { kib, mib, gib: 1 << 30 } as const
 export const securityFields: readonly Field[] = [
   {
     key: 'security.cluster-secret-file', kind: 'text', default: '', flag: 'cluster-secret-file',
-    doc: 'File with the secret by which stores and members of PD know each other; the same for all of a cluster. Empty: '
-      + '~/.karst/cluster-secret, which the first node makes.',
+    doc: 'File with the shared secret that authenticates stores and PD members to each other. All nodes of a cluster need the same secret. '
+      + 'Empty: ~/.karst/cluster-secret, which the first node creates.',
   },
 ]
 
@@ -17,14 +17,14 @@ export const securityFields: readonly Field[] = [
 export const logFields: readonly Field[] = [
   {
     key: 'log.level', kind: 'choice', choices: ['debug', 'info', 'warn', 'error'], default: 'info', flag: 'log-level', isLive: true,
-    doc: 'Events below this level are not written.',
+    doc: 'Minimum level of logged events.',
   },
   {
     key: 'log.format', kind: 'choice', choices: ['text', 'json'], default: 'text', flag: 'log-format', isLive: true,
-    doc: 'One line an event: `room.event k=v` for people, JSON for machines.',
+    doc: 'Log format, one line per event: text (`module.event key=value`) or JSON.',
   },
   {
     key: 'log.file.filename', kind: 'text', default: '', flag: 'log-file', isLive: true,
-    doc: 'File the log is appended to. Empty: standard error.',
+    doc: 'File to append the log to. Empty: standard error.',
   },
 ]

@@ -13,52 +13,57 @@ const choices = ['auto', 'uwebsockets', 'ws'] as const satisfies readonly Listen
 export const connectionFields = (table: string): readonly Field[] => [
   {
     key: `${table}sockets`, kind: 'choice', default: defaultListenerLimits.sockets, choices,
-    doc: 'Who speaks WebSocket with those who connect: uWebSockets.js, or the ws package on node:http, which costs more CPU and also '
-      + 'stops reading from clients that do not read. auto: uWebSockets.js where it can be loaded; the log says which and why.',
+    doc: 'WebSocket server library. ws uses more CPU than uWebSockets.js, but also stops reading from a client that is not consuming its '
+      + 'responses. auto: uWebSockets.js if it can be loaded, otherwise ws; the log reports the choice.',
   },
   {
     key: `${table}max-connections`, kind: 'integer', default: defaultListenerLimits.connectionsMax, min: 16, max: 1_000_000,
-    doc: 'Connections at a time; a tenth of them, at most 256, is kept for stores and PD. Never more than the open files of the process '
-      + 'allow. The others are answered 503 and come again. Each may hold 16 KiB of an unfinished message, beside the budgets below.',
+    doc: 'Maximum number of native-protocol connections. A tenth, at most 256, is reserved for stores and PD. An open-file limit below '
+      + '18,000 can lower the maximum. Further connections get HTTP 503. Each connection may buffer 16 KiB of an incomplete message in '
+      + 'addition to the memory limits.',
   },
   {
     key: `${table}max-connections-per-address`, kind: 'integer',
     default: defaultListenerLimits.connectionsPerAddressMax, min: 1, max: 1_000_000,
-    doc: 'Connections of one IP address at a time, those of stores and PD apart.',
+    doc: 'Maximum number of connections from one IP address, not counting stores and PD.',
   },
   {
     key: `${table}max-large-message-connections`, kind: 'integer',
     default: defaultListenerLimits.largeMessageConnectionsMax, min: 0, max: 1_000_000,
-    doc: 'Connections that may send WebSocket messages of up to 17 MiB, as clients of the first release do. Each may buffer that much. '
-      + 'Further connections, and clients that announce small messages, are limited to 16 KiB per message.',
+    doc: 'Maximum number of connections per listener that may send WebSocket messages of up to 17 MiB, as clients of the first release do. '
+      + 'Each may buffer that much. Further connections, and clients that announce small messages, are limited to 16 KiB per message. '
+      + '0: none.',
   },
   {
     key: `${table}hello-timeout`, kind: 'duration', default: initial.helloMsMax, min: 100, max: 60_000,
-    doc: 'A connection that has not said Hello by then is ended.',
+    doc: 'The server closes a connection that has not sent its Hello within this time.',
   },
   {
     key: `${table}hello-size`, kind: 'size', default: initial.helloBytesMax, min: 4 * kib, max: 16 * mib,
-    doc: 'What a connection may bring before its Hello was understood: Hello and requests behind it.',
+    doc: 'Maximum bytes that a connection may send before its Hello is accepted, including pipelined requests.',
   },
   {
     key: `${table}unfinished-frame-timeout`, kind: 'duration', default: initial.unfinishedMsMax, min: 100, max: 3_600_000,
-    doc: 'From the beginning of a frame to its end. A slow client needs this long for its largest request.',
+    doc: 'Maximum time to receive one frame. It must be long enough for the largest request of the slowest client.',
   },
   {
     key: `${table}unfinished-frame-memory`, kind: 'size', default: initial.unfinishedBytesMax, min: 18 * mib, max: 64 * gib,
-    doc: 'Frames whose end has not come yet, of all clients together. Beyond it, the connection that is at it for longest is ended.',
+    doc: 'Memory limit for partly received frames of all clients. Above it, the server closes the connection with the oldest '
+      + 'incomplete frame.',
   },
   {
     key: `${table}waiting-request-memory`, kind: 'size', default: initial.inboxBytesMax, min: mib, max: 64 * gib,
-    doc: 'Requests that wait for their turn, of all connections. Beyond it, a connection that has much of it and brings more is ended.',
+    doc: 'Memory limit for queued requests of all connections. Above it, the server closes a connection that holds a large share and '
+      + 'sends more.',
   },
   {
     key: `${table}request-memory`, kind: 'size', default: initial.requestBytesMax, min: mib, max: 64 * gib,
-    doc: 'Requests that were begun and are not answered, of all connections. Beyond it, requests get ServerIsBusy.',
+    doc: 'Memory limit for running requests of all connections. Above it, requests get ServerIsBusy.',
   },
   {
     key: `${table}answer-memory`, kind: 'size', default: initial.answerBytesMax, min: 16 * mib, max: 64 * gib,
-    doc: 'Answers that are made or not read yet, of all connections. Scans and batch gets begin when theirs has room in it.',
+    doc: 'Memory limit for responses that are being built or that clients have not read yet. Scans and batch gets wait until their '
+      + 'response fits.',
   },
 ]
 

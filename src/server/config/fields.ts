@@ -74,7 +74,7 @@ export function parseField(field: Field, raw: unknown): Parsed {
     case 'choice': return typeof raw === 'string' && (field.choices ?? []).includes(raw)
       ? { value: raw }
       : mistake(`must be one of ${(field.choices ?? []).join(', ')}, not ${show(raw)}`)
-    case 'text': return typeof raw === 'string' ? { value: raw } : mistake(`must be a text, not ${show(raw)}`)
+    case 'text': return typeof raw === 'string' ? { value: raw } : mistake(`must be a string, not ${show(raw)}`)
     case 'address':
       if (typeof raw === 'string' && (raw === '' || isAddress(withoutScheme(raw)))) return { value: withoutScheme(raw) }
       return mistake(`must be an address host:port, not ${show(raw)}`)
@@ -118,7 +118,7 @@ function parseBoolean(raw: unknown): Parsed {
 function parseList(raw: unknown): Parsed {
   if (typeof raw === 'string') return { value: splitList(raw) }
   if (Array.isArray(raw) && raw.every(one => typeof one === 'string')) return { value: raw as string[] }
-  return mistake(`must be a list of texts, not ${show(raw)}`)
+  return mistake(`must be a list of strings, not ${show(raw)}`)
 }
 
 function parseAddresses(kind: 'addresses' | 'urls', raw: unknown): Parsed {
@@ -148,7 +148,7 @@ function parseLabels(raw: unknown): Parsed {
   }
   for (const [name, value] of pairs) {
     if (!labelPattern.test(name)) return mistake(`has the label name ${show(name)}; letters, digits and _ . / - are allowed`)
-    if (typeof value !== 'string' || !labelPattern.test(value)) return mistake(`has the label value ${show(value)} for ${name}`)
+    if (typeof value !== 'string' || !labelPattern.test(value)) return mistake(`has the invalid label value ${show(value)} for ${name}`)
   }
   return { value: Object.fromEntries(pairs) as Record<string, string> }
 }

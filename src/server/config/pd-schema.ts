@@ -15,124 +15,126 @@ const minute = 60 * second
 const initial = defaultPdConfig
 
 const memberFields: readonly Field[] = [
-  { key: 'name', kind: 'text', default: 'pd', flag: 'name', doc: 'Name of this member; its place in initial-cluster.' },
+  { key: 'name', kind: 'text', default: 'pd', flag: 'name', doc: 'Name of this member, as listed in initial-cluster.' },
   {
     key: 'client-urls', kind: 'urls', default: ['http://127.0.0.1:2379'], flag: 'client-urls',
-    doc: 'Where clients and stores reach this member. Port 0: any free one.',
+    doc: 'URLs to listen on for clients and stores. Port 0 picks a free port.',
   },
   {
     key: 'advertise-client-urls', kind: 'urls', default: [], flag: 'advertise-client-urls',
-    doc: 'The client URLs that others are told. Empty: client-urls.',
+    doc: 'Client URLs to advertise to others. Empty: client-urls.',
   },
   {
     key: 'peer-urls', kind: 'urls', default: ['http://127.0.0.1:2380'], flag: 'peer-urls',
-    doc: 'Where other members reach this one. Not listened on while there is only one member.',
+    doc: 'URLs to listen on for other PD members. Not used for that while PD has a single member.',
   },
   {
     key: 'status-addr', kind: 'address', default: '', flag: 'status-addr',
-    doc: 'HTTP for the dashboard, /status, /ready, /metrics and /pd/api/v1. Empty: the address of the peer URL while this member is '
-      + 'alone, else the host of the first client URL and the port of the peer URL plus 1000.',
+    doc: 'HTTP address for the dashboard, /status, /ready, /metrics and /pd/api/v1. Empty: the peer URL\'s address for a single member; in '
+      + 'a group, the first client URL\'s host with the peer port plus 1000 (3380 by default).',
   },
   {
     key: 'security.status-token-file', kind: 'text', default: '', flag: 'status-token-file',
-    doc: 'File with a random word that opens the dashboard to other machines (Authorization: Bearer). Empty: loopback only.',
+    doc: 'File with a random token that gives other machines access to the dashboard (Authorization: Bearer). Empty: loopback only.',
   },
   {
     key: 'grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
-    doc: 'Where clients of TiKV find PD, by gRPC. Whoever reaches it may ask and write. Port 0 takes any free one; empty: nowhere.',
+    doc: 'Address of the gRPC server for TiKV clients. It has no authentication. Port 0 picks a free port. Empty: disabled.',
   },
   {
     key: 'initial-cluster', kind: 'text', default: '', flag: 'initial-cluster',
-    doc: 'All members: pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380. Empty: this one alone.',
+    doc: 'All members of a new group, such as pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380. Empty: a single member.',
   },
   {
     key: 'join', kind: 'urls', default: [], flag: 'join',
-    doc: 'Client URLs of members of a running PD, instead of initial-cluster: this one is added, catches up, and then votes.',
+    doc: 'Client URLs of a running PD group to join, instead of initial-cluster. The new member catches up and then becomes a voter.',
   },
   {
     key: 'data-dir', kind: 'text', default: './karst-data/pd', flag: 'data-dir',
-    doc: 'Folder of the state of PD. One member, one folder.',
+    doc: 'Data directory. Each member needs its own.',
   },
 ]
 
 const stateFields: readonly Field[] = [
-  { key: 'tick-interval', kind: 'duration', default: initial.tickMs, min: 10, max: 10 * second, doc: 'The unit of raft time of PD.' },
+  { key: 'tick-interval', kind: 'duration', default: initial.tickMs, min: 10, max: 10 * second, doc: 'Length of PD\'s Raft tick.' },
   {
     key: 'election-interval', kind: 'duration', default: initial.electionTicks * initial.tickMs, min: 50, max: 10 * minute,
-    doc: 'A member that heard nothing for this long to twice as long stands for election.',
+    doc: 'Election timeout. A member starts an election after one to two times this long without a message from the leader.',
   },
   {
     key: 'lease', kind: 'duration', default: initial.leaseMs, min: 10, max: minute,
-    doc: 'How long a confirmed leader answers without asking the others.',
+    doc: 'Leader lease: how long the leader serves requests without confirming its leadership with a quorum.',
   },
   {
     key: 'tso-save-interval', kind: 'duration', default: initial.saveIntervalMs, min: 100, max: minute,
-    doc: 'How far the durable bound of timestamps runs ahead of the clock.',
+    doc: 'How far the persisted upper bound of timestamps runs ahead of the clock.',
   },
   {
     key: 'gc.life-time', kind: 'duration', default: initial.gcLifeTimeMs, min: 0, max: 365 * 24 * 60 * minute,
-    doc: 'For so long old versions of transactional keys can be read at least; then they are collected. 0: never.',
+    doc: 'Minimum time for which old versions of transactional keys stay readable before PD\'s GC collects them. 0 disables PD\'s '
+      + 'automatic GC.',
   },
   {
     key: 'schedule.max-store-down-time', kind: 'duration', default: initial.maxStoreDownMs, min: second, max: 7 * 24 * 60 * minute,
-    doc: 'Silence of a store after which its replicas are rebuilt elsewhere.',
+    doc: 'Time without a heartbeat after which PD rebuilds a store\'s replicas on other stores.',
   },
   {
     key: 'schedule.replica-schedule-limit', kind: 'integer', default: initial.replicaScheduleLimit, min: 0, max: 10_000,
-    doc: 'Replica changes under way at a time. 0: none, PD repairs nothing.',
+    doc: 'Maximum concurrent replica repairs. 0 disables repairs.',
   },
   {
     key: 'schedule.enable-region-merge', kind: 'boolean', default: initial.enableRegionMerge,
-    doc: 'May regions become part of their neighbours, by hand or by themselves?',
+    doc: 'Allow region merges, both automatic and manual.',
   },
   {
     key: 'schedule.merge-schedule-limit', kind: 'integer', default: initial.mergeScheduleLimit, min: 0, max: 10_000,
-    doc: 'Small regions that become part of their neighbours at a time. 0: none, but by hand.',
+    doc: 'Maximum concurrent automatic merges. 0 allows only manual merges.',
   },
   {
     key: 'schedule.max-merge-region-size', kind: 'size', default: initial.maxMergeRegionBytes, min: 0, max: 64 * sizes.gib,
-    doc: 'A region that holds no more than this becomes part of its neighbour. Keep it far below the size at which regions are split.',
+    doc: 'PD merges a region of at most this size into an adjacent one. Keep it far below the stores\' coprocessor.region-split-size.',
   },
   {
     key: 'schedule.max-merge-region-keys', kind: 'integer', default: initial.maxMergeRegionKeys, min: 0, max: 1e12,
-    doc: 'The same in keys; both have to hold.',
+    doc: 'PD merges a region only if it also has at most this many keys.',
   },
   {
     key: 'schedule.split-merge-interval', kind: 'duration', default: initial.splitMergeIntervalMs, min: 0, max: 365 * 24 * 60 * minute,
-    doc: 'For so long after a split, and after another member of PD leads, regions stay as they are.',
+    doc: 'How long PD does not merge a region after it was split, or any region after a PD leader change.',
   },
   {
     key: 'schedule.max-pending-peer-count', kind: 'integer', default: initial.maxPendingPeers, min: 1, max: 10_000,
-    doc: 'Replicas that are made on one store at a time. More than it takes snapshots at a time only wait there.',
+    doc: 'Maximum replicas being created on one store at a time. Replicas beyond the store\'s snapshot concurrency wait in its queue.',
   },
   {
     key: 'schedule.low-space-ratio', kind: 'ratio', default: initial.lowSpaceRatio, min: 0.01, max: 1,
-    doc: 'A store whose disk is fuller than this gets no more replicas; one with few regions and 8 GiB left still does.',
+    doc: 'Disk usage above which a store gets no new replicas, unless it has few regions and at least 8 GiB free.',
   },
   ...scheduleFields,
   {
     key: 'schedule.learner-timeout', kind: 'duration', default: initial.learnerTimeoutMs, min: second, max: 24 * 60 * minute,
-    doc: 'A new replica that gets no further for so long is taken away, and another store is tried.',
+    doc: 'PD removes a new replica that makes no progress for this long, and tries another store.',
   },
   {
     key: 'schedule.patrol-region-interval', kind: 'duration', default: initial.patrolMs, min: 10, max: minute,
-    doc: 'How often PD looks for lost stores and stale operators.',
+    doc: 'How often PD checks for down stores and stale operators.',
   },
   {
     key: 'replication.max-replicas', kind: 'integer', default: initial.maxReplicas, min: 1, max: 15,
-    doc: 'Replicas of each region. Odd numbers; 3 survives the loss of one store, 5 of two.',
+    doc: 'Replicas per region. Use an odd number: 3 tolerates the loss of one store, 5 the loss of two.',
   },
   {
     key: 'replication.location-labels', kind: 'list', default: initial.locationLabels,
-    doc: 'Labels of stores, most general first; replicas of a region are put where these differ.',
+    doc: 'Store labels that describe the topology, most general first. PD places the replicas of a region on stores where they differ.',
   },
   {
     key: 'replication.isolation-level', kind: 'text', default: initial.isolationLevel,
-    doc: 'One of location-labels that no two replicas of a region may share, even if that leaves one of them out. Empty: none.',
+    doc: 'One of location-labels whose value no two replicas of a region may share, even if the region is then short of a replica. '
+      + 'Empty: none.',
   },
   {
     key: 'replication.strictly-match-label', kind: 'boolean', default: initial.strictlyMatchLabel,
-    doc: 'A store is taken only if it has each of location-labels, and no other label.',
+    doc: 'Accept a store only if it has every label in location-labels and no other label.',
   },
 ]
 
@@ -142,17 +144,18 @@ const rules: readonly Rule[] = [
     check: values => {
       const any = values.list('client-urls').find(url => isAnyHost(withoutScheme(url)))
       return any === undefined || values.list('advertise-client-urls').length > 0 ? undefined
-        : `client-urls ${any} is every address of this machine; say in advertise-client-urls how others reach it`
+        : `client-urls ${any} is a wildcard address; set advertise-client-urls to an address that others can reach`
     },
   },
   { keys: ['client-urls'], check: values => values.list('client-urls').length === 0 ? 'client-urls must not be empty' : undefined },
   { keys: ['peer-urls'], check: values => values.list('peer-urls').length === 0 ? 'peer-urls must not be empty' : undefined },
   { keys: ['data-dir'], check: values => values.text('data-dir') === '' ? 'data-dir must not be empty' : undefined },
-  { keys: ['name'], check: values => /^[\w.-]+$/.test(values.text('name')) ? undefined : 'name must be of letters, digits and _ . -' },
+  { keys: ['name'], check: values => /^[\w.-]+$/.test(values.text('name')) ? undefined : 'name must contain only letters, digits '
+    + 'and _ . -' },
   {
     keys: ['initial-cluster', 'join'],
     check: values => values.text('initial-cluster') === '' || values.list('join').length === 0 ? undefined
-      : 'initial-cluster begins a group and join enters one: give one of them',
+      : 'initial-cluster starts a new group and join enters an existing one: set only one of them',
   },
   { keys: ['initial-cluster', 'name'], check: values => initialClusterMistake(values.text('initial-cluster'), values.text('name')) },
   {

@@ -9,35 +9,37 @@ const dayMs = 24 * 3_600_000
 export const scheduleFields: readonly Field[] = [
   {
     key: 'schedule.leader-schedule-limit', kind: 'integer', default: initial.leaderScheduleLimit, min: 0, max: 10_000,
-    doc: 'Leaderships on their way to or from one store at a time, for balance. 0: leaders are not balanced.',
+    doc: 'Maximum concurrent leader transfers to or from one store for balancing. 0 disables leader balancing.',
   },
   {
     key: 'schedule.region-schedule-limit', kind: 'integer', default: initial.regionScheduleLimit, min: 0, max: 100_000,
-    doc: 'Replicas that are moved at a time in the whole cluster, for balance. 0: replicas are not balanced.',
+    doc: 'Maximum concurrent replica moves in the cluster for balancing. 0 disables replica balancing.',
   },
   {
     key: 'schedule.store-limit', kind: 'integer', default: initial.storeLimit, min: 1, max: storeLimitMax,
-    doc: 'Regions a minute that one store gets, and gives away; those below 96 MiB count by their size. Lost copies are not held back.',
+    doc: 'Regions per minute that a store may receive, and that it may give up. Regions below 96 MiB count in proportion to their size. '
+      + 'Repairs of lost replicas are not limited.',
   },
   {
     key: 'schedule.max-snapshot-count', kind: 'integer', default: initial.maxSnapshots, min: 1, max: 10_000,
-    doc: 'A store that sends or receives so many raft snapshots takes no part in balancing replicas.',
+    doc: 'Replica balancing skips a store that is sending or receiving this many snapshots.',
   },
   {
     key: 'schedule.tolerant-size-ratio', kind: 'integer', default: initial.tolerantRegions, min: 1, max: 1_000_000,
-    doc: 'Balancing begins when two stores differ by more than so many regions, and by more than 5 %.',
+    doc: 'Balancing starts when two stores differ by more than this many regions and by more than 5%.',
   },
   {
     key: 'schedule.high-space-ratio', kind: 'ratio', default: initial.highSpaceRatio, min: 0.01, max: 1,
-    doc: 'From so full a disk on, a store gets less than its share: the less, the nearer it comes to low-space-ratio.',
+    doc: 'Disk usage above which a store gets less than its share of replicas. The share shrinks as usage approaches low-space-ratio.',
   },
   {
     key: 'schedule.move-cooldown', kind: 'duration', default: initial.cooldownMs, min: 0, max: dayMs,
-    doc: 'A leader or replica that has moved, by hand or not, is left alone by balance for so long; after a split at most half as long.',
+    doc: 'How long balancing skips a leader or replica after it has moved, manually or automatically. After a split, at most half '
+      + 'this time.',
   },
   {
     key: 'schedule.slow-store-recovery', kind: 'duration', default: initial.slowRecoveryMs, min: 1_000, max: dayMs,
-    doc: 'A slow store has to be well for so long before leaders return; they do so gradually, over as long again.',
+    doc: 'How long a slow store must be healthy before leaders return to it. They return gradually over a second period of this length.',
   },
 ]
 

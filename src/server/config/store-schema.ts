@@ -22,266 +22,269 @@ const initial = defaultStoreConfig
 const serverFields: readonly Field[] = [
   {
     key: 'server.addr', kind: 'address', default: '127.0.0.1:20160', flag: 'addr',
-    doc: 'Where the store listens for clients and other stores. Port 0 takes any free one.',
+    doc: 'Address to listen on for clients and other stores. Port 0 picks a free port.',
   },
   {
     key: 'server.advertise-addr', kind: 'address', default: '', flag: 'advertise-addr',
-    doc: 'The address others use to reach this store. Empty: the one it listens on.',
+    doc: 'Address that clients and other nodes use to reach this store. Empty: server.addr.',
   },
   {
     key: 'server.status-addr', kind: 'address', default: '127.0.0.1:20180', flag: 'status-addr',
-    doc: 'HTTP for /status, /ready, /metrics and /config. Port 0 takes any free one; empty: none.',
+    doc: 'HTTP address for /status, /ready, /metrics and /config. Port 0 picks a free port. Empty: disabled.',
   },
   {
     key: 'server.advertise-status-addr', kind: 'address', default: '', flag: 'advertise-status-addr',
-    doc: 'The status address others see. Empty: the one it listens on.',
+    doc: 'Status address to advertise to others. Empty: server.status-addr.',
   },
   {
     key: 'server.grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
-    doc: 'Where clients of TiKV find this store, by gRPC. Whoever reaches it may read and write. Port 0 takes any free one; empty: '
-      + 'nowhere.',
+    doc: 'Address of the gRPC server for TiKV clients. It has no authentication. Port 0 picks a free port. Empty: disabled.',
   },
   {
     key: 'server.labels', kind: 'labels', default: {}, flag: 'labels',
-    doc: 'Where this store stands, such as zone=a,host=b. PD spreads the replicas of a region over different labels.',
+    doc: 'Location labels, such as zone=a,host=b. PD spreads the replicas of a region over the labels in replication.location-labels.',
   },
   {
     key: 'server.graceful-shutdown-timeout', kind: 'duration', default: 20 * second, min: 0, max: 10 * minute,
-    doc: 'How long a stop waits for leaderships to move to other stores. 0: it does not wait.',
+    doc: 'How long a stopping store waits for its leaders to move to other stores. 0: no wait.',
   },
   {
     key: 'server.graceful-shutdown-quiet-time', kind: 'duration', default: initial.stopQuietMs, min: 1, max: minute,
-    doc: 'How long a store that has handed over still sends clients to the new leaders. A client that pauses for longer may not '
-      + 'learn what became of its next write.',
+    doc: 'How long a stopping store keeps redirecting clients after its leaders have moved. A client that is idle for longer may get an '
+      + 'undetermined outcome for its next write.',
   },
   {
     key: 'pd.endpoints', kind: 'addresses', default: ['127.0.0.1:2379'], flag: 'pd',
-    doc: 'Client addresses of PD members; one that answers is enough, the others are learnt from it.',
+    doc: 'Client addresses of PD members. One reachable member is enough; the store discovers the others.',
   },
   {
     key: 'pd.register-after', kind: 'integer', default: 0, min: 0, max: 1_000,
-    doc: 'A store with an empty folder asks PD for its id when PD knows so many stores, or after 30 s: stores that start together '
-      + 'are numbered in an order that people know. 0: at once.',
+    doc: 'A new store requests its id once PD knows this many stores, or after 30 s. Use it to number stores that start together in a '
+      + 'fixed order. 0: no wait.',
   },
   {
     key: 'pd.serve-after', kind: 'integer', default: 0, min: 0, max: 1_000,
-    doc: 'A store with an empty folder begins to serve when PD knows so many stores, or after 30 s. Replicas take their ids from the '
-      + 'same sequence as stores, so those that start together are then numbered without a gap. 0: at once.',
+    doc: 'A new store starts serving once PD knows this many stores, or after 30 s. Stores and replicas share one id sequence, so this '
+      + 'gives stores that start together consecutive ids. 0: no wait.',
   },
 ]
 
 const storageFields: readonly Field[] = [
   {
     key: 'storage.data-dir', kind: 'text', default: './karst-data/store', flag: 'data-dir',
-    doc: 'Folder of the data, the raft log and the identity of the store. One store, one folder.',
+    doc: 'Directory for the data, Raft log and store identity. Each store needs its own.',
   },
   {
     key: 'storage.api-version', kind: 'integer', default: 2, min: 1, max: 2,
-    doc: 'Of the keys of TiKV\'s clients: 2 with keyspaces, 1 without (older clients know no other). A cluster keeps what it began with.',
+    doc: 'Key format for TiKV clients: 2 has keyspaces; 1 has none and suits older clients. It cannot be changed after the cluster is '
+      + 'created.',
   },
   {
     key: 'storage.enable-ttl', kind: 'boolean', default: false,
-    doc: 'In a cluster of API version 1: raw keys may expire, and clients of TiKV have no transactions. Version 2 always has both.',
+    doc: 'With API version 1, allow a TTL on raw keys; TiKV clients then cannot use transactions. Version 2 always supports both.',
   },
   {
     key: 'storage.reserve-space', kind: 'size', default: initial.reserveDiskBytes, min: 0,
-    doc: 'With less free space than this, writes are refused with DiskFull; reads and deletes go on. 0: no reserve.',
+    doc: 'When free disk space falls below this, writes that store a value get DiskFull. Reads, deletes, locks, commits and rollbacks '
+      + 'continue. 0: no reserve.',
   },
   {
     key: 'storage.ttl-check-poll-interval', kind: 'duration', default: initial.ttlCheckMs, min: 100, max: 24 * 60 * minute,
-    doc: 'How often a store looks whether so many rows have outlived their time to live that their space is worth having back.',
+    doc: 'How often the store checks whether a region has enough expired rows to be worth sweeping.',
   },
   {
     key: 'gc.check-interval', kind: 'duration', default: initial.gcCheckMs, min: 100, max: 24 * 60 * minute,
-    doc: 'How often a store sees to old versions of transactional keys that PD let go. A file is rewritten for them after six times that.',
+    doc: 'How often the store collects MVCC versions below the GC safe point. A file is compacted for them after six such intervals.',
   },
   {
     key: 'resolved-ts.advance-ts-interval', kind: 'duration', default: advanceMsDefault, min: 100, max: 60 * minute,
-    doc: 'How often a store tells others up to when their replicas of its regions are whole. They answer reads of the past that are '
-      + 'older than twice that.',
+    doc: 'How often the store advances the resolved timestamp of its regions and sends it to followers. Followers can serve stale reads '
+      + 'that are older than twice this interval.',
   },
   {
     key: 'storage.block-cache.capacity', kind: 'size', default: 0, min: mib, mayBeZero: true, max: 1024 * gib,
-    doc: 'Cache of data blocks and, a quarter, of single rows. More: fewer disk reads, and quicker batches of gets; it is most '
-      + 'of the resident memory of a busy store. 0: a tenth of the memory that the store may use, between 64 MiB and 1 GiB.',
+    doc: 'Size of the block cache, of which a quarter caches single rows. A larger cache saves disk reads, and is most of a busy store\'s '
+      + 'memory. 0: a tenth of the available memory, between 64 MiB and 1 GiB.',
   },
   {
     key: 'rocksdb.write-buffer-size', kind: 'size', default: 32 * mib, min: mib, max: 4 * gib,
-    doc: 'Memory of all column families before they are flushed. It bounds what a restart has to replay. More: each put looks longer '
-      + 'for its place. Less: large values wait for flushes.',
+    doc: 'Total memtable size of all column families before a flush. It bounds what a restart replays. Larger memtables make each put '
+      + 'slower; smaller ones make large values wait for flushes.',
   },
   {
     key: 'rocksdb.max-background-jobs', kind: 'integer', default: 2, min: 1, max: 64,
-    doc: 'Threads for flushes and compactions.',
+    doc: 'Threads for flushes and compactions. RocksDB before 8.7 runs one flush at a time. Before 7.10 it also runs one automatic '
+      + 'compaction at a time, and values above 2 add subcompactions.',
   },
   {
     key: 'raft-engine.target-file-size', kind: 'size', default: 64 * mib, min: mib, max: gib,
-    doc: 'Size of a segment of the raft log.',
+    doc: 'Size of a Raft log segment file.',
   },
   {
     key: 'raft-engine.cache-size', kind: 'size', default: 32 * mib, min: mib, max: 4 * gib,
-    doc: 'Newest entries kept in memory for followers, over all regions.',
+    doc: 'Memory for the newest Raft entries of all regions, cached for replication to followers.',
   },
 ]
 
 const txnFields: readonly Field[] = [
   {
     key: 'pessimistic-txn.in-memory', kind: 'boolean', default: true,
-    doc: 'Locks of pessimistic transactions are replicated only when they are held for more than 20 ms: short transactions are quicker. '
-      + 'A leader that crashes loses younger ones; a transaction that was overtaken because of that is refused when it commits. '
-      + 'false: each lock is replicated before it is granted.',
+    doc: 'Keep pessimistic locks in the leader\'s memory and replicate only those held for more than 20 ms, which speeds up short '
+      + 'transactions. A leader crash loses newer locks; a transaction whose key was then locked or changed fails at commit. false: '
+      + 'replicate each lock before granting it.',
   },
 ]
 
 const raftFields: readonly Field[] = [
   {
     key: 'raftstore.raft-base-tick-interval', kind: 'duration', default: initial.tickMs, min: 10, max: 10 * second,
-    doc: 'The unit of raft time. Smaller: faster fail-over, more idle work.',
+    doc: 'Length of a Raft tick. Shorter ticks give faster failover and more idle work.',
   },
   {
     key: 'raftstore.raft-heartbeat-ticks', kind: 'integer', default: initial.heartbeatTicks, min: 1, max: 100,
-    doc: 'Ticks between two heartbeats of a leader.',
+    doc: 'Ticks between a leader\'s heartbeats.',
   },
   {
     key: 'raftstore.raft-election-timeout-ticks', kind: 'integer', default: initial.electionTicksMin, min: 3, max: 1_000,
-    doc: 'A follower that heard nothing for this long to twice as long stands for election.',
+    doc: 'Election timeout. A follower starts an election after one to two times this many ticks without a message from the leader.',
   },
   {
     key: 'raftstore.vote-guard-ticks', kind: 'integer', default: initial.leaseTicks, min: 2, max: 1_000,
-    doc: 'Who heard a leader less than this long ago gives no vote. It is what makes the lease safe.',
+    doc: 'A replica refuses to vote for this many ticks after a message from its leader. This makes the leader lease safe.',
   },
   {
     key: 'raftstore.raft-store-max-leader-lease', kind: 'duration', default: initial.leaseMs, min: 1, max: 60 * second,
-    doc: 'How long a confirmed leader reads without asking. 1ms: every read asks a quorum.',
+    doc: 'Leader lease: how long a leader serves reads without contacting a quorum. With 1ms, every read contacts a quorum.',
   },
   {
     key: 'raftstore.raft-max-size-per-msg', kind: 'size', default: initial.raftMessageBytesMax, min: kib, max: 8 * mib,
-    doc: 'Entries of one append message.',
+    doc: 'Maximum size of the entries in one append message.',
   },
   {
     key: 'raftstore.raft-max-inflight-msgs', kind: 'integer', default: initial.raftInflightMessagesMax, min: 1, max: 16_384,
-    doc: 'Append messages under way to one follower.',
+    doc: 'Maximum append messages in flight to one follower.',
   },
   {
     key: 'raftstore.raft-max-uncommitted-size', kind: 'size', default: initial.uncommittedBytesMax, min: 8 * mib, max: 4 * gib,
-    doc: 'Entries of one region that are not committed yet; beyond it, writes get ServerIsBusy.',
+    doc: 'Maximum size of a region\'s uncommitted entries. Above it, writes get ServerIsBusy.',
   },
   {
     key: 'raftstore.proposals-pending-max', kind: 'integer', default: initial.proposalsPendingMax, min: 16, max: 1 << 20,
-    doc: 'Writes of one store that wait for their answer; beyond it, writes get ServerIsBusy.',
+    doc: 'Maximum pending proposals per store. Above it, writes get ServerIsBusy.',
   },
   {
     key: 'raftstore.apply-pending-size-limit', kind: 'size', default: initial.applyPendingBytesMax, min: mib, max: 16 * gib,
-    doc: 'Committed entries of one store that the storage engine has not taken yet; beyond it raft hands out no more.',
+    doc: 'Maximum size of a store\'s committed entries waiting to be applied. Above it, Raft stops passing entries to the apply step.',
   },
   {
     key: 'storage.scheduler-pending-write-threshold', kind: 'size', default: initial.writesPendingBytesMax, min: 16 * mib, max: 16 * gib,
-    doc: 'Writes of one store that are queued or on their way into the engine; beyond it, writes get ServerIsBusy.',
+    doc: 'Maximum size of a store\'s queued and in-flight writes. Above it, writes get ServerIsBusy.',
   },
   {
     key: 'storage.flow-control.memtables-size-limit', kind: 'size', default: initial.memtableBytesMax, min: 8 * mib, max: 64 * gib,
-    doc: 'At so many bytes in memtables the engine is behind, and writes get ServerIsBusy.',
+    doc: 'Memtable size at which writes get ServerIsBusy because flushes are behind.',
   },
   {
     key: 'storage.flow-control.soft-pending-compaction-bytes-limit', kind: 'size', default: initial.compactionBytesMax, min: mib,
-    max: 16_384 * gib, doc: 'The same for bytes that wait for compaction.',
+    max: 16_384 * gib, doc: 'Pending compaction bytes at which writes get ServerIsBusy.',
   },
   {
     key: 'raftstore.raft-log-gc-tick-interval', kind: 'duration', default: initial.logGcTickMs, min: 100, max: 60 * minute,
-    doc: 'How often the raft log is cut.',
+    doc: 'How often the Raft log is truncated.',
   },
   {
     key: 'raftstore.raft-log-gc-count-limit', kind: 'integer', default: initial.logGcCountLimit, min: 1, max: 100_000_000,
-    doc: 'Entries kept for a slow follower before it needs a snapshot.',
+    doc: 'Maximum Raft entries kept for a lagging follower. A follower further behind needs a snapshot.',
   },
   {
     key: 'raftstore.raft-log-gc-size-limit', kind: 'size', default: initial.logGcBytesLimit, min: mib, max: 64 * gib,
-    doc: 'The same in bytes.',
+    doc: 'Maximum size of the Raft entries kept for a lagging follower.',
   },
   {
     key: 'raftstore.idle-flush-interval', kind: 'duration', default: initial.idleFlushMs, min: second, max: 24 * 60 * minute,
-    doc: 'A quiet engine is flushed after this time, so that no region pins the raft log.',
+    doc: 'An idle engine is flushed after this time, so that the Raft log can be truncated.',
   },
 ]
 
 const splitFields: readonly Field[] = [
   {
     key: 'coprocessor.region-split-size', kind: 'size', default: initial.regionSplitBytes, min: 64 * kib, max: 64 * gib,
-    doc: 'What a region should hold: one that is too large is cut into parts of about this size.',
+    doc: 'Target region size. An oversized region is split into parts of about this size.',
   },
   {
     key: 'coprocessor.region-max-size', kind: 'size', default: 0, min: 80 * kib, max: 80 * gib, mayBeZero: true,
-    doc: 'What a region may hold before it is cut, 1.25 times the other or more. 0: one and a half times.',
+    doc: 'Size above which a region is split. Use at least 1.25 times region-split-size. 0: 1.5 times region-split-size.',
   },
   {
     key: 'coprocessor.region-split-keys', kind: 'integer', default: initial.regionSplitKeys, min: 100, max: 1_000_000_000,
-    doc: 'The same in keys, with their versions.',
+    doc: 'Target number of keys per region, counting MVCC versions.',
   },
   {
     key: 'coprocessor.region-max-keys', kind: 'integer', default: 0, min: 0, max: 1_500_000_000,
-    doc: 'The same in keys. 0: one and a half times.',
+    doc: 'Number of keys above which a region is split. 0: 1.5 times region-split-keys.',
   },
   {
     key: 'split.qps-threshold', kind: 'integer', default: initial.splitRequestsMin, min: 1, max: 100_000_000,
-    doc: 'A region that gets so many requests a second is cut where half of them go, so that another store can lead a part of it.',
+    doc: 'Requests per second at which a region is split by load, at a key that divides the requests evenly.',
   },
   {
     key: 'split.detect-times', kind: 'integer', default: initial.splitDetectSeconds, min: 1, max: 3_600,
-    doc: 'For so many seconds in a row.',
+    doc: 'Consecutive seconds that a region must reach split.qps-threshold before it is split.',
   },
   {
     key: 'raftstore.split-region-check-tick-interval', kind: 'duration', default: initial.splitCheckMs, min: 100, max: 10 * minute,
-    doc: 'How often regions that have grown are looked at.',
+    doc: 'How often the store checks whether regions that have grown need a split.',
   },
 ]
 
 const beatFields: readonly Field[] = [
   {
     key: 'raftstore.pd-heartbeat-tick-interval', kind: 'duration', default: initial.regionHeartbeatMs, min: 100, max: 10 * minute,
-    doc: 'How often a leader tells PD of its region when nothing changes.',
+    doc: 'How often a leader reports an unchanged region to PD.',
   },
   {
     key: 'raftstore.pd-store-heartbeat-tick-interval', kind: 'duration', default: initial.storeHeartbeatMs, min: 100, max: minute,
-    doc: 'How often a store tells PD that it lives.',
+    doc: 'How often the store sends a heartbeat to PD.',
   },
   {
     key: 'raftstore.peer-stale-state-check-interval', kind: 'duration', default: initial.peerStaleMs, min: second, max: 24 * 60 * minute,
-    doc: 'A replica that has no leader for this long asks PD whether it still belongs to its region.',
+    doc: 'A replica that has had no leader for this long checks with PD whether it is still a member of its region.',
   },
   {
     key: 'raftstore.hibernate-regions', kind: 'boolean', default: true,
-    doc: 'Replicas of a region that nobody uses sleep: they cost nothing until somebody does, or one of their stores is gone.',
+    doc: 'Stop the ticks and heartbeats of idle regions. A region wakes up on a request, or when one of its stores fails.',
   },
   {
     key: 'raftstore.hibernate-timeout', kind: 'duration', default: initial.hibernateAfterMs, min: 100, max: 24 * 60 * minute,
-    doc: 'After so long without reads and writes.',
+    doc: 'Time without reads or writes after which a region hibernates.',
   },
   {
     key: 'server.snap-io-max-bytes-per-sec', kind: 'size', default: initial.snapshotBytesPerSecond, min: 64 * kib, max: 64 * gib,
-    doc: 'Limit of snapshots sent by this store. While it serves clients, regions that lack no copy get a fifth, or 20 MiB if more.',
+    doc: 'Bandwidth limit for snapshots sent by this store. While it serves clients, snapshots for regions that are not missing a replica '
+      + 'get a fifth of it, or 20 MiB/s if that is more.',
   },
   {
     key: 'server.concurrent-send-snap-limit', kind: 'integer', default: initial.snapshotConcurrencyMax, min: 1, max: 64,
-    doc: 'Snapshots under way at a time, each way.',
+    doc: 'Maximum concurrent snapshots, for sending and for receiving each.',
   },
   {
     key: 'server.snap-chunk-size', kind: 'size', default: initial.snapshotChunkBytes, min: 4 * kib, max: 4 * mib,
-    doc: 'Rows of a snapshot that travel in one message.',
+    doc: 'Size of one snapshot message.',
   },
 ]
 
 const timingFields: readonly Field[] = [
   {
     key: 'server.time-requests', kind: 'boolean', default: true, isLive: true,
-    doc: 'Requests and writes to the disk are timed. Without it there are no histograms of them, no slow requests and no explanations.',
+    doc: 'Time requests and disk writes. Latency histograms, slow request reports and --explain depend on it.',
   },
   {
     key: 'server.slow-log-threshold', kind: 'duration', default: defaultSlowLogSettings.thresholdMs, min: 1, max: 60 * minute,
-    doc: 'A read or write that takes so long is slow: the worst are kept for karst ctl slow, and one a second is logged.',
+    doc: 'A request that takes this long counts as slow. The store keeps the slowest for karst ctl slow, and logs at most one per second.',
   },
   {
     key: 'security.redact-info-log', kind: 'boolean', default: defaultSlowLogSettings.isRedacted,
-    doc: 'Keys of slow requests are neither logged nor kept.',
+    doc: 'Omit keys from logged and reported slow requests.',
   },
 ]
 
@@ -289,7 +292,7 @@ const rules: readonly Rule[] = [
   {
     keys: ['server.addr', 'server.advertise-addr'],
     check: values => !isAnyHost(values.text('server.addr')) || values.text('server.advertise-addr') !== '' ? undefined
-      : `server.addr ${values.text('server.addr')} is every address of this machine; say in server.advertise-addr how others reach it`,
+      : `server.addr ${values.text('server.addr')} is a wildcard address; set server.advertise-addr to an address that others can reach`,
   },
   {
     keys: ['server.advertise-addr'],
@@ -326,7 +329,7 @@ const rules: readonly Rule[] = [
     check: values => {
       const guardMs = (values.number('raftstore.vote-guard-ticks') - 1) * values.number('raftstore.raft-base-tick-interval')
       return values.number('raftstore.raft-store-max-leader-lease') * 1.1 <= guardMs ? undefined
-        : `raftstore.raft-store-max-leader-lease must be 10 % shorter than the vote guard without its first tick, ${guardMs}ms`
+        : `raftstore.raft-store-max-leader-lease must be 10 % shorter than (vote-guard-ticks - 1) ticks, which is ${guardMs}ms`
     },
   },
 ]

@@ -3,6 +3,7 @@ import { ok } from '../../common/result.js'
 import { memberIdOf } from '../../pd/config.js'
 import type { JoinAnswer } from '../../pd/group/membership.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
+import { isSecretMismatch, wrongSecretHint } from '../../transport/handshake.js'
 import { withoutScheme } from '../config/fields.js'
 import type { PdIdentity, PdIdentityKeeper } from './pd-identity.js'
 import { StartupError } from '../process/startup-error.js'
@@ -48,6 +49,8 @@ export class MemberBootstrap {
   readonly #options: BootstrapOptions
   readonly #heard = new Map<string, number>()
   #token = 0
+  /** A connection failed over the cluster secret since the last warning. */
+  #isSecretWrong = false
   #saidAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BootstrapOptions) { this.#options = options }
@@ -79,7 +82,7 @@ export class MemberBootstrap {
         const leader = answers.flatMap(answer => answer?.members ?? []).find(member => member.isLeader)?.clientUrls.map(withoutScheme)[0]
         const isNew = isJoining && leader !== undefined && !channels.some(channel => channel.address === leader)
         if (isNew) channels.push(this.#options.openChannel(leader))
-        if (this.#options.isStopped()) throw new StartupError('stopped', 'stopped while it waited for the other members of PD')
+        if (this.#options.isStopped()) throw new StartupError('stopped', 'stopped while waiting for the other PD members')
         await new Promise<void>(resolve => { env.setTimer(askAgainMs, resolve) })
       }
     } finally {
@@ -98,6 +101,7 @@ export class MemberBootstrap {
     const question = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
     return await Promise.all(channels.map(async channel => {
       const answer = await channel.call('JoinMember', question, { timeoutMs: answerMsMax })
+      if (!answer.answered && isSecretMismatch(answer.failure.reason)) this.#isSecretWrong = true
       return answer.answered && answer.result.ok ? answer.result.value : undefined
     }))
   }
@@ -132,9 +136,11 @@ export class MemberBootstrap {
     this.#saidAtMs = isFirst ? nowMs - logAgainMs + answerMsMax : nowMs
     if (isFirst) return
     const silent = others.filter((_address, at) => answers[at] === undefined)
-    const hint = silent.length > 0 ? 'a member with an empty data folder waits until every other member has responded: start them'
+    const hint = this.#isSecretWrong ? wrongSecretHint
+      : silent.length > 0 ? 'a member with an empty data folder waits until every other member has responded: start them'
       : answers.find(answer => answer !== undefined && answer.reason !== '')?.reason
         ?? 'the PD cluster already exists, but has no leader to admit this member'
+    this.#isSecretWrong = false
     env.log('warn', 'pd.waits-for-members', { silent: silent.join(','), hint })
   }
 }

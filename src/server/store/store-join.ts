@@ -7,6 +7,7 @@ import type { RaftLog } from '../../engine/api.js'
 import { apiLabel } from '../../gateway/store-labels.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
+import { isSecretMismatch, wrongSecretHint } from '../../transport/handshake.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
 import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from './identity.js'
 import { loadPdPosition } from './pd-position.js'
@@ -66,9 +67,9 @@ class Join {
     await this.#ask(() => pd.getMembers())
     if (known !== undefined && known.clusterId !== pd.clusterId) {
       throw new StartupError('clusterMismatch', `the data is of store ${known.storeId} of cluster ${known.clusterId}, but PD at `
-        + `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. Point --pd to the right cluster, or --data-dir to `
-        + 'the right folder; an empty folder joins this cluster as a new store. If PD was started on an empty folder because its data is '
-        + 'lost, stop it: `karst ctl recover-pd` makes it anew from what the stores know.')
+        + `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. Check --pd and --data-dir; an empty directory joins this `
+        + 'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run \`karst ctl '
+        + 'recover-pd\` to rebuild it from the stores.')
     }
     if (known !== undefined) await this.#lookForBearer(known)
     const identity = known ?? await this.#takeIdentity()
@@ -91,8 +92,8 @@ class Join {
     if (address === undefined || address === '' || address === metaOf(id).address) return
     const found = await probeIdentity?.(address)
     if (found?.role !== 'store' || found.nodeId !== id || found.clusterId !== clusterId || found.incarnation === undefined) return
-    throw new StartupError('storeRefused', `store ${id} is running at ${address}, and this folder is a copy of its: one folder serves at `
-      + 'a time. To move the store here, stop it there and copy the folder again; for one more store, start on an empty --data-dir.')
+    throw new StartupError('storeRefused', `store ${id} is running at ${address}, and this folder is a copy of its data. To move the store `
+      + 'here, stop it there and copy the folder again. To add a store, use an empty --data-dir.')
   }
 
   async #takeIdentity(): Promise<StoreIdentity> {
@@ -150,7 +151,7 @@ class Join {
       const stores = await this.#ask(() => pd.getStores())
       const own = stores.find(store => store.storeId === identity.storeId)
       throw own?.state === 'tombstone' ? tombstoneError(identity.storeId, error)
-        : new StartupError('storeRefused', `PD does not take store ${identity.storeId}: ${error.message}`, { cause: error })
+        : new StartupError('storeRefused', `PD rejected store ${identity.storeId}: ${error.message}`, { cause: error })
     }
   }
 
@@ -162,12 +163,13 @@ class Join {
       try {
         return await call()
       } catch (error) {
-        if (signal.aborted) throw new StartupError('stopped', 'stopped while it waited for PD', { cause: error })
+        if (signal.aborted) throw new StartupError('stopped', 'stopped while waiting for PD', { cause: error })
         if (!(error instanceof PdUnavailableError)) throw error
         const nowMs = env.clock.monotonicMs()
         if (nowMs - saidAtMs < logAgainMs) continue
         saidAtMs = nowMs
-        env.log('warn', 'store.waits-for-pd', { pd: pdAddresses.join(','), reason: error.message, hint: 'is `karst pd` running there?' })
+        const hint = isSecretMismatch(error.message) ? wrongSecretHint : 'is `karst pd` running there?'
+        env.log('warn', 'store.waits-for-pd', { pd: pdAddresses.join(','), reason: error.message, hint })
       }
     }
   }
@@ -178,18 +180,18 @@ function checkApi({ labels }: StoreMeta, stores: readonly StoreMeta[]): void {
   const own = labels[apiLabel]
   const other = stores.find(store => store.labels[apiLabel] !== own)
   if (other === undefined) return
-  throw new StartupError('clusterMismatch', `this cluster has ${apiSettings(other.labels[apiLabel])}, and keeps that; this store was `
-    + `started with ${apiSettings(own)}. Start it with the settings of the others.`)
+  throw new StartupError('clusterMismatch', `this cluster has ${apiSettings(other.labels[apiLabel])}, and keeps these settings; `
+    + `this store was started with ${apiSettings(own)}. Start it with the same settings as the other stores.`)
 }
 
 const apiSettings = (api: string | undefined): string => api === undefined ? 'storage.api-version = 2'
   : `storage.api-version = 1 and storage.enable-ttl = ${api === '1ttl'}`
 
-export const supersededError = (id: StoreId): StartupError => new StartupError('storeRefused', `store ${id} was started again since, `
-  + 'from another copy of this folder. That one bears the id now, and this one is behind: other stores do not listen to it any more. '
-  + 'Remove this folder, or start this node on an empty --data-dir: it joins under a new id.')
+export const supersededError = (id: StoreId): StartupError => new StartupError('storeRefused', `store ${id} was started again since, from `
+  + 'another copy of this folder. That process now owns the id, and other stores reject this outdated copy. Remove this folder, or start '
+  + 'this node with an empty --data-dir to join under a new id.')
 
 export function tombstoneError(id: StoreId, cause: unknown): StartupError {
-  return new StartupError('storeTombstone', `store ${id} was taken out of the cluster for good and must not come back. `
-    + 'Give this node an empty --data-dir: it joins under a new id.', { cause })
+  return new StartupError('storeTombstone', `store ${id} was taken out of the cluster permanently and must not come back. Start this node `
+    + 'with an empty --data-dir to join under a new id.', { cause })
 }

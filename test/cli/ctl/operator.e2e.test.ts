@@ -26,7 +26,7 @@ t.test('status, burials and removals by hand', async t => {
 
   await until('all is well', async () => (await ctl('status')).code === 0)
   for (const words of [['ctl', 'status'], ['kv', 'get', 'a']]) {
-    const run = await karstUntil([...words, '--pd', ready.stores[0]!.address, '--timeout', '1s'], ({ err }) => !err.includes('does not answer'))
+    const run = await karstUntil([...words, '--pd', ready.stores[0]!.address, '--timeout', '1s'], ({ err }) => !err.includes('PD is unavailable'))
     t.match(run, { code: 1, err: /is a store, not a member of PD/ })
   }
   t.match(await ctl('region', 'split', '--key', 'm'), { code: 0, out: /store \d[^]*store \d/ }, 'it says who leads the halves')
@@ -52,7 +52,7 @@ t.test('status, burials and removals by hand', async t => {
   await until('all nodes know how to', async () => /has a replica of region \d+ already/.test((await move()).err))
 
   process.kill(victim.pid, 'SIGKILL')
-  t.match(await status(), { code: 1, out: new RegExp(`! store ${victim.storeId} does not answer`) })
+  t.match(await status(), { code: 1, out: new RegExp(`! store ${victim.storeId} does not respond`) })
   const json = JSON.parse((await status('--json')).out) as { isWell: boolean; problems: { kind: string; text: string }[] }
   t.equal(json.isWell, false)
   t.ok(json.problems.some(problem => problem.kind === 'store-no-answer'))

@@ -44,7 +44,7 @@ t.test('scatter, evict, explain, remove', async t => {
   t.match(await ctl('scheduler'), { code: 0, out: /evict-slow-store +0 +it is paused\nevict-leader-\d/ })
   t.match(await ctl(`explain store ${first}`), { code: 0, out: /leaders: the leaders of store \d+ are evicted[^]*decisions/ })
   t.match(await ctl('operator history'), { code: 0, out: /scatter-region .* done .* add learner on store/ })
-  t.match(await ctl(`store limit ${second} 60`), { code: 0, out: /60 regions a minute/ })
+  t.match(await ctl(`store limit ${second} 60`), { code: 0, out: /60 regions per minute/ })
   t.match(await ctl('hot read'), { code: 0, out: /reads\/s/ })
 
   t.match(await ctl(`store remove ${first} --wait`), { code: 0, out: /removed, and safe to stop/ })

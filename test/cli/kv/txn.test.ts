@@ -28,7 +28,7 @@ t.test('kv txn: one line, a file, and what fails is rolled back', async t => {
   const open = await run('kv', 'txn', 'begin; put a 2')
   t.match(open, { code: 1, err: /before commit/ })
   t.match(await run('kv', 'txn', 'begin; put a 2; insert b 3; commit'), { code: 1, err: /"b" exists/ })
-  t.match(await run('kv', 'txn', 'fetch a'), { code: 2, err: /no word fetch/ })
+  t.match(await run('kv', 'txn', 'fetch a'), { code: 2, err: /unknown statement fetch/ })
 
   const folder = mkdtempSync(join(tmpdir(), 'karst-txn-'))
   t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
@@ -48,7 +48,7 @@ t.test('ctl mvcc tells lock, commits and values; ctl lock tells whose locks ther
   t.match(lock.out, new RegExp(`row +PessimisticLock +${txn.startTs} +[\\d.]+ s ago +[\\d.]+ s +row`))
   t.match(await run('ctl', 'mvcc', 'row'), { code: 0, out: new RegExp(`^row lock Pessimistic start=${txn.startTs} primary=row`) })
   t.match(await run('ctl', 'mvcc', 'seen'), { code: 0, out: /^seen write@\d+ Put start=\d+.*\nseen value@\d+ 1100 bytes\n$/ })
-  t.match(await run('ctl', 'mvcc', 'nothing'), { code: 0, out: /nothing is stored/ })
+  t.match(await run('ctl', 'mvcc', 'nothing'), { code: 0, out: /no records for/ })
   await txn.rollback()
   t.same(JSON.parse((await run('ctl', 'lock', '--json')).out), { locks: [], waits: [] })
 })

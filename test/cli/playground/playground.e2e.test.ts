@@ -75,7 +75,7 @@ t.test('a playground of processes: write, kill -9 the leader, go on, restart, st
   const put = await retried(() => karst(['kv', 'put', 'after', 'kill', ...pd]))
   t.equal(put.code, 0, put.err)
   t.match(await karst(['kv', 'get', 'hello', ...pd]), { code: 0, out: 'there\n' })
-  await until('the playground tells', () => playground.text.err.includes('is gone: SIGKILL'))
+  await until('the playground tells', () => playground.text.err.includes('exited: SIGKILL'))
   const told = /\n {2}\S*karst\.mjs (store .*)\n/.exec(playground.text.err)?.[1]
   t.ok(told, 'it says how to start it again')
   const again = serve(t, [...(told ?? '').split(' '), '--json'], { cwd })
@@ -160,7 +160,7 @@ t.test('a stop that waits for an heir; a second signal ends it at once', async t
   await new Promise(resolve => setTimeout(resolve, 1_000))
   t.ok(isRunning(leader.pid), 'nobody can take over: it waits')
   process.kill(leader.pid, 'SIGTERM')
-  await until('it ends', () => playground.text.err.includes('is gone: exit code 143'))
+  await until('it ends', () => playground.text.err.includes('exited: exit code 143'))
   for (const { pid } of others) process.kill(pid, 'SIGCONT')
   playground.signal('SIGTERM')
   t.strictSame(await playground.ended, { code: 0, signal: null })

@@ -87,7 +87,7 @@ t.test('relations between keys', async t => {
   t.match(of(storeSchema, { 'raftstore.raft-heartbeat-ticks': 20 }), /must exceed raftstore.raft-heartbeat-ticks/)
   t.match(of(storeSchema, { 'raftstore.vote-guard-ticks': 15 }), /must be less than/)
   t.match(of(storeSchema, { 'raftstore.raft-store-max-leader-lease': '600ms' }), /10 % shorter/)
-  t.match(of(storeSchema, { 'server.addr': '0.0.0.0:20160' }), /say in server.advertise-addr how others reach it/)
+  t.match(of(storeSchema, { 'server.addr': '0.0.0.0:20160' }), /set server.advertise-addr to an address that others can reach/)
   t.equal(of(storeSchema, { 'server.addr': '0.0.0.0:20160', 'server.advertise-addr': '10.0.0.7:20160' }), '')
   t.match(of(storeSchema, { 'server.advertise-addr': '0.0.0.0:1' }), /others can reach/)
   t.match(of(storeSchema, { 'server.addr': '' }), /must not be empty/)
