@@ -86,7 +86,7 @@ const waysOut: readonly (readonly [string, Act, RegExp])[] = [
   ['a named import of node:crypto', () => randomUUID(), /node:crypto\.randomUUID\(\)/],
   ['fetch', () => fetch('http://127.0.0.1:1'), /fetch\(\): only the simulated network is available/],
   ['a file', () => readFile('/dev/null'), /real input or output \(FSREQ[A-Z]+\) was started/],
-  ['AbortSignal.timeout', () => AbortSignal.timeout(5), /a real timer has begun/],
+  ['AbortSignal.timeout', () => AbortSignal.timeout(5), /a real timer was started/],
 ]
 
 t.test('who reaches for the real world is told what and where', async t => {
