@@ -7,7 +7,8 @@ const pages = readdirSync(tests, { recursive: true, encoding: 'utf8' }).filter(p
 
 function namedIn(page: string): string[] {
   const rows = readFileSync(new URL(page, tests), 'utf8').split('\n').filter(line => /^\| \d/.test(line))
-  return rows.flatMap(row => row.split('|')[3]!.replace(/\.? ?[Oo]wed: .*/, '').split(';')).map(text => text.trim()).filter(text => text !== '')
+  return rows.flatMap(row => row.split('|')[3]!.replace(/\.? ?Not implemented: .*/, '').replaceAll('`', '').split(';'))
+    .map(text => text.trim()).filter(text => text !== '')
 }
 
 t.test('situations and their tests', t => {

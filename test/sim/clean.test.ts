@@ -1,4 +1,4 @@
-// A bounded set of seeds; `karst sim --seeds 2000` and test/SOAK.md are for the rest.
+// A bounded set of seeds. docs/testing.md describes longer runs.
 import t from 'tap'
 import { mustPass } from './runs.js'
 
