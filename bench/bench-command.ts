@@ -16,97 +16,98 @@ const interrupted = 130
 const leaveMs = 5_000
 
 const specials: readonly Special[] = [
-  { name: 'failover', about: 'a leader is killed: time to the next write',
+  { name: 'failover', about: 'time to the next write after the leader is killed',
     run: async (...of) => await (await import('./scenarios/failover.js')).runFailover(...of) },
-  { name: 'freeze', about: 'a leader is stopped and goes on later: the same',
+  { name: 'freeze', about: 'time to the next write after the leader hangs (SIGSTOP)',
     run: async (...of) => await (await import('./scenarios/failover.js')).runFreeze(...of) },
-  { name: 'startup', about: 'PD and 3 stores from nothing to the first write; idle memory and CPU',
+  { name: 'startup', about: 'time from starting PD and 3 stores to the first write; idle memory and CPU',
     run: async (...of) => await (await import('./scenarios/startup.js')).runStartup(...of) },
-  { name: 'idle', about: '1,000 regions in which nothing happens, with safe timestamps and without: CPU',
+  { name: 'idle', about: 'CPU use of 1,000 idle regions, with and without safe timestamps',
     run: async (...of) => await (await import('./scenarios/idle.js')).runIdle(...of) },
-  { name: 'regions', about: 'what --regions cost: memory, idle CPU, the first write, the death of a store, a start of all',
+  { name: 'regions', about: 'cost of --regions regions: memory, idle CPU, first write, store failure, full restart',
     run: async (...of) => await (await import('./scenarios/region-cost.js')).runRegionCost(...of) },
-  { name: 'mass-start', about: 'all stores with 5,000 regions are killed and started, one of them 20 s later: time until the regions are led',
+  { name: 'mass-start', about: 'time to elect leaders for 5,000 regions after all stores restart, one of them 20 s late',
     run: async (...of) => await (await import('./scenarios/mass-start.js')).runMassStart(...of) },
-  { name: 'pd', about: 'three members of PD hear of a million regions: heartbeats a second, memory, the death of their leader',
+  { name: 'pd', about: 'three PD members with a million regions: heartbeat rate, memory, leader failover',
     run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of) },
-  { name: 'loop', about: 'delay of the stores\' event loops under 50 MB/s of writes',
+  { name: 'loop', about: 'event-loop delay of the stores under 50 MB/s of writes',
     run: async (...of) => await (await import('./scenarios/loop.js')).runLoop(...of) },
-  { name: 'cold', about: '5 GiB, the page cache emptied: how long calls into the engine keep the event loops, also under 50 MB/s of writes',
+  { name: 'cold', about: 'how long engine calls block the event loop, with 5 GiB of data and an empty page cache',
     run: async (...of) => await (await import('./scenarios/cold.js')).runCold(...of) },
-  { name: 'strangers', about: 'a healthy client beside greedy ones, then beside 10,000 strangers: its latency, memory of the nodes',
+  { name: 'strangers', about: 'latency and memory under flooding clients and 10,000 unauthenticated connections',
     run: async (...of) => await (await import('./scenarios/unauthenticated.js')).runUnauthenticated(...of) },
-  { name: 'rebalance', about: 'a store is added and one removed under YCSB-B; the data is --records times --value-bytes',
+  { name: 'rebalance', about: 'add and remove a store under YCSB-B; the data size is --records times --value-bytes',
     run: async (...of) => await (await import('./scenarios/scheduling.js')).runRebalance(...of) },
-  { name: 'shrink', about: '90 % of the data is deleted and written again, under a load that is judged: regions merge, and split',
+  { name: 'shrink', about: 'delete and rewrite 90% of the data under a checked load, so that regions merge and split',
     run: async (...of) => await (await import('./scenarios/shrink.js')).runShrink(...of) },
-  { name: 'rolling', about: 'each store and each of three members of PD is restarted under load',
+  { name: 'rolling', about: 'rolling restart of the stores and three PD members under load',
     run: async (...of) => await (await import('./scenarios/scheduling.js')).runRolling(...of) },
-  { name: 'hot-spot', about: 'a Zipf load on neighbouring keys of one store, at first and two minutes later',
+  { name: 'hot-spot', about: 'Zipf load on adjacent keys of one store, before and after PD spreads it',
     run: async (...of) => await (await import('./scenarios/scheduling.js')).runHotSpot(...of) },
-  { name: 'slow-store', about: 'the syncs of one store take 50 ms more: time until it leads nothing, latency for --seconds afterwards',
+  { name: 'slow-store', about: 'add 50 ms to one store\'s syncs: time to evict its leaders, then latency for --seconds',
     run: async (...of) => await (await import('./scenarios/scheduling.js')).runSlowStore(...of) },
-  { name: 'tso', about: 'timestamps: 1,000 callers of one client, 64 clients, one alone',
+  { name: 'tso', about: 'timestamp rate for 1,000 callers of one client, 64 clients, and a single caller',
     run: async (...of) => await (await import('./scenarios/tso.js')).runTso(...of) },
-  { name: 'locks', about: 'a scan where 100,000 locks have just come and gone, beside a clean one',
+  { name: 'locks', about: 'scan latency after 100,000 locks were released, compared with an untouched range',
     run: async (...of) => await (await import('./scenarios/locks.js')).runLocks(...of) },
-  { name: 'crowd', about: 'ten times the transactions that a cluster can serve: what it still does, and what it answers',
+  { name: 'crowd', about: 'throughput and errors under tenfold transaction overload',
     run: async (...of) => await (await import('./scenarios/overload.js')).runOverload(...of) },
-  { name: 'deadlock', about: 'five transactions wait in a circle; then the store that finds it dies',
+  { name: 'deadlock', about: 'time to detect a five-transaction deadlock, also when the detecting store is killed',
     run: async (...of) => await (await import('./scenarios/deadlock.js')).runDeadlock(...of) },
-  { name: 'large', about: 'a transaction of 2 GiB: memory of its client and of the stores',
+  { name: 'large', about: 'client and store memory during a 2 GiB transaction',
     run: async (...of) => await (await import('./scenarios/large.js')).runLarge(...of) },
-  { name: 'watch', about: '1, 100 and 1,000 watchers of a prefix: from the answer of a write to their hands; events a second',
+  { name: 'watch', about: 'event delay and event rate for 1, 100 and 1,000 watchers of a prefix',
     run: async (...of) => await (await import('./scenarios/watchers.js')).runWatch(...of) },
-  { name: 'readers', about: 'reads at the leader, at any replica, and of 5 seconds ago; writes beside 1,000 watchers',
+  { name: 'readers', about: 'leader, replica and stale reads; writes with 1,000 watchers',
     run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of) },
 ]
 
-const wordList = (): string => [...workloads, ...specials].map(({ name, about }) => `  ${name.padEnd(10)} ${about}`).join('\n')
+const wordList = (): string => [...workloads, ...specials].map(({ name, about }) => `  ${name.padEnd(12)} ${about}`).join('\n')
 
 const help = (): string => `
-Workloads (default: put get; txn and commit stand for all that begin so):
+Workloads (default: put get; txn selects all txn-* workloads, and commit all commit-* workloads):
 ${wordList()}
 
-Without --pd it starts PD and three stores of its own on loopback and removes their data at the end.
-Every put is on the disks of a majority before it is answered, with karst as with etcd.
+Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
+Both karst and etcd sync each put on a majority before they acknowledge it.
 
 Examples:
   karst bench                                   puts and gets, 1, 64 and 256 in flight
-  karst bench ycsb-a ycsb-b --in-flight 64      YCSB's mixes
-  karst bench put --rate 5000 --seconds 30      open loop: a slow store cannot hide what it kept waiting
-  karst bench put get --vs etcd --rounds 5      the same against three etcd (Debian: etcd-server), interleaved
-  karst bench put get --vs ../before --rounds 15  another version of karst; medians of the rounds' ratios, 95 % intervals
-  karst bench put get --vs ws --rounds 15       stores on uWebSockets.js beside stores on the ws package
-  karst bench put --pd 10.0.0.1:2379            a cluster that runs already; keys go into a keyspace of their own
-  karst bench failover --vs etcd                a leader is killed, five times each`
+  karst bench ycsb-a ycsb-b --in-flight 64      YCSB workloads A and B
+  karst bench put --rate 5000 --seconds 30      open loop: latency includes queueing time
+  karst bench put get --vs etcd --rounds 5      compare with a three-member etcd cluster (Debian: etcd-server)
+  karst bench put get --vs ../before --rounds 15  compare with another checkout, with 95% confidence intervals
+  karst bench put get --vs ws --rounds 15       compare uWebSockets.js with the ws package
+  karst bench put --pd 10.0.0.1:2379            use an existing cluster; writes go to --keyspace
+  karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
 export function register(program: Command): void {
   program.command('bench')
-    .description('measure a cluster: throughput, latency, CPU an operation; also against etcd')
-    .argument('[workload...]', 'what to run, see below', [])
-    .option('--in-flight <list>', 'requests under way at a time', parse.inFlight, [1, 64, 256])
-    .option('--rate <n>', 'open loop: operations a second that arrive in any case', parse.rate, 0)
-    .option('--seconds <n>', 'length of one run', parse.seconds, 5)
-    .option('--warm-up <n>', 'seconds of each client before its first round that do not count', parse.warmUp, 1)
-    .option('--rounds <n>', 'runs of each kind; the table shows medians', parse.rounds, 3)
-    .option('--records <n>', 'keys that are written before', parse.records, 100_000)
-    .option('--value-bytes <n>', 'bytes of a value', parse.valueBytes, 256)
-    .option('--batch-keys <n>', 'keys of batch-put and batch-get', parse.batchKeys, 100)
-    .option('--scan-rows <n>', 'rows of a scan', parse.scanRows, 100)
+    .description('measure throughput, latency and CPU per operation, optionally against etcd')
+    .argument('[workload...]', 'workloads to run (listed below)', [])
+    .option('--in-flight <list>', 'numbers of concurrent requests, comma-separated', parse.inFlight, [1, 64, 256])
+    .option('--rate <n>', 'open loop: operations per second, sent without waiting for responses', parse.rate, 0)
+    .option('--seconds <n>', 'duration of each run', parse.seconds, 5)
+    .option('--warm-up <n>', 'seconds of unmeasured load before each client\'s first round', parse.warmUp, 1)
+    .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
+    .option('--records <n>', 'number of keys to preload', parse.records, 100_000)
+    .option('--value-bytes <n>', 'value size', parse.valueBytes, 256)
+    .option('--batch-keys <n>', 'keys per request in batch-put and batch-get', parse.batchKeys, 100)
+    .option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100)
     .option('--theta <n>', 'skew of the zipf workloads', parse.theta, 0.99)
-    .option('--seed <n>', 'of keys and values', parse.seed, 1)
-    .option('--client <list>', 'typescript, native, 1 or n connections: all of these if not given; go: client-go through gRPC', parse.client, [])
-    .option('--regions <n>', 'cut the raw keys into so many regions', parse.regions, 1)
-    .option('--store-cpu <share>', 'hot-spot: each store gets so much of a core, as if on a machine of its own', parse.storeCpu)
-    .option('--pd <addresses>', 'a cluster that runs already', parse.address)
-    .option('--keyspace <id>', 'where the keys go', parse.keyspace, 1_000)
-    .option('--set <key=value>', 'workloads: a setting of the own stores; once or more', (text, before: string[] = []) => [...before, text])
-    .option('--dir <folder>', 'data of the own cluster and of etcd; put it on the disk that is meant', 'karst-data/bench')
-    .option('--vs <system>', 'compare with etcd; with stores on the ws package (ws), with all versions (keep), one region (one) '
-      + 'or without latency histograms (untimed); or a checkout', parse.vs)
-    .option('--json <file>', 'write every run, the medians and the machine\'s facts to a file')
+    .option('--seed <n>', 'random seed for keys and values', parse.seed, 1)
+    .option('--client <list>', 'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC', parse.client, [])
+    .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
+    .option('--store-cpu <share>', 'hot-spot: limit each store to this fraction of a core', parse.storeCpu)
+    .option('--pd <addresses>', 'PD addresses of an existing cluster to measure', parse.address)
+    .option('--keyspace <id>', 'keyspace for the benchmark\'s keys', parse.keyspace, 1_000)
+    .option('--set <key=value>', 'store setting for the workloads\' temporary cluster; repeatable',
+      (text, before: string[] = []) => [...before, text])
+    .option('--dir <folder>', 'data folder of the temporary clusters; put it on the disk to measure', 'karst-data/bench')
+    .option('--vs <system>', 'compare with: etcd, ws (the ws package), keep (no MVCC garbage collection), one (one region), '
+      + 'untimed (no latency histograms), or the folder of another checkout', parse.vs)
+    .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
     .option('--markdown', 'also print the result as Markdown')
     .addHelpText('after', help())
     .action(async (names: readonly string[], options: BenchOptions, command: Command) => { await main(names, options, command) })
@@ -114,13 +115,13 @@ export function register(program: Command): void {
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
   const special = specials.find(one => one.name === names[0])
-  if (special && names.length > 1) command.error(`error: ${special.name} stands alone`, { exitCode: 2, code: 'karst.usage' })
+  if (special && names.length > 1) command.error(`error: ${special.name} cannot be combined with other workloads`, { exitCode: 2, code: 'karst.usage' })
   const chosen = special ? [] : workloadsOf(names, command)
-  if (options.pd && special) command.error(`error: ${special.name} starts and kills processes of its own: no --pd`, { exitCode: 2, code: 'karst.usage' })
+  if (options.pd && special) command.error(`error: ${special.name} starts its own cluster; remove --pd`, { exitCode: 2, code: 'karst.usage' })
   const stop = new AbortController()
   const onSignal = (): void => {
     if (stop.signal.aborted) process.exit(interrupted)
-    process.stderr.write('stopping; once more to leave at once\n')
+    process.stderr.write('stopping; press Ctrl-C again to exit immediately\n')
     stop.abort()
   }
   process.on('SIGINT', onSignal).on('SIGTERM', onSignal)
@@ -155,7 +156,7 @@ function workloadsOf(names: readonly string[], command: Command): Workload[] {
     const found = findWorkload(name)
     if (found) return found
     const known = [...workloads, ...specials].map(one => one.name).join(' ')
-    return command.error(`error: no workload ${name}; there are ${known}`, { exitCode: 2, code: 'karst.usage' })
+    return command.error(`error: unknown workload ${name}; choose from ${known}`, { exitCode: 2, code: 'karst.usage' })
   })
 }
 

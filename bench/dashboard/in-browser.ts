@@ -23,7 +23,7 @@ async function noteOpening(trial: Trial, viewer: Viewer): Promise<void> {
   const painted = await msOf('performance.getEntriesByName("first-contentful-paint")[0]?.startTime')
   trial.note('first paint, ms', painted, 1_000)
   trial.note('all charts drawn, ms', drawn)
-  trial.note('weight with its data, KiB', await viewer.weightBytes() / 1_024, 600)
+  trial.note('size of page and data, KiB', await viewer.weightBytes() / 1_024, 600)
 }
 
 export async function measureTimes(trial: Trial): Promise<void> {
@@ -54,7 +54,7 @@ export async function measureCpu(trial: Trial, regions: number): Promise<void> {
   await cluster.split(Array.from({ length: regions - 1 }, (_, at) => keyOf(1 + at)))
   await cluster.leadersSpread()
   // While regions change PD walks over all of them each second, with or without a page.
-  await waitFor('PD comes to rest', 5 * patienceMs, async () => {
+  await waitFor('PD is idle', 5 * patienceMs, async () => {
     const { pd } = ground.connection
     const [operators, { problemCount }] = await Promise.all([pd.getOperators(), pd.getHealth()])
     return (problemCount === 0 && operators.every(one => one.startedMsAgo > 10_000)) || undefined

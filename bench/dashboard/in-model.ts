@@ -56,5 +56,5 @@ export async function measureModel(trial: Trial, { regions, stores }: { readonly
   }
   trial.note('data of one page, KiB', spent.bytes / 1_024)
   trial.note('three pages, % of a core', spent.pagesMs / seconds / 10, 2)
-  trial.note('all else that PD does, recording included, % of a core', spent.restMs / seconds / 10)
+  trial.note('the rest of PD, including heat recording, % of a core', spent.restMs / seconds / 10)
 }

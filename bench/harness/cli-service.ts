@@ -31,7 +31,7 @@ export function serve(t: Owner, args: readonly string[], options: { readonly cwd
       const end = text.out.indexOf('\n')
       if (end >= 0) resolve(JSON.parse(text.out.substring(0, end)) as Record<string, unknown>)
     })
-    void ended.then(({ code, signal }) => { reject(new Error(`ended with ${code ?? signal}: ${text.out}${text.err}`)) })
+    void ended.then(({ code, signal }) => { reject(new Error(`exited with ${code ?? signal}: ${text.out}${text.err}`)) })
   })
   line.catch(() => {})
   t.teardown(async () => {

@@ -27,7 +27,7 @@ export function residentMib(pid: number): number {
   try {
     return residentBytes(pid) / 2 ** 20
   } catch {
-    throw new BenchError(`process ${pid} is gone`)
+    throw new BenchError(`process ${pid} has exited`)
   }
 }
 

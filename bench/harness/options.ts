@@ -42,7 +42,7 @@ export function whole(min: number, max: number): (text: string) => number {
   return text => {
     const value = Number(text)
     if (text.trim() === '' || !Number.isSafeInteger(value) || value < min || value > max) {
-      throw new InvalidArgumentError(`a whole number from ${min.toLocaleString('en')} to ${max.toLocaleString('en')}`)
+      throw new InvalidArgumentError(`Expected a whole number from ${min.toLocaleString('en')} to ${max.toLocaleString('en')}`)
     }
     return value
   }
@@ -53,7 +53,7 @@ export function bytes(min: number, max: number): (text: string) => number {
   return text => {
     const match = /^(\d+)(k|m)?$/i.exec(text)
     const value = match === null ? NaN : Number(match[1]) * ({ k: 1 << 10, m: 1 << 20 }[match[2]?.toLowerCase() ?? ''] ?? 1)
-    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`bytes from ${min} to ${max}, such as 256 or 4k`)
+    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`Expected bytes from ${min} to ${max}, such as 256 or 4k`)
     return value
   }
 }
@@ -61,7 +61,7 @@ export function bytes(min: number, max: number): (text: string) => number {
 export function positive(max: number): (text: string) => number {
   return text => {
     const value = Number(text)
-    if (text.trim() === '' || !(value > 0) || value > max) throw new InvalidArgumentError(`a number above 0, up to ${max.toLocaleString('en')}`)
+    if (text.trim() === '' || !(value > 0) || value > max) throw new InvalidArgumentError(`Expected a number above 0, up to ${max.toLocaleString('en')}`)
     return value
   }
 }
@@ -86,23 +86,23 @@ export const parse = {
   keyspace: whole(0, keyspaceMax),
   theta: (text: string): number => {
     const value = Number(text)
-    if (!(value > 0 && value < 1)) throw new InvalidArgumentError('above 0 and below 1; YCSB uses 0.99')
+    if (!(value > 0 && value < 1)) throw new InvalidArgumentError('Expected a number above 0 and below 1; YCSB uses 0.99')
     return value
   },
   vs: (text: string): string => {
     if (['etcd', 'ws', 'keep', 'one', 'untimed'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
-    throw new InvalidArgumentError('etcd, ws, keep, one, untimed, or the folder of another checkout of karst that is set up (npm run bootstrap)')
+    throw new InvalidArgumentError('Expected etcd, ws, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
   },
   client: listOf(text => {
     const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', go: 'Go', '1': '1 connection', n: 'N connections' }
     const name = known[text.toLowerCase()]
-    if (name === undefined) throw new InvalidArgumentError(`typescript, native, go, 1 (one connection) or n (as many connections as in flight)`)
+    if (name === undefined) throw new InvalidArgumentError('Expected typescript, native, go, 1 (one connection) or n (one connection per request in flight)')
     return name
   }),
   address: listOf(text => {
-    if (!/^[^\s:/]+:\d{1,5}$/.test(text)) throw new InvalidArgumentError('host:port of a PD member')
+    if (!/^[^\s:/]+:\d{1,5}$/.test(text)) throw new InvalidArgumentError('Expected the host:port of a PD member')
     return text
   }),
 } as const

@@ -56,7 +56,7 @@ export function ratioOf(ratios: readonly number[]): Ratio {
   return { median: median(ratios), low: medians[Math.floor(resamples * 0.025)] ?? NaN, high: medians[Math.ceil(resamples * 0.975) - 1] ?? NaN }
 }
 
-const heads = ['work', 'in flight', 'client', 'rounds', 'rate ×', '95 %', 'p99 ×', '95 %', 'CPU an operation ×', '95 %']
+const heads = ['work', 'in flight', 'client', 'rounds', 'rate ×', '95 %', 'p99 ×', '95 %', 'CPU/op ×', '95 %']
 const interval = ({ low, high }: Ratio): string => `${low.toFixed(2)}–${high.toFixed(2)}`
 const cells = (one: Paired): string[] => [
   one.work, String(one.inFlight), one.client, String(one.rounds), one.rate.median.toFixed(3), interval(one.rate), one.p99.median.toFixed(2),

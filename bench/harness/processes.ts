@@ -81,6 +81,6 @@ export async function inParallel(count: number, lanes: number, one: (at: number)
 /** @throws BenchError after ten minutes */
 export async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
   for (const untilMs = performance.now() + 600_000; !await isSo(); await pause(250)) {
-    if (performance.now() > untilMs) throw new BenchError(`${what}: not within ten minutes`)
+    if (performance.now() > untilMs) throw new BenchError(`timed out after ten minutes waiting for: ${what}`)
   }
 }

@@ -120,6 +120,6 @@ export function remarks(rows: readonly Summary[], cores: number): string[] {
   const full = rows.filter(row => row.perSecond * (row.serverCpuUs + row.clientCpuUs) / 1e6 >= cores * busyShare)
     .map(row => `${row.work} ×${row.inFlight} ${row.system}, ${row.client}`)
   const failed = rows.filter(row => row.failed > 0)
-    .map(row => `${row.work} ×${row.inFlight} ${row.system}, ${row.client}: ${row.failed} failed, the first with: ${row.firstError ?? 'no text'}`)
+    .map(row => `${row.work} ×${row.inFlight} ${row.system}, ${row.client}: ${row.failed} failed; first error: ${row.firstError ?? 'no text'}`)
   return [...busy, ...full.length > 0 ? [`all ${cores} cores were busy in: ${full.join('; ')}`] : [], ...failed]
 }

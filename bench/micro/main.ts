@@ -20,7 +20,7 @@ interface Flags { readonly seconds: number; readonly dir: string; readonly json?
 
 async function main(wanted: readonly string[], flags: Flags, command: Command): Promise<void> {
   const unknown = wanted.find(name => !names.includes(name))
-  if (unknown !== undefined) command.error(`error: no suite ${unknown}; there are ${names.join(' ')}`)
+  if (unknown !== undefined) command.error(`error: unknown suite ${unknown}; choose from ${names.join(' ')}`)
   const isWanted = (name: string): boolean => wanted.length === 0 || wanted.includes(name)
   mkdirSync(flags.dir, { recursive: true })
   const folder = mkdtempSync(join(flags.dir, 'micro-'))
@@ -45,7 +45,7 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
   if (sink.value === undefined && wanted.length === 0) throw new Error('nothing was computed')
 }
 
-await new Command('bench:micro').description('the cost of single calls').argument('[suite...]', names.join(', '), [])
-  .option('--seconds <n>', 'for each case', parse.seconds, 0.4).option('--dir <folder>', 'on the disk that is meant', 'karst-data/bench')
+await new Command('bench:micro').description('measure the cost of single calls').argument('[suite...]', names.join(', '), [])
+  .option('--seconds <n>', 'duration of each case', parse.seconds, 0.4).option('--dir <folder>', 'data folder; put it on the disk to measure', 'karst-data/bench')
   .option('--json <file>', 'write the figures to a file')
   .action(async (wanted: readonly string[], flags: Flags, command: Command) => { await main(wanted, flags, command) }).parseAsync()

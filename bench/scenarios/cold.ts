@@ -96,8 +96,8 @@ async function countsOf(system: KarstSystem): Promise<Counts[]> {
     const asked = fetch(`http://${node.statusAddress}/metrics`, { headers: { connection: 'close' }, signal: AbortSignal.timeout(20_000) })
     const text = await asked.then(answer => answer.text(), error => {
       const dead = system.cluster.processes?.dead[0]
-      throw new BenchError(dead === undefined ? `store ${node.index} gives no figures: ${String(error)}`
-        : `${dead.kind} ${dead.index} ended; the end of its log:\n${system.cluster.processes?.tail(dead) ?? ''}`)
+      throw new BenchError(dead === undefined ? `store ${node.index} returned no metrics: ${String(error)}`
+        : `${dead.kind} ${dead.index} exited; last lines of its log:\n${system.cluster.processes?.tail(dead) ?? ''}`)
     })
     return Object.fromEntries(counters.map(name => [name, metric(text, `karst_${name}`, '') ?? NaN])) as unknown as Counts
   }))

@@ -38,7 +38,7 @@ async function besideKill(cluster: KarstCluster): Promise<Found> {
   const { pd } = cluster.connection
   const leader = (await pd.getRegion(emptyBytes))?.leader
   const address = (await pd.getStores()).find(store => store.storeId === leader?.storeId)?.address
-  if (address === undefined) throw new BenchError('nobody leads the first region')
+  if (address === undefined) throw new BenchError('the first region has no leader')
   const node = cluster.processAt(address)
   const found = await ring(cluster, async () => {
     await pause(knownMs)
@@ -68,17 +68,17 @@ async function ring({ connection: { client } }: KarstCluster, between: () => Pro
   const closedAtMs = performance.now()
   await Promise.all([...first, ...txns.slice(3).map((txn, at) => one(txn, at + 3))])
   const [victim] = errors
-  if (victim === undefined) throw new BenchError('nobody heard of a deadlock')
+  if (victim === undefined) throw new BenchError('no transaction received a deadlock error')
   return { ms: victim.atMs - closedAtMs, victims: errors.length, keys: victim.error.circle.map(({ key }) => fromUtf8(key)).join(' ') }
 }
 
 function sectionOf(kinds: readonly { readonly name: string; readonly found: readonly Found[] }[]): Section {
   return {
-    heads: ['circle of five', 'rounds', 'found after ms', 'at most', 'victims', 'keys in the error'], left: new Set(['circle of five', 'keys in the error']),
+    heads: ['cycle of five', 'rounds', 'detected after ms', 'max ms', 'victims', 'keys in the error'], left: new Set(['cycle of five', 'keys in the error']),
     rows: kinds.filter(({ found }) => found.length > 0).map(({ name, found }) => [
       name, String(found.length), median(found.map(({ ms }) => ms)).toFixed(0), Math.max(...found.map(({ ms }) => ms)).toFixed(0),
       [...new Set(found.map(({ victims }) => victims))].join(' or '), found[0]!.keys,
     ]),
-    notes: ['aimed at: one victim, who hears the whole circle, within a second'], figures: { kinds },
+    notes: ['target: within a second, one transaction fails with an error that lists the whole cycle'], figures: { kinds },
   }
 }

@@ -66,7 +66,7 @@ async function phase(name: string, pids: readonly number[], run: () => Promise<v
 
 function answer(child: ChildProcess, wanted: LargeAnswer): Promise<void> {
   return new Promise((resolve, reject) => {
-    const onExit = (code: number | null): void => { reject(new BenchError(`the client ended with ${code}`)) }
+    const onExit = (code: number | null): void => { reject(new BenchError(`the client exited with ${code}`)) }
     child.once('exit', onExit)
     child.once('message', said => {
       child.off('exit', onExit)
@@ -80,7 +80,7 @@ function answer(child: ChildProcess, wanted: LargeAnswer): Promise<void> {
 async function readBack({ connection: { client } }: KarstCluster, records: number): Promise<void> {
   let rows = 0
   for await (const _ of client.snapshot().scan({ prefix: 'user' }, { keysOnly: true, timeoutMs: readBackMs })) rows++
-  if (rows !== records) throw new BenchError(`${records} rows were committed, ${rows} are there`)
+  if (rows !== records) throw new BenchError(`${records} rows were committed, but ${rows} were read back`)
 }
 
 function sectionOf(phases: readonly Phase[], { job, nodes, elections }: {
@@ -92,7 +92,7 @@ function sectionOf(phases: readonly Phase[], { job, nodes, elections }: {
     rows: phases.map(({ name, seconds, peakMib }, at) =>
       [name, seconds.toFixed(1), at === 0 ? (mib / seconds).toFixed(1) : '', ...peakMib.map(peak => peak.toFixed(0))]),
     notes: [`${job.records.toLocaleString('en')} values of ${job.valueBytes} bytes, ${mib.toFixed(0)} MiB in one transaction; ${elections} elections`,
-      'aimed at: a client below 300 MiB, stores that do not grow with the transaction'],
+      'target: client memory below 300 MiB, and store memory independent of the transaction size'],
     figures: { job, phases, elections },
   }
 }

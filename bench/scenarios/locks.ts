@@ -46,7 +46,7 @@ export async function runLocks(options: BenchOptions, context: RunContext): Prom
       const startedAt = performance.now()
       await range.disturb(client, range.name)
       const tookSeconds = (performance.now() - startedAt) / 1_000
-      if (tookSeconds > recentSeconds) context.print(`${range.name}: the locks took ${tookSeconds.toFixed(1)} s to come and go`)
+      if (tookSeconds > recentSeconds) context.print(`${range.name}: acquiring and releasing the locks took ${tookSeconds.toFixed(1)} s`)
       const seconds = Math.max(1, Math.min(options.seconds, recentSeconds - tookSeconds))
       results.push({ range, tookSeconds, ...await scans(client, range.name, seconds) })
     }
@@ -99,7 +99,7 @@ function sectionOf(results: readonly Result[]): Section {
     heads: ['range', 'locks took s', 'scans', 'p50 ms', 'p99 ms', 'clean p50 ms', 'clean p99 ms', 'p50 ×', 'p99 ×'], left: new Set(['range']),
     rows: results.map(({ range, tookSeconds, clean, disturbed }) => [range.about, tookSeconds.toFixed(1), String(disturbed.operations), ms(disturbed.p50),
       ms(disturbed.p99), ms(clean.p50), ms(clean.p99), ms(disturbed.p50 / clean.p50), ms(disturbed.p99 / clean.p99)]),
-    notes: ['aimed at: twice the time of a clean range at most'],
+    notes: ['target: at most twice the latency of a clean range'],
     figures: { results: results.map(({ range, ...rest }) => ({ range: range.name, ...rest })) },
   }
 }

@@ -131,7 +131,7 @@ function take(store: StoreFigures, text: string): void {
 
 function show(phases: readonly Phase[], load: Load, to: { readonly options: BenchOptions; readonly context: RunContext; readonly facts: string }): void {
   const heads = ['phase', 'MB/s', 'put p50 ms', 'put p99 ms', 'failed', 'store',
-    'turns > 5 ms CPU', '> 50 ms', 'delay p99 ms', 'delay max ms', 'RSS max MiB']
+    'iterations > 5 ms CPU', '> 50 ms', 'delay p99 ms', 'delay max ms', 'RSS max MiB']
   const rows = phases.flatMap(({ name, figures, stores }) => stores.map((store, at) => {
     const once = (text: string): string => at === 0 ? text : ''
     // A stopped process has no figures.

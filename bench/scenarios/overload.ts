@@ -81,14 +81,14 @@ function sectionOf(phases: readonly Phase[], nodes: readonly string[]): Section 
   const answers = ({ figures: { operations, errors = {} } }: Phase): string =>
     [`${operations} done`, ...Object.entries(errors).map(([name, count]) => `${count} ${name}`)].join(', ')
   return {
-    heads: ['in flight', 'txn/s', 'of the best', 'p50 ms', 'p99 ms', 'client CPU', 'answers', 'elections', ...nodes.map(name => `${name} MiB`)],
+    heads: ['in flight', 'txn/s', 'of best rate', 'p50 ms', 'p99 ms', 'client CPU', 'answers', 'elections', ...nodes.map(name => `${name} MiB`)],
     rows: phases.map(one => [
       one.inFlight.toLocaleString('en'), one.figures.perSecond.toFixed(0), `${(100 * one.figures.perSecond / best).toFixed(0)} %`,
       one.figures.p50.toFixed(1), one.figures.p99.toFixed(0),
       `${(one.figures.perSecond * one.figures.clientCpuUs / 1e4).toFixed(0)} %`, answers(one), String(one.elections), ...one.peakMib.map(mib => mib.toFixed(0)),
     ]),
     left: new Set(['answers']),
-    notes: ['aimed at: with ten times as many as are served best, no election, 70 % of the best rate, and an answer for everybody'],
+    notes: ['target at ten times the saturating concurrency: no election, 70 % of the best rate, and a response to every request'],
     figures: { phases },
   }
 }

@@ -43,15 +43,15 @@ export async function runReaders(options: BenchOptions, context: RunContext): Pr
     const plans: readonly Row[] = [
       { name: 'snapshot gets, leader', run: () => reads(of, { readFrom: 'leader' }) },
       { name: 'snapshot gets, any replica', run: () => reads(of, { readFrom: 'follower' }) },
-      { name: 'the same of 5 s ago', run: () => reads(of, { readFrom: 'follower', agoMs: 5_000 }) },
-      { name: `puts beside ${watchedRate} transactions/s`, run: writes(0) },
-      { name: `… that ${watchers} watch`, run: writes(watchers) },
+      { name: 'stale gets (5 s old), any replica', run: () => reads(of, { readFrom: 'follower', agoMs: 5_000 }) },
+      { name: `puts alongside ${watchedRate} transactions/s`, run: writes(0) },
+      { name: `… with ${watchers} watchers`, run: writes(watchers) },
     ]
     for (let round = 0; round < options.rounds && !context.signal.aborted; round++) {
       for (const { name, run } of round % 2 === 0 ? plans : plans.toReversed()) {
         const figures = await run()
         results.set(name, [...results.get(name) ?? [], figures])
-        context.print(`${name}: ${figures.perSecond.toFixed(0)}/s, ${figures.serverUs.toFixed(0)} µs of the servers each`)
+        context.print(`${name}: ${figures.perSecond.toFixed(0)}/s, ${figures.serverUs.toFixed(0)} server µs/op`)
       }
     }
   } finally {
@@ -90,7 +90,7 @@ async function reads({ cluster, seconds }: Place, options: SnapshotOptions): Pro
   await Promise.all(Array.from({ length: crowd }, async (_, from) => {
     for (let at = from * 71; performance.now() < startMs + seconds * 1_000; at += 7) {
       const beganMs = performance.now()
-      if (await client.snapshot(undefined, options).get(keyOf(at)) === undefined) throw new BenchError(`${keyOf(at)} is not there`)
+      if (await client.snapshot(undefined, options).get(keyOf(at)) === undefined) throw new BenchError(`${keyOf(at)} is missing`)
       times.push(performance.now() - beganMs)
     }
   }))

@@ -39,7 +39,7 @@ async function untilBalanced(cluster: MovingCluster, count: number): Promise<str
     const progress = stores.find(store => store.progress !== undefined)?.progress
     if (progress !== undefined) seen.lastMs = performance.now()
     if (progress !== undefined && progress.percent >= 50 && seen.told === '') {
-      seen.told = `at ${progress.percent} % PD told ${progress.secondsLeft} s left`
+      seen.told = `at ${progress.percent} % PD estimated ${progress.secondsLeft} s left`
       seen.atMs = seen.lastMs
     }
     return stores.length === count && isBalanced(stores)
@@ -66,17 +66,17 @@ export async function runRolling(options: BenchOptions, context: RunContext): Pr
     await cluster.phase('leaders spread', () => untilBalanced(cluster, 3))
     await cluster.steady('quiet')
     for (let round = 0; round < options.rounds; round++) {
-      for (const [name, nodes] of [['members of PD', processes.members], ['stores', processes.stores.slice(0, 3)]] as const) {
+      for (const [name, nodes] of [['PD members', processes.members], ['stores', processes.stores.slice(0, 3)]] as const) {
         await cluster.phase(name, async () => {
           for (const node of nodes) {
-            if (await processes.stop(node) !== 0) throw new BenchError(`${node.kind} ${node.index} did not stop well:\n${processes.tail(node)}`)
+            if (await processes.stop(node) !== 0) throw new BenchError(`${node.kind} ${node.index} did not stop cleanly:\n${processes.tail(node)}`)
             processes.launch(node)
             await untilReady(node)
           }
         })
       }
     }
-    return ['each gets SIGTERM and is started again; the next follows as soon as /ready says yes']
+    return ['each node gets SIGTERM and is restarted; the next one follows when /ready succeeds']
   })
 }
 
@@ -95,9 +95,9 @@ export async function runHotSpot(options: BenchOptions, context: RunContext): Pr
       await cluster.steady('hot spot')
       const before = await requests()
       await pd.changeScheduling({ action: 'resume', scheduler: 'all' })
-      await cluster.phase('PD at work', () => pause(Math.max(30_000, 105_000 - 2_000 * options.seconds)))
+      await cluster.phase('PD rebalancing', () => pause(Math.max(30_000, 105_000 - 2_000 * options.seconds)))
       await cluster.steady('afterwards')
-      return [`requests a second by store: ${before}, then ${await requests()}`]
+      return [`requests/s by store: ${before}, then ${await requests()}`]
     } finally {
       endLimit?.()
     }

@@ -18,7 +18,7 @@ import { cpuSeconds } from '../harness/processes.js'
 
 const { values } = parseArgs({ options: { mib: { type: 'string', default: '256' }, program: { type: 'string' } } })
 const mib = Number(values.mib)
-if (!Number.isInteger(mib) || mib < 16) throw new Error('--mib takes a whole number from 16 on')
+if (!Number.isInteger(mib) || mib < 16) throw new Error('--mib takes a whole number of at least 16')
 /** For splits and compactions. */
 const settleMs = 5_000
 

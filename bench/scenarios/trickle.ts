@@ -93,7 +93,7 @@ const ready = await new Promise<Ready>((resolve, reject) => {
     const line = output.split('\n').find(text => text.startsWith('{"ready"'))
     if (line !== undefined) resolve(JSON.parse(line) as Ready)
   })
-  cluster.on('exit', code => { reject(new Error(`the playground ended with ${code}`)) })
+  cluster.on('exit', code => { reject(new Error(`the playground exited with ${code}`)) })
 })
 console.log(`${rate} writes a second for ${seconds} s after ${loadMib} MiB${away > 0 ? `, store 1 away for ${away} s` : ''}`)
 try {

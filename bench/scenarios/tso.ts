@@ -85,7 +85,7 @@ function unbatched(cluster: KarstCluster, seconds: number, signal: AbortSignal):
 }
 
 function sectionOf(results: readonly { readonly row: Row; readonly figures: readonly LoadFigures[]; readonly pdCpuUs: readonly number[] }[]): Section {
-  const heads = ['who asks', 'timestamps/s', 'min–max', 'p50 ms', 'p99 ms', 'PD µs/ts', 'client µs/ts', 'aimed at', 'failed']
+  const heads = ['callers', 'timestamps/s', 'min–max', 'p50 ms', 'p99 ms', 'PD µs/ts', 'client µs/ts', 'target', 'failed']
   const whole = (value: number): string => Math.round(value).toLocaleString('en')
   const cells = results.filter(({ figures }) => figures.length > 0).map(({ row, figures, pdCpuUs }) => {
     const of = (field: 'perSecond' | 'p50' | 'p99' | 'clientCpuUs'): number => median(figures.map(one => one[field]))
@@ -94,7 +94,7 @@ function sectionOf(results: readonly { readonly row: Row; readonly figures: read
       median(pdCpuUs).toFixed(2), of('clientCpuUs').toFixed(2), row.goal, String(figures.reduce((sum, one) => sum + one.failed, 0))]
   })
   return {
-    heads, rows: cells, left: new Set(['who asks']), notes: [],
+    heads, rows: cells, left: new Set(['callers']), notes: [],
     figures: { results: results.map(({ row, ...rest }) => ({ name: row.name, ...rest })) },
   }
 }

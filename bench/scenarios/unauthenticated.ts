@@ -122,7 +122,7 @@ function mibOf(pid: number): number {
   try {
     return residentBytes(pid) / 2 ** 20
   } catch {
-    throw new BenchError(`process ${pid} is gone: strangers ended it`)
+    throw new BenchError(`process ${pid} exited under the unauthenticated load`)
   }
 }
 
@@ -131,12 +131,12 @@ const lay = (siege: Siege): ChildProcess => fork(fileURLToPath(new URL('./unauth
 /** @returns what they say when they are: a neighbour its address */
 function there(strangers: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new BenchError(`the strangers are not there after ${siegeMsMax / 1_000} s`)), siegeMsMax)
+    const timer = setTimeout(() => reject(new BenchError(`the unauthenticated clients did not connect within ${siegeMsMax / 1_000} s`)), siegeMsMax)
     strangers.once('message', said => {
       clearTimeout(timer)
       resolve(String(said))
     })
-    strangers.once('exit', code => reject(new BenchError(`the strangers ended with ${code}`)))
+    strangers.once('exit', code => reject(new BenchError(`the process of unauthenticated clients exited with ${code}`)))
   })
 }
 
@@ -176,9 +176,9 @@ function show(phases: readonly Phase[], nodes: readonly string[], to: Report): v
   const { options, context, facts } = to
   const left = new Set(['beside', 'healthy', 'node'])
   context.print(asTable(heads, rows, left))
-  context.print(`greedy: 10 connections that never read, 10 that read eagerly, 1 that sends tiny frames by the 16 MiB, at a store and at PD each
-crowd: ${crowdCount} strangers at each of the two, idle, half upgraded, with unfinished frames, with garbage;
-next door: the same crowd at two plain servers on this machine; ${facts}`)
+  context.print(`greedy: 10 connections that never read, 10 that read at full speed, 1 that sends 16 MiB batches of tiny frames; to a store and to PD
+crowd: ${crowdCount} unauthenticated connections to each: idle, half upgraded, sending partial frames or garbage;
+next door: the same connections to two plain servers on this machine, as a control; ${facts}`)
   if (options.markdown) context.print(`\n### ${facts}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
   if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify({ command: context.command, facts, phases }, undefined, 1)}\n`)
 }

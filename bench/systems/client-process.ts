@@ -51,7 +51,7 @@ export class ClientProcess {
       this.#child.send(job)
       const answer = await answered
       if (answer.kind === 'done') return answer.figures
-      throw new BenchError(answer.kind === 'failed' ? answer.reason : 'the client process answered out of turn')
+      throw new BenchError(answer.kind === 'failed' ? answer.reason : 'the client process sent an unexpected message')
     } finally {
       signal.removeEventListener('abort', onAbort)
     }
@@ -82,11 +82,11 @@ export class ClientProcess {
       }
       const onExit = (code: number | null): void => {
         done()
-        reject(new BenchError(`the client process ended with ${code}`))
+        reject(new BenchError(`the client process exited with ${code}`))
       }
       const timer = setTimeout(() => {
         done()
-        reject(new BenchError(`the client process said nothing for ${withinMs / 1_000} s`))
+        reject(new BenchError(`the client process did not respond for ${withinMs / 1_000} s`))
       }, withinMs)
       this.#child.on('message', onMessage)
       this.#child.on('exit', onExit)

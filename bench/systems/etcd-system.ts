@@ -29,7 +29,7 @@ export class EtcdSystem implements System {
   private constructor(readonly cluster: EtcdCluster) {
     const connections = (name: string, sharing: Driver['sharing'], count: (inFlight: number) => number): Driver => ({
       client: name, sharing,
-      skips: cell => isTxn(cell.work) ? '' : cell.work.mix === undefined ? 'etcd has no client for it here'
+      skips: cell => isTxn(cell.work) ? '' : cell.work.mix === undefined ? 'no etcd client supports this workload'
         : (sharing === 'separate' || name.startsWith('4')) && cell.inFlight < 4 ? '' : undefined,
       run: (cell, settings) => this.#native(cell, settings, count(cell.inFlight)),
     })
@@ -147,7 +147,7 @@ function skipsH2load(cell: Cell): string | undefined {
 export function readH2load(output: string, latencies: Float64Array, seconds: number): LoadFigures {
   const requests = /requests: (\d+) total, \d+ started, (\d+) done, (\d+) succeeded/.exec(output)
   const cpu = /cpu ([\d.]+) ([\d.]+)/.exec(output)
-  if (!requests || !cpu) throw new BenchError(`h2load said something else:\n${output}`)
+  if (!requests || !cpu) throw new BenchError(`cannot parse the output of h2load:\n${output}`)
   const operations = Number(requests[3])
   return figuresOf(latencies, { operations, failed: Number(requests[1]) - operations, seconds, cpuSeconds: Number(cpu[1]) + Number(cpu[2]) })
 }

@@ -31,7 +31,7 @@ export class EtcdTarget implements LoadTarget {
   close(): void { this.#session.close() }
 
   async run(operation: { readonly kind: string }): Promise<void> {
-    if (operation.kind !== 'txn') throw new Error(`etcd's TypeScript client knows transactions only, not ${operation.kind}`)
+    if (operation.kind !== 'txn') throw new Error(`etcd's TypeScript client supports only transactions, not ${operation.kind}`)
     const { does, keys: names } = operation as TxnOperation
     const keys = names.map(name => utf8(name))
     const puts = (): Uint8Array[] => keys.map(key => bytesField(2, message(bytesField(2, etcdPut(key, this.#makeValue())))))

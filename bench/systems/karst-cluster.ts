@@ -83,11 +83,11 @@ export class KarstCluster {
       } catch (error) {
         reason = String(error)
         const dead = this.processes?.dead[0]
-        if (dead) throw new BenchError(`${dead.kind} ${dead.index} ended; the end of its log:\n${this.processes?.tail(dead) ?? ''}`)
+        if (dead) throw new BenchError(`${dead.kind} ${dead.index} exited; last lines of its log:\n${this.processes?.tail(dead) ?? ''}`)
       }
       await pause(50)
     }
-    throw new BenchError(`karst took no write within ${withinMs / 1_000} s: ${reason}`)
+    throw new BenchError(`karst accepted no write within ${withinMs / 1_000} s: ${reason}`)
   }
 
   /**
@@ -156,7 +156,7 @@ export class KarstCluster {
         const { address, storeId, context, voters } = await this.route(keys[at]!, keys[at]!)
         const toStoreId = voters[at % voters.length]!
         if (storeId === toStoreId) return
-        if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} does not take region ${context.regionId}`)
+        if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)
         await this.connection.channel(address).call('TransferLeader', { context, toStoreId }, context)
       }
     })
@@ -177,7 +177,7 @@ export class KarstCluster {
     const until = performance.now() + splitMsMax
     for (const key of keys) {
       while (!equalBytes((await this.connection.pd.getRegion(key))?.region.startKey ?? emptyBytes, key)) {
-        if (performance.now() > until) throw new BenchError(`PD has not heard of the region of ${toHex(key)}`)
+        if (performance.now() > until) throw new BenchError(`PD has no region for key ${toHex(key)}`)
         await pause(50)
       }
     }
@@ -188,7 +188,7 @@ export class KarstCluster {
   /** SIGKILL of all, start of all. @returns ms from the first start to the first write */
   async restart(): Promise<number> {
     const { processes } = this
-    if (!processes) throw new BenchError('only a cluster of ours is restarted')
+    if (!processes) throw new BenchError('only a cluster that the benchmark started can be restarted')
     await processes.stopAll()
     const started = performance.now()
     for (const node of [processes.pd, ...processes.stores]) processes.launch(node)
@@ -210,7 +210,7 @@ export class KarstCluster {
   /** The process of a store of ours. */
   processAt(address: string): NodeProcess {
     const node = this.processes?.stores.find(one => one.address === address)
-    if (!node) throw new BenchError(`no store of ours listens at ${address}`)
+    if (!node) throw new BenchError(`none of the benchmark's stores listens at ${address}`)
     return node
   }
 

@@ -19,7 +19,7 @@ const auditKeys = 1_000
 
 /** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
 function withDoors(options: KarstOptions, pdServices: string): KarstOptions {
-  if (options.pd.length > 0) throw new BenchError('--client go runs on a cluster of its own: leave --pd away')
+  if (options.pd.length > 0) throw new BenchError('--client go starts its own cluster; remove --pd')
   const { flags = [], pdFlags = [] } = options
   return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdServices] }
 }
@@ -95,7 +95,7 @@ export class KarstSystem implements System {
     const hits = values.filter(value => value !== undefined && equalBytes(value.subarray(0, stampBytes), stamp)).length
     const written = figures.operations * (kind === 'batchPut' ? settings.batchKeys : 1)
     return hitsAreEnough(hits, keys.length, written, records) ? undefined
-      : `${figures.operations} puts were answered, but of ${keys.length} keys read back only ${hits} carry their value`
+      : `${figures.operations} puts were acknowledged, but of ${keys.length} keys read back only ${hits} carry their value`
   }
 
   async stop(): Promise<void> {
@@ -145,8 +145,8 @@ export class KarstSystem implements System {
     const { cluster } = this
     const route = await cluster.route(keyOf(0), keyOf(settings.records))
     const voters = route.voters.length
-    if (cluster.processes && voters < 3) throw new BenchError(`the region has ${voters} replicas now: this would not be equal durability`)
-    if (!route.coversAll) throw new BenchError('the keys lie in several regions; the native client loads one, use --client typescript')
+    if (cluster.processes && voters < 3) throw new BenchError(`the region has ${voters} replicas, so durability would differ between the systems`)
+    if (!route.coversAll) throw new BenchError('the keys span several regions, but the native client supports only one; use --client typescript')
     return await runNative({
       program: 'karst', address: route.address, connections, window: Math.max(1, Math.floor(inFlight / connections)),
       seconds: settings.seconds, rate, keys: work.mix.keys(settings), records: settings.records, theta: work.mix.isZipf ? settings.theta : 0,

@@ -90,7 +90,7 @@ export class MovingCluster {
       record++
     }
     if (record !== this.options.records) throw new BenchError(`${record} of ${this.options.records} rows are left`)
-    return `afterwards all ${record} rows are as they were written, byte for byte`
+    return `verified: all ${record} rows are unchanged`
   }
 
   async storeIdAt(index: number): Promise<number | undefined> {
@@ -101,7 +101,7 @@ export class MovingCluster {
   async until(what: string, isSo: (stores: readonly StoreStatus[]) => boolean): Promise<void> {
     for (const untilMs = performance.now() + waitMsMax; ; await pause(250)) {
       if (isSo((await this.connection.pd.getScheduling()).stores.filter(store => store.state !== 'removed'))) return
-      if (this.context.signal.aborted || performance.now() > untilMs) throw new BenchError(`${what}: not within an hour`)
+      if (this.context.signal.aborted || performance.now() > untilMs) throw new BenchError(`timed out after an hour waiting for: ${what}`)
     }
   }
 

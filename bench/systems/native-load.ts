@@ -111,7 +111,7 @@ export async function runLoader(
   const folder = scratch.path
   try {
     const output = await run(program, prepare(folder), seconds + graceSeconds, signal)
-    if (output === '') throw new BenchError(`${basename(program)} ended without a word`)
+    if (output === '') throw new BenchError(`${basename(program)} exited without output`)
     const said = JSON.parse(output) as { operations: number; failed: number; seconds: number; cpuSeconds: number; firstError: string }
     const bytes = readFileSync(join(folder, 'latencies'))
     return figuresOf(new Uint32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2).slice().sort(), said)

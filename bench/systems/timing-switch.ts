@@ -10,7 +10,7 @@ const reloadMsMax = 30_000
 
 /** One cluster as two systems, whose stores time their requests and do not. Two clusters would differ by more than that costs. */
 export async function startTimedAndUntimed(options: SystemOptions): Promise<readonly System[]> {
-  if (options.pd.length > 0) throw new BenchError('--vs untimed runs on a cluster of its own: leave --pd away')
+  if (options.pd.length > 0) throw new BenchError('--vs untimed starts its own cluster; remove --pd')
   const scratch = scratchFolder()
   const file = join(scratch.path, 'store.toml')
   writeFileSync(file, '')
@@ -36,6 +36,6 @@ async function reload({ cluster }: KarstSystem, file: string, isTimed: boolean):
       const config = await (await fetch(`http://${statusAddress}/config`)).json() as Record<string, unknown>
       if (config['server.time-requests'] === isTimed) return
     }
-    throw new BenchError(`the store at ${statusAddress} does not take server.time-requests = ${isTimed}`)
+    throw new BenchError(`the store at ${statusAddress} rejected server.time-requests = ${isTimed}`)
   }))
 }

@@ -120,16 +120,16 @@ Pick<Workload, 'make' | 'mix'> {
 }
 
 const txnWorkloads: readonly Workload[] = [
-  { name: 'txn-2', about: 'transactions that read and write 2 keys beside each other', ...txns('update', neighbours(2)) },
+  { name: 'txn-2', about: 'transactions that read and write 2 adjacent keys', ...txns('update', neighbours(2)) },
   { name: 'txn-10', about: 'transactions that read and write 10 keys in 3 regions', ...txns('update', spread(10)) },
   { name: 'txn-write-2', about: 'transactions that write 2 keys without reading', ...txns('write', neighbours(2)) },
-  { name: 'txn-write-10', about: 'the same with 10 keys in 3 regions', ...txns('write', spread(10)) },
-  { name: 'txn-read', about: 'snapshots of 10 keys in 3 regions', ...txns('read', spread(10)) },
-  { name: 'txn-hot', about: 'as txn-2, zipf over 1,000 keys: many conflicts', ...txns('update', neighbours(2), { isHot: true }) },
+  { name: 'txn-write-10', about: 'transactions that write 10 keys in 3 regions without reading', ...txns('write', spread(10)) },
+  { name: 'txn-read', about: 'snapshot reads of 10 keys in 3 regions', ...txns('read', spread(10)) },
+  { name: 'txn-hot', about: 'like txn-2, zipf over 1,000 keys: many conflicts', ...txns('update', neighbours(2), { isHot: true }) },
   { name: 'txn-row', about: 'all transactions lock, read and write one row', ...txns('lock', () => [keyOf(0)]) },
-  { name: 'commit-1pc', about: 'as txn-write-2: what a commit takes in one phase', ...txns('write', neighbours(2)) },
-  { name: 'commit-async', about: 'the same with async commit', ...txns('write', neighbours(2), { commit: { onePc: false } }) },
-  { name: 'commit-2pc', about: 'the same in two phases', ...txns('write', neighbours(2), { commit: { onePc: false, asyncCommit: false } }) },
+  { name: 'commit-1pc', about: 'txn-write-2 with one-phase commit', ...txns('write', neighbours(2)) },
+  { name: 'commit-async', about: 'txn-write-2 with async commit', ...txns('write', neighbours(2), { commit: { onePc: false } }) },
+  { name: 'commit-2pc', about: 'txn-write-2 with two-phase commit', ...txns('write', neighbours(2), { commit: { onePc: false, asyncCommit: false } }) },
 ]
 
 export const workloads: readonly Workload[] = [
@@ -142,7 +142,7 @@ export const workloads: readonly Workload[] = [
   { name: 'scan', about: 'scans of --scan-rows rows from a random key',
     ...single('scan', settings => Math.max(1, settings.records - settings.scanRows),
       (number, settings) => ({ kind: 'scan', key: keyOf(number), rows: settings.scanRows })) },
-  { name: 'hot', about: 'puts and gets, half and half, of one key',
+  { name: 'hot', about: '50 % put, 50 % get, on a single key',
     make: settings => {
       const dice = new Dice(settings.seed)
       return () => ({ kind: dice.next() < 0.5 ? 'get' : 'put', key: keyOf(0) })

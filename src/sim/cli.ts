@@ -24,21 +24,21 @@ interface Flags {
 /** `karst sim` */
 export function register(program: Command): void {
   const sim = program.command('sim')
-    .description('simulate whole clusters under faults, one per seed; any failure prints the line that replays it')
-    .option('--seed <n>', 'one seed', wholeNumber)
-    .option('--seeds <k>', 'this many seeds', wholeNumber)
+    .description('simulate a cluster under faults for each seed; a failure prints a command that replays it')
+    .option('--seed <n>', 'run this seed', wholeNumber)
+    .option('--seeds <k>', 'run this many consecutive seeds', wholeNumber)
     .option('--from <n>', 'first seed of --seeds', wholeNumber, 1)
     .option('--until <time>', 'end each run at this simulated time (60s, 1500ms)', duration)
-    .option('--level <level>', 'raft: one group, no store; cluster: PD, stores, clients; both', level, 'both')
+    .option('--level <level>', 'raft (one Raft group), cluster (PD, stores and clients) or both', level, 'both')
     .option('--log <how>', '"full": print every event as it happens', logMode)
     .option('--twice', 'run each seed twice and compare the hashes of all events')
-    .option('--disks', 'cluster level: disks rot and run full as well')
-    .option('--json', 'one JSON object per run, for machines')
+    .option('--disks', 'cluster level: also corrupt and fill disks')
+    .option('--json', 'print one JSON object per run')
     .addHelpText('after', `
-examples
-  karst sim --seeds 100                    a hundred clusters, verdict and replay lines
-  karst sim --seed 42 --log full           one of them, event by event
-  karst sim --seeds 5 --twice              same seed, same hash`)
+Examples:
+  karst sim --seeds 100                    run seeds 1 to 100
+  karst sim --seed 42 --log full           print every event of one seed
+  karst sim --seeds 5 --twice              check that runs are deterministic`)
     .action(async (flags: Flags) => { process.exitCode = await main(await simulatorFor(sim), flags) })
   addBugOption(sim)
   addPdModel(sim)
@@ -85,7 +85,7 @@ function say({ report }: Simulator, outcome: Outcome, otherHash: string | undefi
     const { ok, fail, info } = outcome.operations
     process.stdout.write(`✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}  ` +
       `${(outcome.simulatedMs / 1_000).toFixed(1)}s simulated in ${outcome.wallMs.toFixed(0)} ms  ${outcome.events} events  ` +
-      `ops ${ok} ok ${fail} refused ${info} unknown\n  drawn    ${outcome.plan}\n`)
+      `ops ${ok} ok ${fail} refused ${info} unknown\n  plan     ${outcome.plan}\n`)
   }
   if (otherHash !== undefined) {
     process.stdout.write(`✗ sim  seed=${outcome.seed}  level=${outcome.level}  not deterministic: ${outcome.hash}, then ${otherHash}\n`)
@@ -112,24 +112,24 @@ function asJson(outcome: Outcome, otherHash: string | undefined): Record<string,
 
 function wholeNumber(text: string): number {
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 0) throw new InvalidArgumentError('a whole number from 0 on')
+  if (!Number.isSafeInteger(value) || value < 0) throw new InvalidArgumentError('Expected a whole number, 0 or greater.')
   return value
 }
 
 function duration(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text)
-  if (match === null) throw new InvalidArgumentError('a duration such as 60s or 1500ms')
+  if (match === null) throw new InvalidArgumentError('Expected a duration such as 60s or 1500ms.')
   return Number(match[1]) * ({ ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }[match[2] ?? 'ms'] ?? 1)
 }
 
 function level(text: string): Level | 'both' {
   if (text === 'raft' || text === 'cluster' || text === 'both') return text
-  throw new InvalidArgumentError('raft, cluster or both')
+  throw new InvalidArgumentError('Expected raft, cluster or both.')
 }
 
 function logMode(text: string): 'full' {
   if (text === 'full') return text
-  throw new InvalidArgumentError('only "full" is known')
+  throw new InvalidArgumentError('The only supported value is "full".')
 }
 
 /** Of the checkout this runs from; reports name it. */

@@ -52,6 +52,6 @@ function ownLeaks(): readonly Leak[] {
     [crypto, 'getRandomValues'], [crypto, 'randomUUID'], [globalThis, 'fetch'],
   ]
   return leaks.map(([owner, name]) => ({
-    owner, name, standIn: (): never => { throw new Error(`${name} inside a simulated run: it must come through Env`) },
+    owner, name, standIn: (): never => { throw new Error(`${name} was used inside a simulated run; use Env instead`) },
   }))
 }

@@ -30,7 +30,7 @@ export function lastEventsOf(trace: Trace, regions: readonly number[], count: nu
   return events.sort((left, right) => left.time - right.time).map(formatEvent)
 }
 
-/** STYLE §15: what broke, where it is written down, the last events, and one line that replays it. */
+/** The violated rule, the file of its oracle, the last events, and a command that replays the run. */
 export function report(outcome: Outcome, commit: string): string {
   const { failure } = outcome
   if (failure === undefined) return `✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}`
@@ -38,8 +38,8 @@ export function report(outcome: Outcome, commit: string): string {
   const disks = outcome.disksFail === true ? ' --disks' : ''
   return [
     `✗ sim  seed=${outcome.seed}  level=${outcome.level}  commit=${commit}  at=${outcome.simulatedMs.toFixed(1)}ms  phase=${outcome.phase}`,
-    `  drawn    ${outcome.plan}`,
-    `  broken   ${failure.rule}    ${failure.oracle}`,
+    `  plan     ${outcome.plan}`,
+    `  violated ${failure.rule}    ${failure.oracle}`,
     ...failure.facts.split('\n').map(line => `  ${line}`),
     `        ms  node       region  event          (last ${outcome.lastEvents.length}, --log full for all)`,
     ...outcome.lastEvents,

@@ -93,7 +93,7 @@ export class Nemesis {
 
   async leader(): Promise<NodeProcess> {
     const { cluster, connection, keys } = this.#options
-    return await waitFor('a leader that runs', patienceMs, () => leaderNode(cluster, connection, keys[0]!))
+    return await waitFor('a running leader', patienceMs, () => leaderNode(cluster, connection, keys[0]!))
   }
 
   #pdLeader(): Promise<NodeProcess> {
@@ -116,7 +116,7 @@ export class Nemesis {
 
   async #cut(kind: (typeof cutKinds)[number], node: NodeProcess, outageMs: number): Promise<boolean> {
     const { hosts, nodes, stores } = this.#options.cluster
-    assert(hosts !== undefined, 'one-way cuts are made between hosts')
+    assert(hosts !== undefined, 'one-way partitions need karst verify hosts')
     const own = hostOf(node.address)
     hosts.cut((kind === 'cut-dialled' ? stores : nodes).filter(other => other !== node).map(({ address }) => {
       if (kind === 'cut-dialled') return { from: own, to: hostOf(address), port: portOf(address) }

@@ -63,7 +63,7 @@ export class PastReads {
       this.#seen.push({ ts: snapshot.ts!, keys, values: values.map(value => value && fromUtf8(value)) })
     } catch (error) {
       if (error instanceof KarstError) this.#refused++
-      else this.#broken.push(`a read of the past: ${(error as Error).stack}`)
+      else this.#broken.push(`a stale read failed: ${(error as Error).stack}`)
     }
     this.#longestMs = Math.max(this.#longestMs, performance.now() - startMs)
   }
@@ -84,7 +84,7 @@ export class PastReads {
       // What was there before the first change that was watched nobody knows.
       const change = versions.get(key)?.findLast(({ commitTs }) => commitTs <= ts)
       if (change === undefined || textOf(change) === values[at]) return []
-      return [`at ${ts} there was ${key}=${textOf(change)}, and a read of the past found ${values[at]}`]
+      return [`at ${ts} there was ${key}=${textOf(change)}, but a stale read found ${values[at]}`]
     }))
     return [...this.#broken, ...wrong.slice(0, 8)]
   }

@@ -129,7 +129,7 @@ export async function faultsMeanwhile(
     if (kind === undefined) continue
     const report = await nemesis.inflict(kind, random() * 1_500)
     reports.push(report)
-    options.onProgress?.(`${[report.kind, ...report.nodes].join(' ')}${report.bit ? '' : ' (did not bite)'}`)
+    options.onProgress?.(`${[report.kind, ...report.nodes].join(' ')}${report.bit ? '' : ' (no effect)'}`)
   }
   return reports
 }

@@ -68,10 +68,10 @@ export class Survival {
     const wrong: string[] = []
     await this.#read(client, this.acknowledged.slice(from), (written, found) => {
       if (found === undefined) wrong.push(`acknowledged write of ${written.key} is lost`)
-      else if (found !== written.value) wrong.push(`${written.key} holds ${JSON.stringify(found)}, which nobody wrote`)
+      else if (found !== written.value) wrong.push(`${written.key} holds ${JSON.stringify(found)}, which no client wrote`)
     })
     await this.#read(client, this.refused, (written, found) => {
-      if (found !== undefined) wrong.push(`${written.key} is there although its write was reported as certainly not carried out`)
+      if (found !== undefined) wrong.push(`${written.key} is there although its write was reported as definitely failed`)
     })
     return wrong
   }

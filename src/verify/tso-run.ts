@@ -63,7 +63,7 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
       if (round === rounds) break
       const fault = await nemesis.inflict(tsoFaultKinds[round % tsoFaultKinds.length]!, await nemesis.settled())
       faults.push(fault)
-      onProgress?.(`${fault.kind} ${fault.leader}: back after ${fault.backMs} ms`)
+      onProgress?.(`${fault.kind} ${fault.leader}: recovered after ${fault.backMs} ms`)
       await nemesis.settled()
     }
   } catch (error) {

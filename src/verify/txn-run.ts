@@ -80,7 +80,7 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
     await waitServing(connection, patienceMs)
     if (options.cluster !== undefined) await waitReplicated(connection, replicas, patienceMs)
     if (workload instanceof BankWorkload) {
-      await waitFor('an open bank', patienceMs, async () => await workload.open(source(0)) ? true : undefined)
+      await waitFor('the initial account balances', patienceMs, async () => await workload.open(source(0)) ? true : undefined)
     }
     const watch = await WatchCheck.start(connection, keyPrefix(options))
     const past = new PastReads(connection, watch.changes)
@@ -142,7 +142,7 @@ function conclude(options: TxnRunOptions, { lines }: HistoryRecorder, operations
   const writeSkews = options.workload === 'skew' ? countWriteSkews(calls) : undefined
   const judgement = judge({
     violations: [...findings.map(one => one.text), ...broken, ...crashes], operations,
-    undecided: writeSkews === 0 ? ['no write skew was seen: transactions have hardly met'] : [],
+    undecided: writeSkews === 0 ? ['no write skew was seen: too few transactions overlapped'] : [],
     okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)), faultsWanted: options.faults, faults,
   })
   return { ...judgement, ...(writeSkews !== undefined && { writeSkews }) }

@@ -59,22 +59,22 @@ interface KillFlags extends CommonFlags {
 
 const help = `
 Examples:
-  karst verify register                                     own processes on loopback, 20 s, kills and pauses
+  karst verify register                                     a temporary cluster, 20 s of kills and pauses
   karst verify register --seconds 60 --faults kill-leader,pause-leader
-  karst verify register --pd 127.0.0.1:2379                 a cluster that runs already: no faults of ours
-  karst verify register --history run.jsonl --json          for another checker, and for machines
-  karst verify append --seconds 60 --faults all             transactions over lists: strict snapshot isolation
-  karst verify append --faults transfer --every 200         leaders that move five times a second
-  karst verify bank --faults none                           transactions that move money: none comes or goes
-  karst verify skew --faults all                            write skew is seen, as snapshot isolation allows; long forks are not
-  karst verify timestamps --faults kill-pd                  timestamps of PD only ever rise
-  karst verify tso --rounds 200                             the same of three members: kills, pauses, partitions, clock jumps
-  karst verify bank --faults split,merge,move,loss          regions that change, on a bad network
-  karst verify hosts --workload append                      a network namespace for each node, and one-way cuts
+  karst verify register --pd 127.0.0.1:2379                 an existing cluster, without faults
+  karst verify register --history run.jsonl --json          save the history, and print JSON
+  karst verify append --seconds 60 --faults all             list-append transactions under all faults
+  karst verify append --faults transfer --every 200         five leader transfers per second
+  karst verify bank --faults none                           bank transfers without faults
+  karst verify skew --faults all                            expect write skew, but no long forks
+  karst verify timestamps --faults kill-pd                  timestamps while PD's leader is killed
+  karst verify tso --rounds 200                             timestamps under kills, pauses, partitions and clock jumps
+  karst verify bank --faults split,merge,move,loss          region changes on a lossy network
+  karst verify hosts --workload append                      one-way partitions between network namespaces
   karst verify kills --rounds 1000                          SIGKILL under load; no acknowledged write may be lost
-  karst verify check --history run.jsonl                    judge a history again
+  karst verify check --history run.jsonl                    check a recorded history
 
-Exit codes: 0 passed, 1 a violation, 2 wrong usage, 3 void: too little happened, or the checker gave up.`
+Exit codes: 0 passed, 1 a violation, 2 usage error, 3 inconclusive ("void"): too few operations or faults, or the checker gave up.`
 
 const defaultFaults: readonly FaultKind[] = ['kill', 'kill-leader', 'pause', 'pause-leader', 'kill-all']
 const defaultTxnFaults: readonly FaultKind[] = ['kill-leader', 'pause-leader', 'transfer', 'split', 'kill-all']
@@ -89,69 +89,69 @@ const inOwnNetwork = '--in-own-network'
 
 /** `karst verify` */
 export function register(program: Command): void {
-  const verify = program.command('verify').description('consistency of a cluster while its processes are killed and paused')
+  const verify = program.command('verify').description('check the consistency of a real cluster under injected faults')
     .addHelpText('after', help)
   workload(verify.command('register')
-    .description('reads, writes, deletes and swaps of few keys; is there one order that explains what was seen?'), defaultFaults)
-    .option('--transactions', 'each operation is a transaction')
+    .description('check that reads, writes, deletes and compare-and-swaps are linearizable'), defaultFaults)
+    .option('--transactions', 'run each operation as a transaction')
     .action(async (flags: RegisterFlags) => { process.exitCode = await registerCommand(flags) })
   workload(verify.command('append')
-    .description('transactions that read lists and append to them; had each a snapshot that was up to date?'), defaultTxnFaults, 64, 512)
+    .description('check list-append transactions for strict snapshot isolation'), defaultTxnFaults, 64, 512)
     .action(async (flags: RegisterFlags) => { process.exitCode = await txnCommand('append', flags) })
   workload(verify.command('bank')
-    .description('transactions that move money between accounts; whoever reads all of them sees all the money'), defaultTxnFaults, 64, 512)
+    .description('check that transfers between accounts preserve the total balance'), defaultTxnFaults, 64, 512)
     .action(async (flags: RegisterFlags) => { process.exitCode = await txnCommand('bank', flags) })
   workload(verify.command('skew')
-    .description('transactions that look at what others write: write skew must be seen, a long fork never'), defaultTxnFaults, 32, 64)
+    .description('check that write skew occurs and long forks do not'), defaultTxnFaults, 32, 64)
     .action(async (flags: RegisterFlags) => { process.exitCode = await txnCommand('skew', flags) })
   timed(verify.command('timestamps')
-    .description('timestamps of PD: each is given once, and above all that were given before it was asked for'), ['kill-pd'], 32)
+    .description('check that PD\'s timestamps are unique and increasing'), ['kill-pd'], 32)
     .action(async (flags: RegisterFlags) => { process.exitCode = await timestampsCommand(flags) })
-  workload(verify.command('hosts').description('a workload with each node in a network namespace of its own, under one-way cuts (Linux)'),
+  workload(verify.command('hosts').description('run a workload under one-way partitions, with a network namespace per node (Linux)'),
     cutKinds, 16, 64, [...cutKinds, ...faultKinds.filter(kind => !isAmong(relayFaultKinds, kind))])
-    .addOption(new Option('--workload <name>', 'as that command').choices(['register', 'append', 'bank', 'skew']).default('register'))
+    .addOption(new Option('--workload <name>', 'workload to run').choices(['register', 'append', 'bank', 'skew']).default('register'))
     .addOption(new Option(inOwnNetwork).hideHelp())
     .action(async (flags: HostsFlags) => { process.exitCode = await hostsCommand(flags) })
-  common(verify.command('tso').description('timestamps of three members of PD whose leader is killed, paused and cut off; clocks jump'))
-    .option('--rounds <n>', `faults: ${tsoFaultKinds.join(', ')} in turn`, wholeNumber(tsoFaultKinds.length, 1_000), 10)
+  common(verify.command('tso').description('check timestamps of three PD members under kills, pauses, partitions and clock jumps'))
+    .option('--rounds <n>', `number of faults, cycling through ${tsoFaultKinds.join(', ')}`, wholeNumber(tsoFaultKinds.length, 1_000), 10)
     .action(async (flags: CommonFlags & { rounds: number }) => { process.exitCode = await tsoCommand(flags) })
   common(verify.command('kills')
-    .description('SIGKILL under load, again and again: acknowledged writes survive, registers stay linearizable'))
-    .option('--rounds <n>', 'kills', wholeNumber(1, 1_000_000), 100)
-    .option('--targets <kinds>', 'in turn', faultList(faultKinds.filter(kind => kind !== 'move')), defaultTargets)
-    .option('--writers <n>', 'writes in flight', wholeNumber(1, 1_000), 8)
+    .description('check that acknowledged writes survive repeated SIGKILLs under load'))
+    .option('--rounds <n>', 'number of kills', wholeNumber(1, 1_000_000), 100)
+    .option('--targets <kinds>', 'fault kinds to cycle through', faultList(faultKinds.filter(kind => kind !== 'move')), defaultTargets)
+    .option('--writers <n>', 'number of concurrent writes', wholeNumber(1, 1_000), 8)
     .action(async (flags: KillFlags) => { process.exitCode = await killsCommand(flags) })
-  verify.command('cases').description('TinyKV\'s cluster cases, each on five stores of its own')
-    .addArgument(new Argument('[names...]', 'default: all').choices(caseNames))
-    .option('--seed <n>', 'draws operations and faults', wholeNumber(0, 2 ** 32 - 1)).option('--json', 'one JSON object for each case')
+  verify.command('cases').description('run TinyKV\'s cluster test cases, each on a new five-store cluster')
+    .addArgument(new Argument('[names...]', 'cases to run (default: all)').choices(caseNames))
+    .option('--seed <n>', 'random seed for operations and faults', wholeNumber(0, 2 ** 32 - 1)).option('--json', 'print one JSON object per case')
     .action(async (names: readonly CaseName[], flags: CommonFlags) => { process.exitCode = await casesCommand(names, flags) })
-  verify.command('check').description('judge a history of registers, lists or a bank (JSON lines)')
-    .requiredOption('--history <file>', 'as --history wrote it, or any recorder')
-    .option('--order <how>', 'time: equal stamps are concurrent; index: the order of the lines', order, 'byTime')
-    .option('--json', 'one JSON object on stdout')
+  verify.command('check').description('check a recorded register, append or bank history')
+    .requiredOption('--history <file>', 'JSON lines, from --history or another recorder')
+    .option('--order <how>', 'order events by time (equal times are concurrent) or by index (line order)', order, 'byTime')
+    .option('--json', 'print the result as one JSON object')
     .action((flags: { history: string; order: 'byTime' | 'byIndex'; json?: boolean }) => { process.exitCode = checkCommand(flags) })
 }
 
 const workload = (command: Command, faults: readonly FaultKind[], clients = 8, keys = 8, kinds?: readonly FaultKind[]): Command =>
-  timed(command, faults, clients, kinds).option('--keys <n>', 'keys', wholeNumber(1, 10_000), keys)
+  timed(command, faults, clients, kinds).option('--keys <n>', 'number of keys', wholeNumber(1, 10_000), keys)
 
 const timed = (
   command: Command, faults: readonly FaultKind[], clients: number, kinds: readonly FaultKind[] = faultKinds,
 ): Command => common(command)
-  .option('--pd <addresses>', 'an existing cluster instead of own processes', addresses)
-  .option('--seconds <n>', 'how long', wholeNumber(1, 86_400), 20)
-  .option('--rounds <n>', 'end after so many faults', wholeNumber(1, 1_000_000))
-  .option('--every <ms>', 'from one fault to the next (default: drawn)', wholeNumber(1, 3_600_000))
-  .option('--clients <n>', 'clients, each with one operation at a time', wholeNumber(1, 1_000), clients)
-  .option('--faults <kinds>', `of ${kinds.join(', ')}; all or none (default: ${faults.join(',')})`, faultList(kinds))
+  .option('--pd <addresses>', 'PD addresses of an existing cluster to check, without faults', addresses)
+  .option('--seconds <n>', 'duration of the run', wholeNumber(1, 86_400), 20)
+  .option('--rounds <n>', 'stop after this many faults', wholeNumber(1, 1_000_000))
+  .option('--every <ms>', 'interval between faults (default: random)', wholeNumber(1, 3_600_000))
+  .option('--clients <n>', 'number of clients; each runs one operation at a time', wholeNumber(1, 1_000), clients)
+  .option('--faults <kinds>', `all, none, or a list of ${kinds.join(', ')} (default: ${faults.join(',')})`, faultList(kinds))
 
 function common(command: Command): Command {
   return command
-    .option('--history <file>', 'write what happened as JSON lines')
-    .option('--seed <n>', 'draws operations and faults', wholeNumber(0, 2 ** 32 - 1))
-    .option('--folder <path>', 'of data and logs (default: a temporary one)')
-    .option('--keep', 'leave data and logs behind')
-    .option('--json', 'one JSON object on stdout')
+    .option('--history <file>', 'write the history to a file as JSON lines')
+    .option('--seed <n>', 'random seed for operations and faults', wholeNumber(0, 2 ** 32 - 1))
+    .option('--folder <path>', 'folder for data and logs (default: a temporary folder)')
+    .option('--keep', 'keep data and logs after the run')
+    .option('--json', 'print the result as one JSON object')
 }
 
 /** Of a run with any workload. @param faults  unless others are named; a cluster that is not ours has none */
@@ -171,10 +171,10 @@ async function txnCommand(what: 'append' | 'bank' | 'skew', flags: RegisterFlags
   }))
   const { operations: { ok, fail, info }, heardAfter, pastReads } = run
   return conclude(what, run, flags, seed, run, [
-    `transactions ${ok} ok, ${fail} refused, ${info} unknown; ${run.perSecond.toFixed(0)} a second before the first fault`,
+    `transactions ${ok} ok, ${fail} refused, ${info} unknown; ${run.perSecond.toFixed(0)} per second before the first fault`,
     `watched      ${run.versionsWatched} versions, each once and in order; `
-    + `heard p50 ${heardAfter.p50Ms} ms, p99 ${heardAfter.p99Ms} ms after the answer to their commit`,
-    `of the past  ${pastReads.answered} reads answered, ${pastReads.refused} refused; the longest took ${pastReads.longestMs} ms`,
+    + `delay p50 ${heardAfter.p50Ms} ms, p99 ${heardAfter.p99Ms} ms from the commit response`,
+    `stale reads  ${pastReads.answered} served, ${pastReads.refused} refused; the longest took ${pastReads.longestMs} ms`,
     ...(run.writeSkews === undefined ? [] : [`write skew   seen ${run.writeSkews} times, as snapshot isolation allows`]),
     `faults       ${countOf(run.faults)}`,
   ])
@@ -188,7 +188,7 @@ async function timestampsCommand(flags: RegisterFlags): Promise<number> {
   }))
   const { ok, fail } = run.operations
   return conclude('timestamps', run, flags, seed, run, [
-    `timestamps   ${ok} given, ${fail} refused`, `faults       ${countOf(run.faults)}`,
+    `timestamps   ${ok} issued, ${fail} refused`, `faults       ${countOf(run.faults)}`,
   ])
 }
 
@@ -208,13 +208,13 @@ async function tsoCommand(flags: CommonFlags & { readonly rounds: number }): Pro
     cluster: cluster!, rounds: flags.rounds, seed, historyPath: flags.history, ...progress(flags),
   }), { stores: 0, members: 3, hasRelays: true, environment: settableClocks })
   return conclude('tso', run, flags, seed, run, [
-    `timestamps   ${run.operations.ok} given`,
-    ...run.back.map(one => `${one.kind.padEnd(12)} ${one.count} times; back after median ${one.medianMs} ms, max ${one.maxMs} ms`),
+    `timestamps   ${run.operations.ok} issued`,
+    ...run.back.map(one => `${one.kind.padEnd(12)} ${one.count} times; recovered after median ${one.medianMs} ms, max ${one.maxMs} ms`),
   ])
 }
 
 async function hostsCommand(flags: HostsFlags): Promise<number> {
-  if (flags.pd !== undefined) return refuse('hosts are for own processes: leave --pd away', flags)
+  if (flags.pd !== undefined) return refuse('verify hosts starts its own cluster; remove --pd', flags)
   let hosts: Hosts | undefined
   try {
     if (flags.inOwnNetwork !== true) return await runInOwnNetwork([...process.execArgv, ...process.argv.slice(1), inOwnNetwork])
@@ -229,7 +229,7 @@ async function hostsCommand(flags: HostsFlags): Promise<number> {
   }
 }
 
-const needsOwn = '--faults needs own processes: leave --pd away, or the faults'
+const needsOwn = '--faults needs a cluster that this command starts; remove --pd or --faults'
 
 async function registerCommand(flags: RegisterFlags): Promise<number> {
   if (flags.pd !== undefined && (flags.faults?.length ?? 0) > 0) return refuse(needsOwn, flags)
@@ -259,9 +259,9 @@ async function killsCommand(flags: KillFlags): Promise<number> {
   const { faults, ...rest } = run
   return conclude('kills', run, flags, seed, { ...rest, kills: countOf(faults) }, [
     `rounds      ${run.rounds} of ${flags.rounds} in ${run.seconds.toFixed(0)} s: ${countOf(faults)}`,
-    `writes      ${run.acknowledged} acknowledged, ${run.unknown} unknown, ${run.refused} refused; all looked at on every replica`,
+    `writes      ${run.acknowledged} acknowledged, ${run.unknown} unknown, ${run.refused} refused; all checked on every replica`,
     `registers   ${run.registerOperations} operations`,
-    `serving     again after median ${median} ms, p99 ${p99} ms, max ${max} ms`,
+    `recovery    median ${median} ms, p99 ${p99} ms, max ${max} ms`,
   ])
 }
 
@@ -284,7 +284,7 @@ function checkCommand(flags: { history: string; order: 'byTime' | 'byIndex'; jso
 function concludeTransactions(findings: readonly Finding[], flags: { readonly history: string; readonly json?: boolean }): number {
   const verdict = findings.length === 0 ? 'isolated' : 'violation'
   if (flags.json === true) printJson({ verdict, findings, history: flags.history })
-  else print([findings.length === 0 ? '✓ each transaction had its snapshot' : '✗ violation', ...findings.map(one => one.text)])
+  else print([findings.length === 0 ? '✓ every transaction read a consistent snapshot' : '✗ violation', ...findings.map(one => one.text)])
   return findings.length === 0 ? 0 : 1
 }
 
@@ -327,8 +327,8 @@ function conclude(what: string, run: Judgement, flags: CommonFlags, seed: number
     const mark = verdict === 'passed' ? '✓' : '✗'
     print([`${mark} verify ${what}  ${verdict}  seed=${seed}`, ...lines.map(line => `  ${line}`), ...reasons])
     if (verdict !== 'passed') {
-      print([`  again       ${replay}   (the same draws; when a fault strikes is up to the machine)`,
-        ...(flags.history ? [`  the history karst verify check --history ${flags.history}`] : [])])
+      print([`  rerun       ${replay}   (same random choices; timing may differ)`,
+        ...(flags.history ? [`  recheck     karst verify check --history ${flags.history}`] : [])])
     }
   }
   return exitCodeOf[verdict]
@@ -378,7 +378,7 @@ const faultList = (kinds: readonly FaultKind[]) => (text: string): readonly Faul
   if (text === 'all') return kinds
   return text.split(',').map(word => {
     const kind = kinds.find(one => one === word.trim())
-    if (kind === undefined) throw new InvalidArgumentError(`no fault "${word}"; there are ${kinds.join(', ')}.`)
+    if (kind === undefined) throw new InvalidArgumentError(`unknown fault "${word}"; choose from ${kinds.join(', ')}.`)
     return kind
   })
 }

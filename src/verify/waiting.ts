@@ -20,7 +20,7 @@ export async function waitFor<T>(
       last = error
     }
     if (performance.now() > endMs) {
-      throw new Error(`${what}: not within ${timeoutMs} ms${last instanceof Error ? `; at last: ${last.message}` : ''}`, { cause: last })
+      throw new Error(`${what}: not within ${timeoutMs} ms${last instanceof Error ? `; last error: ${last.message}` : ''}`, { cause: last })
     }
     await sleep(everyMs)
   }

@@ -29,7 +29,7 @@ class Collected {
           if (!this.heardAtNs.has(change.commitTs)) this.heardAtNs.set(change.commitTs, process.hrtime.bigint())
         }
       } catch (error) {
-        if (!this.#stop.signal.aborted) return `a watch ended: ${(error as Error).stack}`
+        if (!this.#stop.signal.aborted) return `a watch failed: ${(error as Error).stack}`
       }
       return undefined
     })()
@@ -38,7 +38,7 @@ class Collected {
   /** @returns what went wrong */
   async until(ts: bigint): Promise<string | undefined> {
     try {
-      await waitFor('a watch that has heard all', patienceMs, async () => {
+      await waitFor('a watch that has received all versions', patienceMs, async () => {
         await sleep(10)
         return this.#watch.resolvedTs >= ts ? true : undefined
       })
@@ -99,7 +99,7 @@ export class WatchCheck {
     const at = told.findIndex((text, index) => text !== stored[index])
     const first = at < 0 ? told.length : at
     if (at >= 0 || told.length !== stored.length) {
-      return [`a watch was told ${told[first] ?? 'nothing'} where ${stored[first] ?? 'nothing'} is stored, after ${first} versions`]
+      return [`a watch received ${told[first] ?? 'nothing'} where ${stored[first] ?? 'nothing'} is stored, after ${first} versions`]
     }
     return await this.#compareState(endTs)
   }

@@ -22,7 +22,7 @@ async function refusal(...args: string[]): Promise<{ code: number; said: string 
 
 t.test('wrong usage is told before anything starts', async t => {
   const wrong: readonly (readonly [RegExp, ...string[]])[] = [
-    [/no workload putt; there are put get/, 'putt'],
+    [/unknown workload putt; choose from put get/, 'putt'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '1,x'],
     [/above 0, up to/, 'put', '--rate', '-5'],
@@ -33,8 +33,8 @@ t.test('wrong usage is told before anything starts', async t => {
     [/etcd, ws, keep, one, untimed, or the folder of another checkout/, 'put', '--vs', 'redis'],
     [/host:port of a PD member/, 'put', '--pd', 'localhost'],
     [/typescript, native/, 'put', '--client', 'java'],
-    [/failover stands alone/, 'failover', 'put'],
-    [/no --pd/, 'startup', '--pd', '127.0.0.1:1'],
+    [/failover cannot be combined with other workloads/, 'failover', 'put'],
+    [/starts its own cluster; remove --pd/, 'startup', '--pd', '127.0.0.1:1'],
     [/unknown option/, 'put', '--fast'],
   ]
   for (const [pattern, ...args] of wrong) {

@@ -40,7 +40,7 @@ t.test('remarks name clients that are the limit, and failures', async t => {
   ], 'etcd')
   const texts = remarks(rows, 2)
   t.ok(texts.some(text => /ours: the client used 90 % of a core/.test(text)), texts.join('\n'))
-  t.ok(texts.some(text => /3 failed, the first with: Error: no/.test(text)))
+  t.ok(texts.some(text => /3 failed; first error: Error: no/.test(text)))
   t.notOk(texts.some(text => /cores were busy/.test(text)))
   t.ok(remarks(summarize([one('karst', 'a', 1, 10_000, { serverCpuUs: 180 })], undefined), 2).some(text => /all 2 cores were busy/.test(text)))
 })

@@ -85,5 +85,5 @@ t.test('metrics page and h2load\'s words', async t => {
   t.equal(metric(page, 'karst_r', ''), undefined)
   const figures = readH2load('requests: 100 total, 100 started, 100 done, 98 succeeded, 2 failed\ncpu 0.030 0.070', Float64Array.from([1_000, 2_000]), 2)
   t.same([figures.operations, figures.failed, figures.perSecond, Math.round(figures.clientCpuUs)], [98, 2, 49, 1_020])
-  t.throws(() => readH2load('finished', new Float64Array(0), 1), /said something else/)
+  t.throws(() => readH2load('finished', new Float64Array(0), 1), /cannot parse the output of h2load/)
 })

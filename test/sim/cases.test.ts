@@ -29,5 +29,5 @@ t.test('a gap, a duplicate, a wrong order and a row that outlives its delete are
   await sequence.append()
   await t.resolves(sequence.check())
   for (shown of [[1], [0, 1, 1], [1, 0]]) await t.rejects(sequence.check(), /a scan shows/)
-  await t.rejects(sequence.clear(), /still there/)
+  await t.rejects(sequence.clear(), /deleted keys still exist/)
 })

@@ -72,8 +72,8 @@ t.test('check: 0 for an order that explains it, 1 for none, 2 for what is no his
 
 t.test('wrong usage is told as such', async t => {
   const cases: readonly (readonly [RegExp, readonly string[]])[] = [
-    [/no fault "earthquake"/, ['register', '--faults', 'earthquake']],
-    [/--faults needs own processes/, ['register', '--pd', '127.0.0.1:1', '--faults', 'kill']],
+    [/unknown fault "earthquake"/, ['register', '--faults', 'earthquake']],
+    [/--faults needs a cluster that this command starts/, ['register', '--pd', '127.0.0.1:1', '--faults', 'kill']],
     [/whole number/, ['kills', '--rounds', 'many']],
     [/host:port/, ['register', '--pd', 'nowhere']],
     [/required option/, ['check']],

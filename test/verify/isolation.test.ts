@@ -114,7 +114,7 @@ t.test('bank', async t => {
   t.match(found(['read', { a: 10, b: 13 }]), /23 instead of 20/)
   t.match(found(['read', { a: 10 }]), /b is missing/)
   t.match(found(['read', { a: -1, b: 21 }]), /a is below 0/)
-  t.match(found(['read', { a: 5, b: 5, c: 10 }]), /c is no account/)
+  t.match(found(['read', { a: 5, b: 5, c: 10 }]), /c is not an account/)
   t.match(found(move(3), ['read', { a: 10, b: 10 }]), /bank-end/, 'an acknowledged transfer is gone')
   t.match(found(move(3, 'fail'), ['read', { a: 7, b: 13 }]), /bank-end/, 'one that failed is there')
 })

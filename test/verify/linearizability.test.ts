@@ -129,7 +129,7 @@ t.test('what is no history says where', async t => {
   wrong(/line 1: completion without invoke of process 1/, { ...ended, f: 'r', key: 'k' })
   wrong(/unknown operation jump/, { ...begun, f: 'jump', key: 'k' }, { ...ended, f: 'jump' })
   wrong(/write without key/, { ...begun, f: 'write', value: 1 }, { ...ended, f: 'write' })
-  wrong(/no batches of cas/, { ...begun, f: 'cas', keys: ['k'], value: [[1, 2]] }, { ...ended, f: 'cas' })
+  wrong(/batches of cas are not supported/, { ...begun, f: 'cas', keys: ['k'], value: [[1, 2]] }, { ...ended, f: 'cas' })
   wrong(/cas needs \[expected, new\]/, { ...begun, f: 'cas', key: 'k', value: 1 }, { ...ended, f: 'cas' })
   wrong(/cas needs \[expected, new\]/, { ...begun, f: 'cas', key: 'k', value: [1] }, { ...ended, f: 'cas' })
   wrong(/a line has no time_ns/, { process: 1, type: 'invoke', f: 'r', key: 'k' })

@@ -16,8 +16,8 @@ const say = (text: string): void => { process.stdout.write(`${text}\n`) }
 
 /** `karst sim cases`; its flags are those of `karst sim`. */
 export function addCases(sim: Command): void {
-  sim.command('cases').description('TinyKV\'s cluster cases; takes --seed, --seeds, --from, --log and --json')
-    .addArgument(new Argument('[names...]', 'default: all').choices(caseNames))
+  sim.command('cases').description('run TinyKV\'s cluster test cases; accepts --seed, --seeds, --from, --log and --json')
+    .addArgument(new Argument('[names...]', 'cases to run (default: all)').choices(caseNames))
     .action(async (names: readonly CaseName[], _flags: unknown, command: Command) => {
       process.exitCode = await runCases(names.length > 0 ? names : caseNames, command.optsWithGlobals<Flags>())
     })

@@ -109,7 +109,7 @@ export class DiskFaults {
       const info = host?.store?.peers(op.regionId)[0]
       if (info === undefined || info.role === 'leader') continue
       throw new OracleFailure('a disk that is nearly full takes no entries of others', 'sim/cluster/disk-faults.ts',
-        `${disk.name} knows since ${told.since.toFixed(0)} that ${told.bytes} bytes are left`, [op.regionId])
+        `${disk.name} has reported ${told.bytes} free bytes since ${told.since.toFixed(0)}`, [op.regionId])
     }
   }
 }

@@ -20,7 +20,7 @@ export function leftoversOf({ node, disk, store }: StoreHost): string | undefine
   const { log, engine } = disk
   const infos = store.peers(0)
   const unborn = infos.find(info => info.region.peers.length === 0)
-  if (unborn !== undefined) return `${node.name}: peer ${unborn.peerId} was called into being and has no region`
+  if (unborn !== undefined) return `${node.name}: peer ${unborn.peerId} was created but never initialized`
   const regions = infos.map(info => info.region).sort((left, right) => compareBytes(left.startKey, right.startKey))
   const living = new Set<number>(regions.map(region => region.regionId))
   for (const { regionId, hardState, lastIndex } of log.regions()) {
@@ -39,7 +39,7 @@ export function leftoversOf({ node, disk, store }: StoreHost): string | undefine
     if (total !== owned) return `${node.name}: ${total - owned} rows of no region`
   }
   const leaked = leakedValue(engine)
-  if (leaked !== undefined) return `${node.name}: the value ${leaked}, of which no record speaks`
+  if (leaked !== undefined) return `${node.name}: the value ${leaked}, which no record refers to`
   if (engine.stagedCount > 0) return `${node.name}: staged rows of ${engine.stagedCount} raft snapshots`
   const metrics = store.metrics()
   const busy = endsInQuiet.find(name => (metrics[name] ?? 0) > 0)

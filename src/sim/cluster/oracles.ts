@@ -201,7 +201,7 @@ export class ClusterOracles {
     if (silent.length * 2 < voters.length) return
     throw new OracleFailure('a change of members leaves a majority that answers', file,
       `region ${region.regionId} has the voters ${voters.map(peer => `${peer.peerId}@${peer.storeId}`).join(' ')}, and for ` +
-      `${knownSilentMs} ms nothing was heard of store ${silent.map(peer => peer.storeId).join(', ')}`, [region.regionId])
+      `${knownSilentMs} ms no message arrived from store ${silent.map(peer => peer.storeId).join(', ')}`, [region.regionId])
   }
 
   #onInfo(host: StoreMachine, info: PeerInfo): void {

@@ -178,11 +178,11 @@ export function tilingMistake(regions: readonly Region[]): string | undefined {
   const sorted = [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))
   let edge: Uint8Array | undefined = new Uint8Array(0)
   for (const region of sorted) {
-    if (edge === undefined) return `region ${region.regionId} begins behind the end`
+    if (edge === undefined) return `region ${region.regionId} starts after the end of the key space`
     if (compareBytes(region.startKey, edge) !== 0) {
       return `region ${region.regionId} begins at ${shortKey(region.startKey)}, not at ${shortKey(edge)}`
     }
     edge = region.endKey.length === 0 ? undefined : region.endKey
   }
-  return edge === undefined ? undefined : `nothing behind ${shortKey(edge)}`
+  return edge === undefined ? undefined : `no region after ${shortKey(edge)}`
 }

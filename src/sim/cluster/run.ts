@@ -188,9 +188,9 @@ function unconverged(world: ClusterWorld): string | undefined {
   if (world.storeHosts.some(host => host.store === undefined)) return 'a store is not up'
   const leaders = world.leaders()
   const mistake = tilingMistake(leaders.map(info => info.region))
-  if (mistake !== undefined) return `leaders do not tile: ${mistake}`
+  if (mistake !== undefined) return `the leaders' ranges do not cover the key space: ${mistake}`
   const pd = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd
-  if (pd?.leadership === undefined) return 'nobody leads PD'
+  if (pd?.leadership === undefined) return 'PD has no leader'
   const misplaced = world.schedulers.mistake(pd.state.scheduling) ?? world.placement.mistake(leaders, pd.leadership.placement.describe())
     ?? world.pdMembers.mistake(pd) ?? routeMistake(pd.leadership.routes.tree, leaders)
   if (misplaced !== undefined) return misplaced
@@ -214,7 +214,7 @@ function unconverged(world: ClusterWorld): string | undefined {
     if (left !== undefined) return left
   }
   const operators = world.pdHosts.reduce((sum, host) => sum + (host.pd?.leadership?.operators.size ?? 0), 0)
-  return operators === 0 ? undefined : `PD has ${operators} operators under way`
+  return operators === 0 ? undefined : `PD has ${operators} operators in progress`
 }
 
 export function describeState(world: ClusterWorld): string {

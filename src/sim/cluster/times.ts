@@ -14,10 +14,10 @@ export class Times {
     const last = first + BigInt(count) - 1n
     const rule = 'timestamps grow, and none is given out twice'
     if (first <= above) {
-      throw new OracleFailure(rule, file, `got ${describe(first)}, but ${describe(above)} was known before it was asked for`)
+      throw new OracleFailure(rule, file, `got ${describe(first)}, but ${describe(above)} was issued before this request started`)
     }
     const twin = this.#taken.find(range => first <= range.last && last >= range.first)
-    if (twin !== undefined) throw new OracleFailure(rule, file, `${describe(first)} … ${describe(last)} was given out before`)
+    if (twin !== undefined) throw new OracleFailure(rule, file, `${describe(first)} … ${describe(last)} was already issued`)
     this.#taken.push({ first, last })
     this.#count++
     if (last > this.highest) this.highest = last

@@ -101,7 +101,7 @@ export class Watcher {
     if (resolvedTs > this.#mark) this.#mark = resolvedTs
     if (change.commitTs <= this.#mark) {
       this.world.guarded(() => {
-        const text = `${fromUtf8(change.key)} at ${change.commitTs}, after the mark ${this.#mark}`
+        const text = `${fromUtf8(change.key)} at ${change.commitTs}, after the resolved timestamp ${this.#mark}`
         throw new OracleFailure('nothing is committed below a mark', file, text)
       })
     }

@@ -63,7 +63,7 @@ export class LeaseWatch {
     for (const { node, term, mayRead } of claims) {
       if (!mayRead || term >= leaderTerm) continue
       throw new OracleFailure('nobody is elected while another may still read by lease', file,
-        `region ${regionId}: ${node} may read by its lease of term ${term}, somebody leads term ${leaderTerm}`, [regionId])
+        `region ${regionId}: ${node} may read by its lease of term ${term}, but another peer leads term ${leaderTerm}`, [regionId])
     }
   }
 }

@@ -18,7 +18,7 @@ function missing(conf: ConfState, agrees: (id: number) => boolean): string | und
   for (const half of [conf.voters, conf.votersOutgoing]) {
     if (half.length === 0) continue
     const yes = half.filter(agrees)
-    if (yes.length * 2 <= half.length) return `only ${yes.join(' ') || 'nobody'} of ${half.join(' ')}`
+    if (yes.length * 2 <= half.length) return `only ${yes.join(' ') || 'none'} of ${half.join(' ')}`
   }
   return undefined
 }

@@ -73,7 +73,7 @@ export class RaftSafety {
       if (end !== undefined) {
         const first = entries[0]!.index
         if (first <= end + 1) continue
-        throw new OracleFailure('a log has no holes', file, `region ${regionId}: ${node} writes index ${first} behind ${end}`, [regionId])
+        throw new OracleFailure('a log has no holes', file, `region ${regionId}: ${node} writes index ${first} after ${end}`, [regionId])
       }
       if (ops.some(other => other.kind === 'reset' && other.regionId === regionId)) continue
       const hard = ops.find(other => other.kind === 'hardState' && other.regionId === regionId)
@@ -91,8 +91,8 @@ export class RaftSafety {
     const fail = (rule: string, facts: string): never => {
       throw new OracleFailure(rule, file, `region ${regionId}: ${node} ${facts}`, [regionId])
     }
-    if (first > lastIndex + 1) fail('a log has no holes', `writes index ${first} behind ${lastIndex}`)
-    if (first <= truncatedIndex) fail('a log has no holes', `writes index ${first}, but its log begins behind ${truncatedIndex}`)
+    if (first > lastIndex + 1) fail('a log has no holes', `writes index ${first} after ${lastIndex}`)
+    if (first <= truncatedIndex) fail('a log has no holes', `writes index ${first}, but its log starts after ${truncatedIndex}`)
     const conflict = entries.find(entry => entry.index <= lastIndex && had.log.term(regionId, entry.index) !== entry.term)
     if (conflict !== undefined && conflict.index <= (hardState?.commit ?? 0)) {
       fail('committed entries are never replaced', `replaces index ${conflict.index}, it had committed ${hardState!.commit}`)
@@ -132,7 +132,7 @@ export class RaftSafety {
       }
       else if (known.hash !== hash || known.previousTerm !== previousTerm) {
         throw new OracleFailure('log matching: same index and term, same entry and same past', file,
-          `region ${regionId} index ${entry.index} term ${entry.term}: ${node} has another entry or past than ${known.node}`, [regionId])
+          `region ${regionId} index ${entry.index} term ${entry.term}: ${node} has a different entry or log prefix than ${known.node}`, [regionId])
       }
       previousTerm = entry.term
     }

@@ -16,18 +16,18 @@ interface Flags extends Omit<ModelSize, 'seed'> {
 
 const between = (min: number, max: number) => (text: string): number => {
   const value = Number(text)
-  if (!Number.isInteger(value) || value < min || value > max) throw new InvalidArgumentError(`a whole number from ${min} to ${max}`)
+  if (!Number.isInteger(value) || value < min || value > max) throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}`)
   return value
 }
 
 /** `karst sim pd`; --seed and --json are those of `karst sim`. */
 export function addPdModel(sim: Command): void {
   const names = Object.keys(cases) as CaseName[]
-  sim.command('pd').description('the real PD with modelled stores: what a large cluster costs it, or canned cases; takes --seed and --json')
-    .option('--stores <n>', 'at the start', between(4, 10_000), 9).option('--regions <n>', 'of 96 MiB each', between(10, 4_000_000), 900)
-    .option('--store-limit <n>', 'schedule.store-limit: regions a minute; a cluster has 15', between(1, storeLimitMax), 200)
-    .option('--add <n>', 'stores that are added and filled, which takes longest; default: one in a hundred', between(0, 10_000))
-    .addOption(new Option('--case <name>', 'a canned case instead of the costs').choices([...names, 'all']))
+  sim.command('pd').description('run PD against modelled stores, to measure its cost or test scheduling; accepts --seed and --json')
+    .option('--stores <n>', 'initial number of stores', between(4, 10_000), 9).option('--regions <n>', 'number of 96 MiB regions', between(10, 4_000_000), 900)
+    .option('--store-limit <n>', 'schedule.store-limit, in regions per minute (a real cluster defaults to 15)', between(1, storeLimitMax), 200)
+    .option('--add <n>', 'stores to add and fill, which is the slowest phase (default: 1% of --stores)', between(0, 10_000))
+    .addOption(new Option('--case <name>', 'run a scheduling scenario instead of measuring cost').choices([...names, 'all']))
     .action((_flags: unknown, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
       for (const name of flags.case === 'all' ? names : [flags.case]) runOne(name, flags)

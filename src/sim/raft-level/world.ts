@@ -327,12 +327,12 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   /** Is everyone who belongs to the group at one index with the same history? Says what is missing. */
   unconverged(): string | undefined {
     const leader = this.leader()
-    if (leader === undefined) return 'nobody leads'
+    if (leader === undefined) return 'the group has no leader'
     const { conf, index, history } = leader.machine
     if (index < leader.node.lastIndex) return `the leader has applied ${index} of ${leader.node.lastIndex}`
     for (const id of conf.voters.concat(conf.learners, conf.votersOutgoing)) {
       const peer = this.peers().find(one => one.peerId === id)
-      if (peer === undefined) return `peer ${id} is not there`
+      if (peer === undefined) return `peer ${id} is missing`
       if (peer.machine.index !== index) return `peer ${id} is at ${peer.machine.index}, the leader ${leader.peerId} at ${index}`
       if (peer.machine.history !== history) {
         throw new OracleFailure('replicas are equal after healing', 'sim/raft-level/world.ts',

@@ -1,22 +1,22 @@
 import type { KarstClient } from '../../client/client.js'
 import type { RpcChannel } from '../../transport/api.js'
 
-/** What a case needs of a cluster, simulated or real. Stores are named by their addresses. */
+/** The cluster that a case runs on, simulated or real. Stores are identified by address. */
 export interface CaseCluster {
   readonly stores: readonly string[]
   readonly client: KarstClient
-  /** How long faults last in one round, and the mean pause of a client between two operations. */
+  /** The duration of faults in one round, and a client's mean pause between operations. */
   readonly roundMs: number
   readonly thinkMs: number
-  /** Of an appended value: where a case has `splits`, some of them fill a region. */
+  /** The size of an appended value. In a case with `splits`, a few such values fill a region. */
   readonly valueBytes: number
   channel(store: string): RpcChannel
   readonly random: () => number
   readonly sleep: (ms: number) => Promise<void>
   nowMs(): number
-  /** These stores and the rest do not hear each other, in the place of any earlier cut; none: healed. Clients and PD reach all. */
+  /** Partitions these stores from the others, replacing any earlier partition. An empty list heals it. Clients and PD reach all stores. */
   partition(side: readonly string[]): void
-  /** While it is on, messages between stores get lost. */
+  /** While enabled, the network drops some messages between stores. */
   setUnreliable(isOn: boolean): void
   kill(store: string): Promise<void> | void
   start(store: string): void

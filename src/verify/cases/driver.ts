@@ -34,7 +34,7 @@ export class CaseDriver {
         if (found !== undefined && found !== false) return found
       } catch (error) {
         if (!(error instanceof KarstError || error instanceof PdRefusedError || error instanceof PdUnavailableError)) throw error
-        last = `; at last: ${error.message}`
+        last = `; last error: ${error.message}`
       }
       if (this.cluster.nowMs() > endMs) throw new CaseFailure(`${what}: not within ${patienceMs} ms${last}`)
     }
@@ -81,7 +81,7 @@ export class CaseDriver {
 
   /** As PD has them, once they cover all keys. */
   regions(): Promise<readonly Region[]> {
-    return this.until('regions that tile', async () => {
+    return this.until('regions that cover the key space', async () => {
       const all = (await this.cluster.client.pd.scanRegions(emptyBytes, emptyBytes, 0)).map(route => route.region)
       // The first key and the last are both empty.
       return all.at(-1)?.endKey.length === 0 && all.every(({ startKey }, at) => equalBytes(startKey, all.at(at - 1)!.endKey)) && all

@@ -29,7 +29,7 @@ export class Sequence {
   async clear(): Promise<void> {
     await this.driver.insist(`delete ${this.prefix}`, () => this.driver.cluster.client.raw.batchDelete(this.#keys))
     const left = (await this.#scan()).filter(key => !this.#repeated.has(key))
-    expect(left.length === 0, `deleted, and still there: ${left.join()}`)
+    expect(left.length === 0, `deleted keys still exist: ${left.join()}`)
   }
 
   /** Appends until there is more than one region. */

@@ -68,7 +68,7 @@ async function basicConfChange(driver: CaseDriver): Promise<void> {
     await sequence.append()
     await driver.setMember(regionId, store, isWanted)
     await driver.converged()
-    expect((await driver.leader()).region.epoch.confVer > epoch.confVer, 'members changed, and the epoch did not')
+    expect((await driver.leader()).region.epoch.confVer > epoch.confVer, 'the membership changed, but the epoch did not')
     await sequence.check()
   }
   const last = driver.pick(driver.cluster.stores)
@@ -100,7 +100,7 @@ async function oneSplit(driver: CaseDriver): Promise<void> {
   for (const [refusal, old] of [['EpochNotMatch', { region }], ['KeyNotInRegion', {}]] as const) {
     await driver.until(refusal, async () => {
       const answer = await driver.putAt({ ...await driver.leader(region.regionId), ...old }, 'a')
-      expect(answer !== 'ok', 'the right half took a key of the left')
+      expect(answer !== 'ok', 'the right region accepted a key of the left region')
       return answer === refusal
     })
   }

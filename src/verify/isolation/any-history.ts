@@ -16,7 +16,7 @@ export function checkTransactions(lines: readonly TxnLine[], order: HistoryOrder
 /** What the bank is like, by the first who has seen all of it: accounts begin alike. */
 function rulesOf(lines: readonly TxnLine[]): Parameters<typeof checkBank>[1] {
   const first = lines.find(({ f, type }) => f === 'read' && type === 'ok')?.value
-  if (first === undefined || first === null) throw new HistoryError('nobody has read the bank')
+  if (first === undefined || first === null) throw new HistoryError('the history has no read of the accounts')
   const accounts = Object.keys(first)
   const total = Object.values(first as Record<string, number>).reduce((sum, amount) => sum + amount, 0)
   return { accounts, balance: total / accounts.length }

@@ -23,7 +23,7 @@ export function checkBank(lines: readonly TxnLine[], { accounts, balance }: Bank
   const total = accounts.length * balance
   const reads = calls.filter(({ f, type }) => f === 'read' && type === 'ok').sort((left, right) => left.begin - right.begin)
   for (const { answered, begin } of reads) {
-    if (answered === null || typeof answered !== 'object') throw new HistoryError('a read of the bank is an object of balances')
+    if (answered === null || typeof answered !== 'object') throw new HistoryError('a bank read must be an object of balances')
     const mistake = mistakeIn(answered as Balances, accounts, total)
     if (mistake === undefined || findings.length >= findingsMax) continue
     findings.push({ kind: 'bank', text: `bank: ${mistake} in ${JSON.stringify(answered)} (read at ${begin})` })
@@ -39,7 +39,7 @@ export function checkBank(lines: readonly TxnLine[], { accounts, balance }: Bank
     if (open.length <= openMax && !explains(missing, open, 0)) {
       const text = [...missing].filter(([, amount]) => amount !== 0).map(([account, amount]) => `${account} ${amount}`).join(', ')
       const more = `${text} too much, with ${open.length} transfers of unknown outcome`
-      findings.push({ kind: 'bank-end', text: `bank-end: the last balances are not what was transferred: ${more}` })
+      findings.push({ kind: 'bank-end', text: `bank-end: the final balances do not match the transfers: ${more}` })
     }
   }
   return findings
@@ -49,7 +49,7 @@ function mistakeIn(balances: Balances, accounts: readonly string[], total: numbe
   const absent = accounts.find(account => balances[account] === undefined)
   if (absent !== undefined) return `account ${absent} is missing`
   const strange = Object.keys(balances).find(name => !accounts.includes(name))
-  if (strange !== undefined) return `${strange} is no account`
+  if (strange !== undefined) return `${strange} is not an account`
   const poor = accounts.find(account => !(balances[account]! >= 0))
   if (poor !== undefined) return `${poor} is below 0`
   const sum = accounts.reduce((all, account) => all + balances[account]!, 0)

@@ -49,7 +49,7 @@ export function callsOf(lines: readonly TxnLine[], order: HistoryOrder): Call[] 
       open.set(process, { line, begin: positionOf(line, at) })
       return
     }
-    if (begun === undefined) throw new HistoryError(`line ${at + 1}: process ${process} has begun nothing`)
+    if (begun === undefined) throw new HistoryError(`line ${at + 1}: process ${process} has a completion without an invoke`)
     open.delete(process)
     calls.push(callOf(begun, line.type, line.type === 'info' ? Infinity : positionOf(line, at), line))
   })

@@ -66,7 +66,7 @@ function usesOf(call: Call, txn: number, find: (finding: Finding) => void): Read
       const isSame = use.read === undefined || f === 'rl' || use.read.join() === others.join()
       if (!isOwnThere || !isSame) {
         const known = `had read ${String(use.read)} and appended ${use.appended.join(' ')}`
-        find({ kind: 'internal', text: `internal: ${key} was ${list.join(' ')} to who ${known}` })
+        find({ kind: 'internal', text: `internal: ${key} was ${list.join(' ')} for a transaction that ${known}` })
       }
       use.read = others
       use.isLocking = f === 'rl'

@@ -36,8 +36,8 @@ export function versionsOf(
   }
   for (const element of longest) {
     const writer = writerOf.get(element)
-    if (writer === undefined) say('garbage-read', `had ${element}, which nobody appended`)
-    else if (fateOf(writer.txn) === 'fail') say('G1a', `had ${element}, of a transaction that failed`)
+    if (writer === undefined) say('garbage-read', `had ${element}, which no transaction appended`)
+    else if (fateOf(writer.txn) === 'fail') say('G1a', `had ${element}, from a failed transaction`)
   }
   for (const { txn, read = [] } of uses) {
     const last = read.at(-1)

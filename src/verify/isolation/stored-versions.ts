@@ -25,7 +25,7 @@ export function checkStoredVersions(stored: readonly StoredVersion[], records: r
     const say = (kind: string, text: string): void => { findings.push({ kind, text: `${kind}: ${mode} transaction ${startTs} ${text}` }) }
     const own = byTxn.get(startTs) ?? []
     const commitTs = own[0]?.commitTs
-    if (startTs < floorTs) say('timestamps', `began after another was told that it is committed at ${floorTs}`)
+    if (startTs < floorTs) say('timestamps', `began after another commit was acknowledged at ${floorTs}`)
     if (own.some(version => version.commitTs !== commitTs)) say('partial', 'is committed at two timestamps')
     if (own.length !== 0 && own.length !== writes.size) {
       say('partial', `has written ${own.map(({ key }) => key).join(' ')} of ${[...writes.keys()].join(' ')}`)

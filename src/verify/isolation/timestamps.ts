@@ -14,7 +14,7 @@ export function checkTimestamps(lines: readonly TxnLine[], order: HistoryOrder =
   }
   const seen = new Set<bigint>()
   for (const { ts } of given) {
-    if (seen.has(ts)) find('ts-twice', `${ts} was given twice`)
+    if (seen.has(ts)) find('ts-twice', `${ts} was issued twice`)
     seen.add(ts)
   }
   const byEnd = given.toSorted((left, right) => left.end - right.end)
@@ -22,7 +22,7 @@ export function checkTimestamps(lines: readonly TxnLine[], order: HistoryOrder =
   let known = 0
   for (const { begin, ts } of given.toSorted((left, right) => left.begin - right.begin)) {
     for (; known < byEnd.length && byEnd[known]!.end < begin; known++) if (byEnd[known]!.ts > latest) latest = byEnd[known]!.ts
-    if (ts <= latest) find('ts-back', `${ts} was given after ${latest}`)
+    if (ts <= latest) find('ts-back', `${ts} was issued after ${latest}`)
   }
   return findings
 }

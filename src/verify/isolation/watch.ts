@@ -28,11 +28,11 @@ export function checkWatch(
   for (let at = 1; at < heard.length; at++) {
     const [one, next] = [heard[at - 1]!, heard[at]!]
     const isInOrder = one.commitTs < next.commitTs || (one.commitTs === next.commitTs && one.key < next.key)
-    if (!isInOrder) say(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was told after ${textOf(one)}`)
+    if (!isInOrder) say(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was delivered after ${textOf(one)}`)
   }
   const expected = new Set(stored.filter(({ commitTs }) => commitTs > fromTs).map(textOf))
   for (const text of heard.map(textOf)) expected.delete(text)
-  for (const text of expected) say('gap', `${text} was not told`)
+  for (const text of expected) say('gap', `${text} was not delivered`)
   const known = new Set(stored.map(textOf))
   for (const one of heard) if (one.commitTs > collectedTs && !known.has(textOf(one))) say('invented', `${textOf(one)} is not stored`)
   return findings

@@ -106,7 +106,7 @@ class Builder {
     const given = kind === 'read' ? done?.value : line.value
     keys.forEach((key, at) => {
       const one = Array.isArray(given) ? (given as unknown[])[at] : (given as Record<string, unknown> | undefined)?.[key]
-      if (kind === 'cas') throw new HistoryError('no batches of cas')
+      if (kind === 'cas') throw new HistoryError('batches of cas are not supported')
       if (kind === 'read') push(key, `read ${show(one)}`, { expect: valueOf(one) })
       else if (kind === 'write') push(key, `write ${show(one)}`, { put: valueOf(one) })
       else push(key, 'delete', { put: null })

@@ -1,25 +1,25 @@
 import type { Ts } from '../../common/ids.js'
 
-/** What the client says of a commit, and is held to. */
+/** The outcome of a commit as the client reports it. The checkers compare it with the stored data. */
 export type Fate =
   | { readonly kind: 'committed'; readonly commitTs: Ts }
-  /** It certainly did not happen, and will not. */
+  /** The transaction did not commit and never will. */
   | { readonly kind: 'failed'; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** What workloads need of a transaction, whichever client is behind it. After an error of a read it is over, and nothing was written. */
+/** A transaction as workloads use it, with either client. A failed read aborts it, and nothing is written. */
 export interface CheckedTxn {
   readonly startTs: Ts
   get(keys: readonly string[]): Promise<ReadonlyMap<string, string>>
   /** Rows of [start, end). */
   scan(start: string, end: string, isReverse: boolean): Promise<ReadonlyMap<string, string>>
-  /** Locks the key. @returns what is newest there */
+  /** Locks the key. @returns its latest value */
   getForUpdate(key: string): Promise<string | undefined>
   put(key: string, value: string): void
   delete(key: string): void
-  /** Never rejects but with bugs. */
+  /** Reports failures in the result. Rejects only because of a bug. */
   commit(): Promise<Fate>
-  /** Gives back what it has locked. */
+  /** Releases the transaction's locks. */
   rollback(): Promise<void>
 }
 
@@ -30,16 +30,16 @@ export interface TxnOptions {
 }
 
 export interface TxnSource {
-  /** Rejects as reads do. */
+  /** Rejects with the same errors as a read. */
   begin(options: TxnOptions): Promise<CheckedTxn>
 }
 
-/** The transaction cannot go on; nothing of it was written. */
+/** The transaction was aborted, and nothing was written. */
 export class TxnFailed extends Error {
   override readonly name = 'TxnFailed'
 }
 
-/** A store said what no store may say: never an excuse, always a finding. */
+/** A store's response violated the transaction protocol. This always fails the run. */
 export class TxnRuleBroken extends Error {
   override readonly name = 'TxnRuleBroken'
 }
