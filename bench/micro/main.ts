@@ -46,6 +46,7 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
 }
 
 await new Command('bench:micro').description('measure the cost of single calls').argument('[suite...]', names.join(', '), [])
-  .option('--seconds <n>', 'duration of each case', parse.seconds, 0.4).option('--dir <folder>', 'data folder; put it on the disk to measure', 'karst-data/bench')
+  .option('--seconds <n>', 'duration of each case', parse.seconds, 0.4)
+  .option('--dir <folder>', 'data folder; put it on the disk to measure', 'karst-data/bench')
   .option('--json <file>', 'write the figures to a file')
   .action(async (wanted: readonly string[], flags: Flags, command: Command) => { await main(wanted, flags, command) }).parseAsync()

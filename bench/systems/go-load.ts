@@ -23,7 +23,7 @@ export async function buildGoLoader(signal: AbortSignal): Promise<void> {
 /** Transactions by the Go clients of others: TiKV's at karst's gRPC doors, etcd's own at etcd. */
 export const goDriver = (system: 'karst' | 'etcd', address: () => Promise<string>): Driver => ({
   client: '1 process, Go', sharing: 'go',
-  skips: ({ work, rate }) => isTxn(work) && work.name !== 'txn-row' && rate === 0 ? undefined : 'the Go client runs only optimistic transactions, in a closed loop',
+  skips: ({ work, rate }) => isTxn(work) && work.name !== 'txn-row' && rate === 0 ? undefined : 'Go runs only optimistic transactions in a closed loop',
   run: async ({ work, inFlight }, settings) => {
     const { seconds, valueBytes, signal } = settings
     const operations = Array.from({ length: operationsDrawn }, work.make(settings))

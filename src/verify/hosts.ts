@@ -15,7 +15,7 @@ export interface Cut {
 }
 
 const subnet = '10.0.0'
-const needs = 'verify hosts needs Linux with unshare and nsenter (util-linux), ip (iproute2) and nft (nftables), and root or user namespaces'
+const needs = 'verify hosts needs Linux with unshare, nsenter (util-linux), ip (iproute2) and nft (nftables), and root or user namespaces'
 
 /** @throws HostsError */
 function run([program, ...args]: readonly string[], input = ''): string {
@@ -47,7 +47,7 @@ export class Hosts {
 
   /** @throws HostsError, as all methods do */
   constructor() {
-    if (Object.keys(networkInterfaces()).length > 0) throw new HostsError('verify hosts needs an empty network namespace, but the current one is in use')
+    if (Object.keys(networkInterfaces()).length > 0) throw new HostsError('verify hosts must run in an empty network namespace')
     run(['ip', '-batch', '-'], `link set lo up\nlink add hub type bridge\naddr add ${subnet}.1/24 dev hub\nlink set hub up\n`)
   }
 

@@ -138,7 +138,7 @@ export class ProcessCluster {
     node.isEnding = false
     child.once('exit', (code, signal) => {
       if (node.child !== child || node.isEnding) return
-      this.crashes.push({ node, text: `${node.kind}-${node.index} exited unexpectedly: ${signal ?? `exit code ${code}`}\n${this.tail(node)}` })
+      this.crashes.push({ node, text: `${node.kind}-${node.index} crashed: ${signal ?? `exit code ${code}`}\n${this.tail(node)}` })
     })
   }
 

@@ -70,7 +70,7 @@ export class ClientCrashes {
     end('ok', value)
     const deadAt = this.#deadAt.get(value ?? '')
     if (deadAt === undefined || beganAt <= deadAt) return
-    throw new OracleFailure('nobody reads what has expired', file, `${key} is ${value}, ${Math.round(beganAt - deadAt)} ms after it expired`)
+    throw new OracleFailure('nobody reads what has expired', file, `${key} is ${value}, ${Math.round(beganAt - deadAt)} ms after expiry`)
   }
 
   async #said(f: string, key: string, value: unknown, run: () => Promise<void>): Promise<'ok' | 'fail' | 'info'> {

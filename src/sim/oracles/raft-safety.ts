@@ -132,7 +132,7 @@ export class RaftSafety {
       }
       else if (known.hash !== hash || known.previousTerm !== previousTerm) {
         throw new OracleFailure('log matching: same index and term, same entry and same past', file,
-          `region ${regionId} index ${entry.index} term ${entry.term}: ${node} has a different entry or log prefix than ${known.node}`, [regionId])
+          `region ${regionId} index ${entry.index} term ${entry.term}: ${node} has another entry or prefix than ${known.node}`, [regionId])
       }
       previousTerm = entry.term
     }

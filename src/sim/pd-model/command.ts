@@ -16,7 +16,9 @@ interface Flags extends Omit<ModelSize, 'seed'> {
 
 const between = (min: number, max: number) => (text: string): number => {
   const value = Number(text)
-  if (!Number.isInteger(value) || value < min || value > max) throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}`)
+  if (!Number.isInteger(value) || value < min || value > max) {
+    throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}`)
+  }
   return value
 }
 
@@ -24,8 +26,9 @@ const between = (min: number, max: number) => (text: string): number => {
 export function addPdModel(sim: Command): void {
   const names = Object.keys(cases) as CaseName[]
   sim.command('pd').description('run PD against modelled stores, to measure its cost or test scheduling; accepts --seed and --json')
-    .option('--stores <n>', 'initial number of stores', between(4, 10_000), 9).option('--regions <n>', 'number of 96 MiB regions', between(10, 4_000_000), 900)
-    .option('--store-limit <n>', 'schedule.store-limit, in regions per minute (a real cluster defaults to 15)', between(1, storeLimitMax), 200)
+    .option('--stores <n>', 'initial number of stores', between(4, 10_000), 9)
+    .option('--regions <n>', 'number of 96 MiB regions', between(10, 4_000_000), 900)
+    .option('--store-limit <n>', 'schedule.store-limit in regions/minute (real default: 15)', between(1, storeLimitMax), 200)
     .option('--add <n>', 'stores to add and fill, which is the slowest phase (default: 1% of --stores)', between(0, 10_000))
     .addOption(new Option('--case <name>', 'run a scheduling scenario instead of measuring cost').choices([...names, 'all']))
     .action((_flags: unknown, command: Command) => {
