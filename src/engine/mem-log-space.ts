@@ -4,12 +4,12 @@ import type { LogOp } from './log-records.js'
 import { encodedEntryBytes, recordBytes } from './log-records.js'
 
 /** A record that is needed: how long it is, in which segment. */
-interface MetadataStore {
+interface LiveRecord {
   readonly bytes: number
   segment: number
 }
 
-interface KeptEntry extends MetadataStore {
+interface KeptEntry extends LiveRecord {
   /** Over the whole log, to tell what is older. */
   place: number
 }
@@ -19,9 +19,9 @@ interface RegionSpace {
   first: number
   entries: KeptEntry[]
   /** The record that says where the entries begin. */
-  base: MetadataStore | undefined
-  hardState: MetadataStore | undefined
-  readonly states: Map<number, MetadataStore>
+  base: LiveRecord | undefined
+  hardState: LiveRecord | undefined
+  readonly states: Map<number, LiveRecord>
 }
 
 interface SegmentUse {
@@ -135,19 +135,19 @@ export class MemLogSpace {
     return region
   }
 
-  #born(bytes: number): MetadataStore {
+  #born(bytes: number): LiveRecord {
     this.#segments.get(this.#active)!.live += bytes
     this.#liveBytes += bytes
     return { bytes, segment: this.#active }
   }
 
-  #dead(record: MetadataStore | undefined): void {
+  #dead(record: LiveRecord | undefined): void {
     if (record === undefined) return
     this.#segments.get(record.segment)!.live -= record.bytes
     this.#liveBytes -= record.bytes
   }
 
-  #replace(record: MetadataStore | undefined, bytes: number): MetadataStore {
+  #replace(record: LiveRecord | undefined, bytes: number): LiveRecord {
     this.#dead(record)
     return this.#born(bytes)
   }
@@ -182,8 +182,8 @@ export class MemLogSpace {
   #moveStragglers(): boolean {
     const oldest = this.#oldest
     if (this.#segments.get(oldest)!.live * aliveShare > this.#segmentBytes) return false
-    const isHere = (record: MetadataStore | undefined): boolean => record !== undefined && record.segment === oldest
-    const moving: MetadataStore[] = []
+    const isHere = (record: LiveRecord | undefined): boolean => record !== undefined && record.segment === oldest
+    const moving: LiveRecord[] = []
     for (const region of this.#regions.values()) {
       const small = [region.base, region.hardState, ...region.states.values()].filter(one => one !== undefined)
       if (!isHere(region.entries[0])) {
@@ -204,4 +204,4 @@ export class MemLogSpace {
   }
 }
 
-function copy(record: MetadataStore | undefined): MetadataStore | undefined { return record === undefined ? undefined : { ...record } }
+function copy(record: LiveRecord | undefined): LiveRecord | undefined { return record === undefined ? undefined : { ...record } }

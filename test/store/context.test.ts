@@ -13,7 +13,7 @@ import type { Machine } from './kit.js'
 const key = { start: utf8('k'), end: emptyBytes, single: true }
 type Outcome = ServerError | 'ok' | undefined
 
-class GrpcEndpoint {
+class Endpoint {
   readonly cluster: StoreCluster
   readonly leader: Machine
 
@@ -44,7 +44,7 @@ class GrpcEndpoint {
 }
 
 t.test('who means another store, leadership or shape of keys than is here hears so', t => {
-  const door = new GrpcEndpoint()
+  const door = new Endpoint()
   const { id } = door.leader
   const leads = term(door.cluster.term(door.leader))
   t.equal(door.read({ storeId: id, term: leads, apiVersion: 2 }), 'ok')
@@ -56,7 +56,7 @@ t.test('who means another store, leadership or shape of keys than is here hears 
 })
 
 t.test('leaders alone answer reads: a follower names its leader, and no old state is known to be whole', t => {
-  const door = new GrpcEndpoint()
+  const door = new Endpoint()
   const follower = door.cluster.machines.find(machine => machine !== door.leader)!
   t.equal(door.read({ readMode: 'replica' }), 'ok')
   t.match(door.read({ readMode: 'replica' }, follower), { kind: 'NotLeader', leader: { storeId: door.leader.id } })
@@ -67,7 +67,7 @@ t.test('leaders alone answer reads: a follower names its leader, and no old stat
 })
 
 t.test('what is not urgent gives way when half of what may be under way is', t => {
-  const door = new GrpcEndpoint({ writesPendingBytesMax: 10_000 })
+  const door = new Endpoint({ writesPendingBytesMax: 10_000 })
   const first = door.write({}, 6_000)
   t.match(door.write({ priority: 'low' }).outcome, { kind: 'ServerIsBusy', reason: /too many bytes/ })
   const urgent = [door.write({ priority: 'normal' }), door.write({ priority: 'high' })]

@@ -41,7 +41,7 @@ function answers(message: Uint8Array): string[] {
   return words
 }
 
-class GrpcEndpoint {
+class Endpoint {
   readonly world = new FakeWorld()
   isLocal = true
   readonly served: RpcName[] = []
@@ -91,7 +91,7 @@ const meta: StoreMeta = {
 }
 
 t.test('a client is served what clients ask for, and nothing of what stores say to stores and PD', async t => {
-  const door = await new GrpcEndpoint().listen()
+  const door = await new Endpoint().listen()
   for (const name of names) {
     const heard = door.ask(hello('client'), name, requests[name][0] as Requests[typeof name])
     const isDenied = peersOnly.includes(name) || name === 'PutStore'
@@ -106,7 +106,7 @@ t.test('a client is served what clients ask for, and nothing of what stores say 
 })
 
 t.test('from another machine only who knows the cluster secret administers', async t => {
-  const door = await new GrpcEndpoint('pd').listen()
+  const door = await new Endpoint('pd').listen()
   door.isLocal = false
   const removal = { store: { ...meta, state: 'offline' }, force: false, incarnation: 0, previous: [] }
   const denied = (as: Hello): RpcName[] => names.filter(name => !peersOnly.includes(name)
@@ -116,7 +116,7 @@ t.test('from another machine only who knows the cluster secret administers', asy
 })
 
 t.test('a store speaks for itself alone', async t => {
-  const door = await new GrpcEndpoint().listen()
+  const door = await new Endpoint().listen()
   const stats = {
     storeId: storeId(3), capacityBytes: 0, availableBytes: 0, usedBytes: 0, regionCount: 0, leaderCount: 0, isBusy: false,
     snapshotsReceiving: 0, snapshotsSending: 0, isDiskFull: false, reserveBytes: 0, wallMs: 0, regionHeartbeatMs: 0, regionSplitBytes: 0, regionSplitKeys: 0,
@@ -152,14 +152,14 @@ t.test('a store speaks for itself alone', async t => {
 const raft = (...list: RaftEnvelope[]): Uint8Array => raftFrame(list)
 
 t.test('raft comes from the node that it names, and from nodes of the same role', async t => {
-  const store = await new GrpcEndpoint().listen()
+  const store = await new Endpoint().listen()
   t.same(store.say(asStore(1), raft(envelope)), ['Hello'])
   t.equal(store.raft.length, 1)
   for (const as of [hello('client'), hello('client', 1), asStore(2), asStore(0), hello('pd', 1)]) {
     t.same(store.say(as, raft(envelope)), ['Hello', 'ProtocolError', 'closed'], `${as.role} ${as.nodeId}`)
   }
   t.equal(store.raft.length, 1)
-  const pd = await new GrpcEndpoint('pd').listen()
+  const pd = await new Endpoint('pd').listen()
   t.same(pd.say(asStore(1), raft(envelope)), ['Hello', 'ProtocolError', 'closed'], 'a store is no member of PD')
   t.same(pd.say(hello('pd', 1), raft(envelope)), ['Hello'])
 })
@@ -169,7 +169,7 @@ t.test('messages that stay inside a node, from outside', async t => {
     store: [3, 4, 5, 6, 8, 9, 14, 17, 18], pd: [2, 3, 4, 5, 6, 7, 8, 9, 14, 17, 18],
   }
   for (const role of ['store', 'pd'] as const) {
-    const door = await new GrpcEndpoint(role).listen()
+    const door = await new Endpoint(role).listen()
     for (const [name, type] of Object.entries(MessageType)) {
       const { snapshot } = envelopes.find(one => one.message.snapshot)!.message
       const message = {
@@ -183,7 +183,7 @@ t.test('messages that stay inside a node, from outside', async t => {
 })
 
 t.test('numbers, entries and members that no raft would write', async t => {
-  const door = await new GrpcEndpoint('pd').listen()
+  const door = await new Endpoint('pd').listen()
   const { message } = envelope
   const withSnapshot = envelopes.find(one => one.message.snapshot)!
   const { meta: good } = withSnapshot.message.snapshot!

@@ -16,7 +16,7 @@ export interface LockUser {
 }
 
 /** A transaction that holds locks. The lock on its primary key shows whether it is alive. */
-export interface MetadataStore {
+export interface LockHolder {
   readonly startTs: Ts
   readonly primary: Uint8Array
   /** Monotonic time from before the start timestamp was requested, so that a lock never expires early. */
@@ -40,7 +40,7 @@ export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigi
 export class Keeper {
   readonly #calls: TxnCalls
   /** And when its lock was last made to live longer. */
-  readonly #kept = new Map<MetadataStore, number>()
+  readonly #kept = new Map<LockHolder, number>()
   #timer: Timer | undefined
   #isClosed = false
 
@@ -48,13 +48,13 @@ export class Keeper {
 
   get size(): number { return this.#kept.size }
 
-  keep(txn: MetadataStore): void {
+  keep(txn: LockHolder): void {
     if (this.#isClosed) return txn.user.onClosed()
     this.#kept.set(txn, this.#calls.nowMs)
     this.#timer ??= this.#calls.env.setTimer(lookMs, this.#look)
   }
 
-  leave(txn: MetadataStore): void { this.#kept.delete(txn) }
+  leave(txn: LockHolder): void { this.#kept.delete(txn) }
 
   readonly #look = (): void => {
     this.#timer = undefined
@@ -73,7 +73,7 @@ export class Keeper {
     if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(lookMs, this.#look)
   }
 
-  async #beat(txn: MetadataStore): Promise<void> {
+  async #beat(txn: LockHolder): Promise<void> {
     const { startTs, primary, ttlMs, startedAtMs } = txn
     const adviseLockTtl = ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs)
     const { errors } = await this.#calls.ask('KvTxnHeartBeat', primary, context =>

@@ -16,7 +16,7 @@ import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, lockOf, TxnEndedError, TxnLostError, txnErrorOf, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { ttlFrom } from './keeper.js'
-import type { MetadataStore, LockUser } from './keeper.js'
+import type { LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { toScanSettings, TxnScan } from './scan.js'
@@ -65,7 +65,7 @@ export class LargeTransaction {
   #flight: Promise<void> | undefined
   /** Of flushes: what a later one says holds. */
   #generation = 0n
-  #kept: MetadataStore | undefined
+  #kept: LockHolder | undefined
   /** The first key that was written. */
   #primary: Uint8Array | undefined
   /** Wire keys, of all that was sent. */
@@ -298,7 +298,7 @@ export class LargeTransaction {
     }
   }
 
-  async #commitPrimary({ startTs, primary }: MetadataStore, deadline: Deadline): Promise<Ts> {
+  async #commitPrimary({ startTs, primary }: LockHolder, deadline: Deadline): Promise<Ts> {
     const { calls } = this.#services
     for (;;) {
       const commitTs = await calls.timestamp(deadline)

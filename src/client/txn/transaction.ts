@@ -18,7 +18,7 @@ import { checkPut } from './entry-size.js'
 import { CommitUndeterminedError, DeadlockError, KeyExistsError, TxnEndedError, TxnLostError, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { committing } from './keeper.js'
-import type { Keeper, MetadataStore, LockUser } from './keeper.js'
+import type { Keeper, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
@@ -94,7 +94,7 @@ export class Transaction {
   #reads: SnapshotReads | undefined
   #end: TxnEnd | undefined
   #locks: PessimisticLocks | undefined
-  #kept: MetadataStore | undefined
+  #kept: LockHolder | undefined
   #choosing: Promise<void> | undefined
   /** Asked for, and not got: not yet, or in vain, when a late copy of the request may still lock them. */
   readonly #asked = new Set<readonly Uint8Array[]>()

@@ -11,7 +11,7 @@ export interface SlowLogSettings {
 export const defaultSlowLogSettings: SlowLogSettings = { thresholdMs: 100, isRedacted: false }
 
 type Described = Omit<SlowRequest, 'msAgo'>
-interface MetadataStore { readonly request: Described; readonly endedAtMs: number }
+interface SlowEntry { readonly request: Described; readonly endedAtMs: number }
 
 const minuteMs = 60_000
 const keyBytesMax = 64
@@ -26,7 +26,7 @@ export class SlowLog {
   readonly #env: Env
   readonly #storeId: () => number
   /** By the number of the minute; the worst first. */
-  readonly #minutes = new Map<number, MetadataStore[]>()
+  readonly #minutes = new Map<number, SlowEntry[]>()
   #loggedAtMs = -Infinity
   #unsaid = 0
   count = 0
@@ -61,7 +61,7 @@ export class SlowLog {
       .map(({ request, endedAtMs }) => ({ ...request, msAgo: Math.round(nowMs - endedAtMs) }))
   }
 
-  #minuteOf(nowMs: number): MetadataStore[] {
+  #minuteOf(nowMs: number): SlowEntry[] {
     const minute = Math.floor(nowMs / minuteMs)
     let kept = this.#minutes.get(minute)
     if (kept !== undefined) return kept

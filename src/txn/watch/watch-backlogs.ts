@@ -8,7 +8,7 @@ const storeBytesMax = 64 << 20
 const backlogsMax = 1_024
 const idleMs = 30_000
 
-interface MetadataStore {
+interface CachedBacklog {
   /** Names the region and the key range. */
   readonly range: string
   readonly backlog: Backlog
@@ -18,7 +18,7 @@ interface MetadataStore {
 /** The backlogs of watches that are catching up, kept between their polls. */
 export class WatchBacklogs {
   readonly #env: Env
-  #kept: MetadataStore[] = []
+  #kept: CachedBacklog[] = []
   #timer: Timer | undefined
 
   constructor(env: Env) { this.#env = env }

@@ -12,7 +12,7 @@ import { TestEnv, World } from '../../pd/kit.js'
 
 const plain: RequestContext = { regionId: regionId(1), epoch: { confVer: 1, version: 1 }, peerId: peerId(1), timeoutMs: 1_000 }
 
-class GrpcEndpoint {
+class Endpoint {
   readonly world = new World(1)
   readonly #env = new TestEnv(this.world, 'store')
   readonly vitals = new VitalsRecorder(this.#env, () => storeId(1), defaultSlowLogSettings)
@@ -31,7 +31,7 @@ class GrpcEndpoint {
 }
 
 t.test('each has its own latency, and counts in the stages', async t => {
-  const door = new GrpcEndpoint()
+  const door = new Endpoint()
   t.equal(new Set([door.put(), door.put(), door.put()].map(({ trace }) => trace)).size, 1)
   door.vitals.isOn = false
   t.equal(door.put().trace, undefined)
@@ -46,7 +46,7 @@ t.test('each has its own latency, and counts in the stages', async t => {
 })
 
 t.test('whoever differs in anything, or comes late, has a trace of his own', async t => {
-  const door = new GrpcEndpoint()
+  const door = new Endpoint()
   const differences: Partial<RequestContext>[] = [
     { regionId: regionId(2) }, { peerId: peerId(2) }, { timeoutMs: 2 }, { epoch: { confVer: 2, version: 1 } },
     { epoch: { confVer: 1, version: 2 } }, { extras: { explain: true } as RequestExtras },
