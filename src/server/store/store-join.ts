@@ -68,8 +68,8 @@ class Join {
     if (known !== undefined && known.clusterId !== pd.clusterId) {
       throw new StartupError('clusterMismatch', `the data is of store ${known.storeId} of cluster ${known.clusterId}, but PD at `
         + `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. Check --pd and --data-dir; an empty directory joins this `
-        + 'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run \`karst ctl '
-        + 'recover-pd\` to rebuild it from the stores.')
+        + 'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run '
+        + '`karst ctl recover-pd` to rebuild it from the stores.')
     }
     if (known !== undefined) await this.#lookForBearer(known)
     const identity = known ?? await this.#takeIdentity()
