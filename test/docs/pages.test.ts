@@ -22,11 +22,11 @@ const generatedFiles = ['entry/package.json']
 
 /**
  * A word in code font counts as a path if it starts with a top-level folder, or names a source file inside a folder.
- * It may be relative to the root, to src/, or to the page's folder or a folder above it.
+ * It may be relative to the root, to src/ or test/, to the page's folder or a folder above it, or to their mirrors in test/.
  */
 function missingPaths(page: string, text: string): string[] {
-  const bases = ['', 'src']
-  for (let folder = dirname(page); folder !== '.'; folder = dirname(folder)) bases.push(folder)
+  const bases = ['', 'src', 'test']
+  for (let folder = dirname(page); folder !== '.'; folder = dirname(folder)) bases.push(folder, folder.replace(/^src/, 'test'))
   return codeSpans(text).flatMap(span => span.split(/\s+/)).map(word => word.replace(/^\.\//, ''))
     .filter(word => /^[\w.@-]+\/[\w.@/-]*$/.test(word) && !isIgnored(word) && !generatedFiles.includes(word))
     .filter(word => topFolders.includes(word.split('/')[0] ?? '') || sourceFile.test(word))
