@@ -1,12 +1,12 @@
-# A Prometheus for one karst cluster: put in the status addresses of your nodes. docs/MONITORING.md has more.
+# Prometheus configuration for one karst cluster. Replace the targets with your status addresses. See docs/MONITORING.md.
 global:
-  # A slow disk raises its alarm within 30 s only with an interval as short as this.
+  # KarstStoreSlow needs this short interval to fire within 30 s.
   scrape_interval: 5s
   scrape_timeout: 4s
 rule_files:
   - alerts.yml
 scrape_configs:
-  # All members: the one that leads tells what is true of the cluster.
+  # List all members: only the current leader exports the cluster-wide metrics.
   - job_name: karst-pd
     static_configs:
       - targets: ['127.0.0.1:2380']

@@ -21,6 +21,9 @@ const boundedLabels = [
   'node', 'store', 'le', 'quantile', 'kind', 'stage', 'error', 'cause', 'of', 'ms', 'name', 'outcome', 'role', 'state', 'verdict', 'reason',
 ]
 
+/** A release exported this name, so PD keeps it beside karst_pd_tso_clock_ahead_seconds, although promtool rejects the `_ms` suffix. */
+const acceptedFinding = 'exit 3: karst_pd_tso_clock_ahead_ms metric names should not contain abbreviated units\n'
+
 /** Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs seconds of writes. */
 async function pagesUnderLoad(dataDir: string): Promise<string[]> {
   const cluster = await startCluster({ dataDir, timeoutMs: 300_000, storeConfig: { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' } })
@@ -50,7 +53,7 @@ function missingIn(pages: readonly string[]): string[] {
 t.test('promtool accepts the pages of client, stores and PD, and ops/ names only what is on them', async t => {
   const pages = await pagesUnderLoad(folder(t))
   t.same(missingIn(pages), [])
-  for (const page of pages) t.equal(promtool(['check', 'metrics'], page), '')
+  t.same(pages.map(page => promtool(['check', 'metrics'], page)).filter(findings => findings !== ''), [acceptedFinding])
   const all = pages.join('\n')
   t.same(all.match(/.*Not described yet.*/g), null)
   t.same([...new Set(all.match(/\w+(?==")/g))].filter(label => !boundedLabels.includes(label)), [])
