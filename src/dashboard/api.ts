@@ -1,4 +1,4 @@
-/** What PD answers under /dashboard/api/, to the page and to `karst top`. Times in ms since 1970 are on the clock of timestamps. */
+/** The JSON that PD serves under /dashboard/api/ to the web page and `karst top`. Absolute times are Unix ms on PD's timestamp clock. */
 import type { Waterfall } from '../common/request-trace.js'
 import type { Measure } from '../common/traffic.js'
 import type { Explanation, HotRegion, OperatorRecord, SchedulerStatus, StoreStatus } from '../wire/schedule-messages.js'
@@ -6,9 +6,9 @@ import type { Explanation, HotRegion, OperatorRecord, SchedulerStatus, StoreStat
 export const apiPrefix = '/dashboard/api/'
 
 export interface KeyLabel {
-  /** Of the engine key, for `start` and `end` of a query; '': no bound. */
+  /** The engine key in hex, usable as `start` or `end` of a query. Empty means unbounded. */
   readonly hex: string
-  /** `raw`, `txn` or `TiDB`, with the keyspace unless that is 0; '': not known. */
+  /** `raw`, `txn` or `TiDB`, with the keyspace unless it is 0. Empty if unknown. */
   readonly space: string
   readonly text: string
 }
@@ -18,23 +18,23 @@ export interface RangeLabel { readonly start: KeyLabel; readonly end: KeyLabel }
 export interface StoreRow extends StoreStatus {
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
-  /** The worst that can be said of it: `up`, `slow`, `low space`, `disk full`, `no answer`, or its liveness. */
+  /** The most severe condition that applies: `up`, `slow`, `low space`, `disk full`, `no answer`, or its liveness. */
   readonly condition: string
   readonly capacityBytes: number
   readonly availableBytes: number
-  /** Under way, in and out. */
+  /** Incoming and outgoing Raft snapshots in progress. */
   readonly snapshots: number
 }
 
 export interface MemberRow { readonly name: string; readonly address: string; readonly role: string; readonly answers: boolean }
 
-/** `txn`: its start timestamp. */
+/** A transaction, identified by its start timestamp `txn`, and its age. */
 export interface TxnAge { readonly txn: string; readonly ageMs: number }
 
 export interface LockWaitRow {
   readonly storeId: number
   readonly key: KeyLabel
-  /** null: not known, or it has just given the lock back. */
+  /** Null if the holder is unknown or has just released the lock. */
   readonly holder: TxnAge | null
   readonly waiting: number
   readonly waitedMs: number
@@ -51,22 +51,22 @@ export interface SlowRow {
   readonly waterfall: Waterfall
 }
 
-/** Requests a second, and quantiles in ms as the servers see them. */
+/** Requests per second, and server-side latency quantiles in ms. */
 export const seriesNames = ['reads', 'writes', 'readP50', 'readP99', 'writeP50', 'writeP99', 'tsoP50', 'tsoP99'] as const
 export type SeriesName = (typeof seriesNames)[number]
-/** null: there was nothing to measure. */
+/** One sample of each series. A value is null if there was nothing to measure. */
 export type Reading = Readonly<Record<SeriesName, number | null>>
 export type Series = { readonly atMs: readonly number[] } & Readonly<Record<SeriesName, readonly (number | null)[]>>
 
 export interface Overview {
   readonly clusterId: string
   readonly atMs: number
-  /** Asking more often brings nothing new. */
+  /** The refresh interval. Polling faster returns the same data. */
   readonly refreshMs: number
-  /** The heat map changes when this does. */
+  /** End of the recorded heat data. Fetch the heat map again when it changes. */
   readonly heatUntilMs: number
   readonly regions: number
-  /** The first of `problemCount`. */
+  /** The first few problems; `problemCount` is the total. */
   readonly problems: readonly string[]
   readonly problemCount: number
   readonly members: readonly MemberRow[]
@@ -75,9 +75,9 @@ export interface Overview {
   readonly hottest: readonly (HotRegion & RangeLabel)[]
   readonly schedulers: readonly SchedulerStatus[]
   readonly operatorsRunning: number
-  /** The first that run, then the last that ended. */
+  /** The first running operators, followed by the most recently finished ones. */
   readonly operators: readonly OperatorRecord[]
-  /** Lock waits are those of so many stores: a large cluster is asked in turns. */
+  /** The number of stores that `lockWaits` covers. A large cluster is polled in rotation. */
   readonly storesAsked: number
   readonly lockWaits: readonly LockWaitRow[]
   readonly transactions: readonly TransactionRow[]
@@ -86,22 +86,22 @@ export interface Overview {
 
 export interface HeatMap {
   readonly measure: Measure
-  /** One more than there are rows. */
+  /** Row boundaries: one more than there are rows. */
   readonly borders: readonly KeyLabel[]
-  /** The region that has all of a row now; 0: it takes several. */
+  /** For each row, the region that now contains it, or 0 if it spans several. */
   readonly regionIds: readonly number[]
   readonly fromMs: number
   readonly columnMs: number
-  /** A count for each row, of the `coveredMs` that were recorded. */
+  /** Each column has one count per row, recorded during `coveredMs` of the column's duration. */
   readonly columns: readonly { readonly coveredMs: number; readonly counts: readonly number[] }[]
 }
 
-/** A run of `count` neighbouring regions, shown by its first. */
+/** A run of `count` adjacent regions, represented by the first. */
 export interface RegionTile {
   readonly regionId: number
   readonly count: number
   readonly start: KeyLabel
-  /** 0: none. */
+  /** The leader's store id, or 0 if there is no leader. */
   readonly leader: number
   readonly stores: readonly number[]
 }
@@ -112,30 +112,30 @@ export interface Explained extends Explanation { readonly range?: RangeLabel }
 
 export const faults = ['kill', 'pause', 'slow', 'cut'] as const
 export type Fault = (typeof faults)[number]
-/** Faults and `heal` take the id of a store, the others that of a region. */
+/** Faults and `heal` take a store id; the other actions take a region id. */
 export const actions = [...faults, 'heal', 'split', 'scatter'] as const
 export interface Action { readonly action: (typeof actions)[number]; readonly id: number }
 
 export interface Note { readonly atMs: number; readonly text: string }
 
 export interface PlaygroundState {
-  /** Those that this playground can cause. */
+  /** The faults that this playground can inject. */
   readonly faults: readonly Fault[]
   readonly stores: readonly { readonly storeId: number; readonly fault: Fault | null }[]
-  /** What `--demo` shows now; else ''. */
+  /** The current `--demo` scene, or empty. */
   readonly scene: string
-  /** What was done last. */
+  /** The most recent actions. */
   readonly notes: readonly Note[]
 }
 
-/** The playground that has started this PD. */
+/** The playground that started this PD. */
 export interface Playground {
   state(): Promise<PlaygroundState>
-  /** Rejects with an Error that says why it was not done. */
+  /** Rejects with an Error that explains why the action failed. */
   act(action: Action): Promise<void>
 }
 
-/** By path. */
+/** Response types by path. */
 export interface Answers {
   overview: Overview
   series: Series

@@ -49,7 +49,7 @@ export class Dashboard {
       case 'heat': return await this.#shared(`${question}@${leadership.heat.history.untilMs}`, () => heatMapOf(leadership, query), stepMs)
       case 'regions': return await this.#shared(question, () => regionMapOf(leadership, query))
       case 'explain': return await this.#shared(question, () => explanationOf(leadership, query))
-      default: throw notFound('there are overview, series, heat, regions, explain and playground')
+      default: throw notFound('unknown path; there are overview, series, heat, regions, explain and playground')
     }
   }
 

@@ -25,7 +25,7 @@ export function periodOf(query: URLSearchParams, latestMs: number): { readonly f
 function keysOf(query: URLSearchParams): { readonly start: string; readonly end: string } {
   const key = (name: string): string => keyText(parameter(query, name).or('').hex())
   const [start, end] = [key('start'), key('end') || afterAllKeys]
-  if (start >= end) throw invalid('start must be below end; an empty end is no bound')
+  if (start >= end) throw invalid('start must be below end; an empty end means unbounded')
   return { start, end }
 }
 

@@ -73,7 +73,7 @@ t.test('each panel shows what ctl says', async t => {
   await agree(t, 'summary and members', async () => {
     const { stores, health, members, isWell } = await ctl<{ stores: number; health: { regions: number }; members: { name: string }[]; isWell: true }>('status')
     return [[(await viewer.texts('#figures b')).slice(0, 2).map(Number), await viewer.texts('.members li, #health h2')],
-      [[stores, health.regions], [isWell && 'All is well', `PD ${members[0]?.name} ${ground.endpoints[0]} leader`]]]
+      [[stores, health.regions], [isWell && 'Healthy', `PD ${members[0]?.name} ${ground.endpoints[0]} leader`]]]
   })
   await agree(t, 'zones and hosts', async () => {
     await ctl('store', 'label', String(second), 'zone=west', 'host=h7')
@@ -224,5 +224,5 @@ t.test('outside a playground there are no buttons; from afar it takes the token;
   t.equal(await answer.json(), null)
   t.same(await afar.texts('.actions button'), [])
   await cluster.stopPd(0)
-  await t.resolves(afar.shows('[role=alert]', /PD does not answer.*This is the state of/))
+  await t.resolves(afar.shows('[role=alert]', /PD is not responding.*Showing data from/))
 })

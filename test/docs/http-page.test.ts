@@ -20,10 +20,12 @@ const table = (head: readonly string[], rows: readonly (readonly string[])[]): s
 const page = `${[
   written, table(['key', 'meaning'], runtimeFields.map(({ key, doc }) => [`\`${key}\``, doc])),
   ...Object.entries(routes).flatMap(([title, ofTitle]) => [
-    `## ${title}`, table(['request', 'role', 'follows', 'what'], ofTitle.map(one => [`\`${one.method} ${one.path}\``, one.role, one.follows, one.doc])),
+    `## ${title}`,
+    table(['request', 'role', 'JSON format', 'description'],
+      ofTitle.map(one => [`\`${one.method} ${one.path}\``, one.role, one.follows, one.doc])),
   ]),
-  '## What PD has and karst has not', 'Any path that is not above answers 404. These tell why:',
-  table(['path', 'why'], Object.entries(absent).map(([start, reason]) => [`\`${start}\``, reason])),
+  '## Unsupported paths', 'Any path not listed above returns 404. For paths with these prefixes, the error gives a reason:',
+  table(['path', 'reason'], Object.entries(absent).map(([start, reason]) => [`\`${start}\``, reason])),
 ].join('\n\n')}\n`
 if (process.argv.includes('--rewrite')) writeFileSync(path, page)
 

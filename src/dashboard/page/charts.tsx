@@ -6,8 +6,8 @@ import { useAnswer } from './data.js'
 import { clockText, Panel, Swatch, usePage } from './parts.js'
 import { axisOf, inkOf, timeAxisOf, usePlot } from './plot.js'
 
-const help = 'Measured in stores and PD, from the arrival of a request to its answer; the network to clients is not in it. Over long '
-  + 'periods a point is the highest of its readings. The leader of PD keeps an hour; for more, let Prometheus read /metrics.'
+const help = 'Latency is measured in the stores and PD, from request to response, and excludes the network to clients. Over long '
+  + 'periods each point shows the highest reading. The PD leader keeps one hour of history; for more, scrape /metrics with Prometheus.'
 
 /** None is the colour of one of the first stores. */
 const colours = ['#0e9fb3', '#e8743b']
@@ -60,7 +60,7 @@ export function Charts() {
   return (
     <Panel id="latency" title="Requests and latency" help={help}>
       {series && <div class="charts">
-        <Chart title="Requests a second" series={series} lines={[['reads', 'reads'], ['writes', 'writes']]} unit={rate} />
+        <Chart title="Requests per second" series={series} lines={[['reads', 'reads'], ['writes', 'writes']]} unit={rate} />
         <Chart title="Read latency" series={series} lines={[['readP50', 'p50'], ['readP99', 'p99']]} unit={latency} />
         <Chart title="Write latency" series={series} lines={[['writeP50', 'p50'], ['writeP99', 'p99']]} unit={latency} />
         <Chart title="Timestamps (TSO)" series={series} lines={[['tsoP50', 'p50'], ['tsoP99', 'p99']]} unit={latency} />

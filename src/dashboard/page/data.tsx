@@ -27,7 +27,7 @@ export async function ask<P extends keyof Answers>(
     const body: unknown = await response.json()
     return response.ok ? { value: body as Answers[P] } : { failure: { code: response.status, text: (body as { error: string }).error } }
   } catch (error) {
-    return { failure: { code: 0, text: `PD does not answer (${(error as Error).message})` } }
+    return { failure: { code: 0, text: `PD is not responding (${(error as Error).message})` } }
   }
 }
 

@@ -10,7 +10,7 @@ const storesMax = 5
 function changesOf(before: Overview, now: Overview): string[] {
   const known = new Map(before.stores.map(store => [store.storeId, store]))
   const [ledBy, leader] = [before, now].map(({ members }) => members.find(one => one.role === 'leader')?.name)
-  const texts = leader === undefined || leader === ledBy ? [] : [`${printable(leader)} leads PD`]
+  const texts = leader === undefined || leader === ledBy ? [] : [`${printable(leader)} is the PD leader`]
   const moves: string[] = []
   for (const { storeId, condition, leaders } of now.stores) {
     const old = known.get(storeId) ?? { condition: 'new', leaders }
@@ -19,7 +19,7 @@ function changesOf(before: Overview, now: Overview): string[] {
   }
   if (before.regions !== now.regions) texts.push(`regions: ${before.regions} → ${now.regions}`)
   if (moves.length > 0) texts.push(`leaders: ${moves.length > storesMax ? `changes on ${moves.length} stores` : moves.join(', ')}`)
-  if (before.problemCount > 0 && now.problemCount === 0) texts.push('all is well again')
+  if (before.problemCount > 0 && now.problemCount === 0) texts.push('the cluster is healthy again')
   return texts
 }
 
@@ -35,9 +35,9 @@ export function Events() {
   const done = playground?.notes ?? []
   const notes = [...done, ...seen].sort((left, right) => left.atMs - right.atMs).reverse()
   return (
-    <Panel id="events" title="What happens" width="third"
-      help="What has changed since this page was opened; in bold, what a playground did.">
-      {notes.length === 0 ? <p class="empty">Nothing has changed since you came.</p> : <ol class="notes" tabIndex={0} aria-label="Events">
+    <Panel id="events" title="Events" width="third"
+      help="Changes since this page was opened. Playground actions are in bold.">
+      {notes.length === 0 ? <p class="empty">No events yet.</p> : <ol class="notes" tabIndex={0} aria-label="Events">
         {notes.map(note => <li><time>{clockText(note.atMs)}</time>{done.includes(note) ? <b>{note.text}</b> : note.text}</li>)}
       </ol>}
     </Panel>

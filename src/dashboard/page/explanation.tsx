@@ -27,7 +27,7 @@ export function Explanation({ subject, name }: Subject) {
         </div>}
         {value && <>
           <List texts={value.facts} />
-          {value.obstacles.length > 0 && <><h3>Why it could not be emptied</h3><List texts={value.obstacles} /></>}
+          {value.obstacles.length > 0 && <><h3>Why it cannot be drained</h3><List texts={value.obstacles} /></>}
           {value.decisions.length > 0 && <h3>Decisions</h3>}
           {value.decisions.map(({ scheduler, msAgo, text, rejected }) => <div class="decision">
             <p class="muted">{scheduler}, {agoText(msAgo)}</p>

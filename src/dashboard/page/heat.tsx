@@ -7,9 +7,9 @@ import type { Cell } from './heat-plot.js'
 import { Bar, Choice, clockText, colourOf, Keys, Link, Panel, usePage } from './parts.js'
 import { usePlot } from './plot.js'
 
-const help = 'Which keys were asked when. A row is a region, or several neighbours. A lasting band is a hot range; a diagonal is keys that '
-  + 'are written in order. Grey time was not recorded: PD was away or changed its leader. Drag to zoom, click a row to have it explained. '
-  + 'With the keyboard: arrows move, Enter explains, + and − zoom.'
+const help = 'Traffic by key range and time. A row is one region or several adjacent ones. A horizontal band is a hot range; a diagonal is '
+  + 'sequential writes. Grey periods were not recorded, because PD was down or changed leader. Drag to zoom, or click a row for details. '
+  + 'Keyboard: arrows move, Enter shows details, + and − zoom.'
 
 type Zoom = Readonly<Record<string, string | number>>
 
@@ -77,7 +77,7 @@ function Canvas({ map, onZoom }: { readonly map: HeatMap; readonly onZoom: (zoom
   }
   return <>
     <div ref={holder} class="plot" tabIndex={0} role="application" onKeyDown={onKeyDown} onClick={() => pointed && open()}
-      aria-label="Heat map. Arrows move, Enter explains, plus and minus zoom." aria-describedby="heat-cell" />
+      aria-label="Heat map. Arrows move, Enter shows details, plus and minus zoom." aria-describedby="heat-cell" />
     <Readout map={map} cell={cell} isPointed={pointed !== undefined} />
   </>
 }
@@ -90,7 +90,7 @@ function Readout({ map, cell, isPointed }: { readonly map: HeatMap; readonly cel
   return (
     <footer>
       <p id="heat-cell" aria-live={isPointed ? 'polite' : 'off'}>
-        {rateMax === 0 && !isPointed ? 'No such requests yet. They show here about 15 s after they were served.' : <>
+        {rateMax === 0 && !isPointed ? 'No requests of this kind yet. They appear after about 15 s.' : <>
           <b>{!isPointed && 'Peak '}{rate === undefined ? 'not recorded' : rateText(rate)}</b>
           {` at ${clockText(timeAt(map, cell.column))} in `}<Keys of={{ start: map.borders[cell.row]!, end: map.borders[cell.row + 1]! }} />
         </>}
@@ -105,9 +105,9 @@ export function Hottest() {
   const most = Math.max(...hottest.map(one => one.reads + one.writes))
   return (
     <Panel id="hottest" title="Hottest ranges" width="third" tools={<span class="muted">per second</span>}
-      help={'Requests a second over the last few, in the colour of the store that leads. PD moves hot leaders apart, and a region that '
-        + 'stays too hot is split. One hot key cannot be split: spread it in the application.'}>
-      {hottest.length === 0 ? <p class="empty">No range is busy.</p> : <ol class="ranges">
+      help={'Recent requests per second, coloured by leader store. PD spreads hot leaders across stores, and a region that stays hot '
+        + 'is split. A single hot key cannot be split: spread its load in the application.'}>
+      {hottest.length === 0 ? <p class="empty">No hot ranges.</p> : <ol class="ranges">
         {hottest.slice(0, 6).map(one => <li>
           <Link subject="region" name={one.regionId} />
           <span class="muted">{countText(one.reads)} reads · {countText(one.writes)} writes</span>

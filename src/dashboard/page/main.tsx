@@ -40,7 +40,7 @@ function TokenForm({ why }: { readonly why: string }) {
   }
   return (
     <form class="panel" onSubmit={onSubmit}>
-      <p>PD says: {why}.</p>
+      <p>Access denied: {why}.</p>
       <label>Token <input type="password" required pattern="[ -~]+" autocomplete="current-password" /></label>
       <button class="primary">Open</button>
     </form>
@@ -90,7 +90,7 @@ function App() {
     <main class={failure === undefined ? '' : 'stale'}>
       {failure?.code === unauthorized ? <TokenForm why={failure.text} /> : <>
         {overview && <Panels overview={overview} isDark={isDark} seconds={seconds} />}
-        {failure && <p class="toast bad" role="alert">{failure.text}. {overview && `This is the state of ${clockText(overview.atMs)}.`}</p>}
+        {failure && <p class="toast bad" role="alert">{failure.text}. {overview && `Showing data from ${clockText(overview.atMs)}.`}</p>}
       </>}
     </main>
   </>

@@ -4,9 +4,9 @@ import { plural } from '../format.js'
 import { useAnswer } from './data.js'
 import { colourOf, Keys, Link, Panel, usePage } from './parts.js'
 
-const help = 'All regions in the order of their keys, in the colour of the store that leads; the stripes below are the other replicas. A '
-  + 'ring marks an operator, a dashed tile has no leader. In a large cluster a tile stands for many neighbours and has the colours of the '
-  + 'first: click to zoom in. With the keyboard: arrows move, Enter opens.'
+const help = 'All regions in key order, coloured by leader store; the stripes below are the other replicas. A ring marks a running '
+  + 'operator, and a dashed tile has no leader. In a large cluster a tile represents many adjacent regions and has the colours of the '
+  + 'first; click to zoom in. Keyboard: arrows move, Enter opens.'
 
 /** Beyond so many stores colours repeat. */
 const legendMax = 10

@@ -11,12 +11,12 @@ export function Summary() {
   const bytes = stores.reduce((sum, one) => sum + one.regionBytes, 0)
   return <>
     {playground && <p class="scene">
-      {playground.scene === '' ? <><b>Playground</b> Harm a store with its buttons. For a load, start it with <code>--demo</code>.</>
+      {playground.scene === '' ? <><b>Playground</b> Inject faults with the buttons. For a workload, start with <code>--demo</code>.</>
         : <><b>Demo</b> {playground.scene}</>}
     </p>}
     <section id="health" class={`panel third ${problemCount === 0 ? 'good' : 'bad'}`} aria-label="Health">
-      <h2 aria-live="polite">{problemCount === 0 ? 'All is well' : plural(problemCount, 'problem')}</h2>
-      {problemCount === 0 ? <p>{stores.length === 0 ? 'PD waits for stores.' : 'Stores answer, regions have leaders and replicas.'}</p>
+      <h2 aria-live="polite">{problemCount === 0 ? 'Healthy' : plural(problemCount, 'problem')}</h2>
+      {problemCount === 0 ? <p>{stores.length === 0 ? 'PD is waiting for stores.' : 'All stores and regions are healthy.'}</p>
         : <ul tabIndex={0} aria-label="Problems">{problems.map(text => <li>{printable(text)}</li>)}</ul>}
     </section>
     <dl id="figures" class="panel wide">

@@ -3,8 +3,8 @@ import type { Action, Fault, StoreRow } from '../api.js'
 import { plural, printable } from '../format.js'
 import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
 
-const help = 'Members of PD, and stores by their labels zone and host. "No answer" is what this page has just seen; PD calls a store '
-  + 'disconnected when its heartbeats stay away, and replaces its replicas once it is down. A playground has buttons that do real harm.'
+const help = 'PD members, and stores grouped by zone and host label. "No answer" means that the last dashboard probe failed. PD marks '
+  + 'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
 /** More stores are shown by name alone. */
 const cardsMax = 32

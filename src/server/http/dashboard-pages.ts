@@ -60,13 +60,13 @@ export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playgrou
 async function data(request: StatusRequest, dashboard: Dashboard, playground: Playground | undefined): Promise<StatusPage> {
   const [path, query] = [request.path.substring(apiPrefix.length), request.query]
   if (request.trust === 'none') {
-    throw new ApiError('Unauthenticated', 'the dashboard is shown on the machine of PD, or with the token of security.status-token-file')
+    throw new ApiError('Unauthenticated', 'open the dashboard on a PD host over loopback, or use the token in security.status-token-file')
   }
   if (request.method === 'POST' && path === 'playground' && playground !== undefined) {
     await playground.act({ action: parameter(query, 'action').choice(actions), id: parameter(query, 'id').id() })
       .catch((error: unknown) => { throw new ApiError('Conflict', (error as Error).message) })
   } else if (request.method !== 'GET') {
-    throw new ApiError('MethodNotAllowed', `the dashboard is read with GET; only a playground takes POST ${apiPrefix}playground`)
+    throw new ApiError('MethodNotAllowed', `the dashboard accepts only GET; only a playground accepts POST ${apiPrefix}playground`)
   }
   if (path === 'playground') return { kind: 'json', body: await playground?.state() ?? null }
   const body = await dashboard.answer(path, query)

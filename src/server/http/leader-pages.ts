@@ -9,7 +9,7 @@ import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
 
 /** What a page answers when only PD's leader can, and this member does not lead. The request is then made again, at the leader. */
-export const askLeader = unavailable('this member reaches no leader of PD: more than half of the members must run and reach each other')
+export const askLeader = unavailable('this member cannot reach a PD leader: check that a majority of members is running and connected')
 
 /** An election is waited for, which this member may win. The HTTP server bounds how many requests wait. */
 const electionMsMax = 5_000
@@ -64,9 +64,9 @@ export class LeaderPages {
     timer.cancel()
     if (!answer.answered) {
       return method === 'GET' || !answer.failure.sent ? askLeader
-        : unavailable(`PD's leader did not answer (${answer.failure.reason}): the change may or may not have been made`)
+        : unavailable(`the PD leader did not respond (${answer.failure.reason}): the change may or may not have been made`)
     }
-    if (!answer.result.ok) return unavailable(`PD's leader takes no forwarded request (${answer.result.error.kind}): ask it directly`)
+    if (!answer.result.ok) return unavailable(`the PD leader rejected forwarding (${answer.result.error.kind}): contact it directly`)
     const { value } = answer.result
     return value.code === notLeader ? askLeader : { kind: 'bytes', ...value }
   }
@@ -82,7 +82,7 @@ export class LeaderPages {
 
   async #ownPage(request: StatusRequest): Promise<StatusPage> {
     try {
-      if (++this.#forwarded > forwardedMax) return unavailable('PD\'s leader has too many requests in work')
+      if (++this.#forwarded > forwardedMax) return unavailable(`over ${forwardedMax} requests forwarded to the PD leader: retry later`)
       return await this.#own.page?.(request) ?? { kind: 'json', code: 404, body: { error: `PD's leader has no page ${request.path}` } }
     } catch (error) {
       return { kind: 'json', code: 500, body: { error: String(error) } }
@@ -94,6 +94,6 @@ export class LeaderPages {
 
 function responseOf(page: StatusPage): Responses['ForwardHttp'] {
   const { code = 200, contentType, body, cursor = '' } = bytesPage(page)
-  if (body.length > limits.entryBytesMax) return responseOf(unavailable('the answer is too long to be forwarded: ask PD\'s leader'))
+  if (body.length > limits.entryBytesMax) return responseOf(unavailable('the response is too large to forward: contact the PD leader'))
   return { code: page === askLeader ? notLeader : code, contentType, body, cursor }
 }

@@ -150,13 +150,13 @@ export class StatusServer {
     for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
     // Who listens on loopback is not for web pages, whatever name they have pointed at it.
     if (isLoopback(this.#accepted.get(request.socket) ?? this.address) && !isCalledLoopback(request.headers)) {
-      return sendJson(response, 421, { error: `this server listens on loopback and is not called "${request.headers.host ?? ''}"` })
+      return sendJson(response, 421, { error: `Host "${request.headers.host ?? ''}" is not a loopback name: use 127.0.0.1 or localhost` })
     }
     let url: URL
     try {
       url = new URL(request.url ?? '/', 'http://node')
     } catch {
-      return sendJson(response, 400, { error: 'the path cannot be read' })
+      return sendJson(response, 400, { error: 'the request path is not a valid URL' })
     }
     this.#admit(url, request, response).catch((error: unknown) => {
       // Half an answer must not look like a whole one.
@@ -171,14 +171,14 @@ export class StatusServer {
     const asked = { path, search, query, headers, trust }
     if (method === 'GET' || method === 'HEAD') return this.#route({ ...asked, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path)) {
-      return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} is read with GET, not with ${method}` })
+      return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} accepts GET, not ${method}` })
     }
-    if (isCrossSite(headers)) return sendJson(response, 403, { error: 'a page of another site may change nothing here' })
+    if (isCrossSite(headers)) return sendJson(response, 403, { error: 'cross-site requests cannot make changes' })
     if (trust === 'none') {
-      return sendJson(response, 403, { error: `${method} is taken from this machine only: send it there, to 127.0.0.1 or localhost` })
+      return sendJson(response, 403, { error: `${method} is accepted from this machine only: send it to 127.0.0.1 or localhost` })
     }
     const body = await readBody(request)
-    if (body === undefined) return sendJson(response, 413, { error: `a body may have ${bodyBytesMax} bytes at most` })
+    if (body === undefined) return sendJson(response, 413, { error: `the request body exceeds the limit of ${bodyBytesMax} bytes` })
     return this.#route({ ...asked, method, body }, response)
   }
 
@@ -198,7 +198,7 @@ export class StatusServer {
     const { method, path, trust } = request
     const open = this.#open[trust] = this.#open[trust].filter(isOver => !isOver())
     if (open.length >= pagesOpenMax) {
-      return sendJson(response.setHeader('retry-after', 1), 429, { error: `${pagesOpenMax} requests are in work, and no more may be` })
+      return sendJson(response.setHeader('retry-after', 1), 429, { error: `too many concurrent requests (limit ${pagesOpenMax})` })
     }
     const { socket } = response.req
     let isMade = false
@@ -219,7 +219,7 @@ export class StatusServer {
 
   async *#pieces(request: StatusRequest, first: BytesPage, socket: Socket): AsyncGenerator<Uint8Array> {
     for (let page: BytesPage | undefined = first; ; page = await this.#page({ ...request, cursor: page.cursor })) {
-      if (page === undefined || (page.code ?? 200) !== 200 || socket.destroyed) throw new Error('the answer broke off')
+      if (page === undefined || (page.code ?? 200) !== 200 || socket.destroyed) throw new Error('the response was interrupted')
       yield page.body
       if (!page.cursor) return
     }

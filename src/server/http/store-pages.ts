@@ -59,8 +59,8 @@ function storeReady(face: StoreFace): readonly ReadyCheck[] {
   const { env, settings, store } = face
   const silentMs = env.clock.monotonicMs() - face.pdHeardAtMs
   const isHeard = silentMs < settings.raft.storeHeartbeatMs * beatsMissedMax
-  const heardText = Number.isFinite(silentMs) ? `answered ${Math.round(silentMs / 100) / 10} s ago` : 'not heard yet'
-  const pdDetail = isHeard ? heardText : `${heardText}; what is led here is served all the same`
+  const heardText = Number.isFinite(silentMs) ? `responded ${Math.round(silentMs / 100) / 10} s ago` : 'no response yet'
+  const pdDetail = isHeard ? heardText : `${heardText}; the store still serves the regions that it leads`
   const checks: ReadyCheck[] = [
     { name: 'state', ok: face.state === 'serving', detail: face.state },
     // Leaders go on serving without PD: taking all stores out of service would make a small fault a large one.

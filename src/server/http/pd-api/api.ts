@@ -48,10 +48,10 @@ export class PdApi {
 
 function checkChange({ trust, query }: StatusRequest): void {
   if (trust !== 'loopback') {
-    throw new ApiError('PermissionDenied', 'changes are taken from loopback only: send this on the machine of any member, to 127.0.0.1')
+    throw new ApiError('PermissionDenied', 'changes are accepted from loopback only: send the request to 127.0.0.1 on any PD host')
   }
   // Ignored, it would make permanent what a tool wants for a while.
-  if (query.has('ttlSecond')) throw invalid('settings do not expire: leave ttlSecond out, and set the old value again afterwards')
+  if (query.has('ttlSecond')) throw invalid('settings do not expire: omit ttlSecond, and restore the old value yourself')
 }
 
 function paramsOf({ path }: Route, segments: readonly string[]): ReadonlyMap<string, string> | undefined {
@@ -72,7 +72,7 @@ export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'
   }
   if (methods.size > 0) throw new ApiError('MethodNotAllowed', `${path} takes ${[...methods].join(', ')}, not ${method}`)
   const reason = Object.entries(absent).find(([start]) => rest.startsWith(start))?.[1]
-  if (reason !== undefined) throw notFound(`karst has no ${path}: ${reason}`)
+  if (reason !== undefined) throw notFound(`karst does not support ${path}: ${reason}`)
   const topicOf = (route: Route): string => route.path.split('/')[0] ?? ''
   const near = allRoutes.filter(route => topicOf(route) === segments[0]).map(route => route.path)
   const known = new Set(near.length > 0 ? near : allRoutes.map(topicOf))

@@ -67,7 +67,7 @@ export class Call {
   /** For answers in which ignorance would look like health. */
   informedLeader(): Leadership {
     const unknown = this.leader.coordinator.unknown()
-    if (unknown !== undefined) throw new ApiError('Unavailable', `${unknown}: ask again in a few seconds`)
+    if (unknown !== undefined) throw new ApiError('Unavailable', `${unknown}: retry in a few seconds`)
     return this.leader
   }
 

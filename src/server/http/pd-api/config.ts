@@ -58,7 +58,8 @@ export const defaults: Handler = () => ({
 function settingOf(input: Input): readonly [string, Setting | null] {
   const field = runtimeFields.find(({ key }) => isCalled(input, key))
   if (field === undefined) {
-    const why = pdSchema.fields.some(({ key }) => isCalled(input, key)) ? 'is set in the file of each member' : 'is no setting of karst'
+    const why = pdSchema.fields.some(({ key }) => isCalled(input, key))
+    ? 'must be set in the config file of each member' : 'is not a karst setting'
     const names = [...runtimeFields.map(({ key }) => key), halt].map(shortName)
     throw invalid(`${quoted(input.name)} ${why}; these can be set here: ${names.join(', ')}`)
   }
@@ -118,7 +119,7 @@ export const set: Handler = async call => {
 
 export const setLogLevel: Handler = ({ host, body }) => {
   const level = body.choice(['debug', 'info', 'warn', 'error'])
-  if (host.setLogLevel === undefined) throw invalid('this member runs inside another program, which owns the log')
+  if (host.setLogLevel === undefined) throw invalid('cannot set the log level: this member is embedded in a program that owns the logger')
   host.setLogLevel(level)
   return 'The log level is set.'
 }

@@ -42,15 +42,15 @@ export const remove: Handler = async call => {
 
 export const transfer: Handler = async call => {
   await call.ask('TransferPdLeader', { memberId: idOf(call) })
-  return 'The member leads.'
+  return 'The member is now the leader.'
 }
 
 export const resign: Handler = async call => {
   const { node } = call
   const heir = node.members().find(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
-  if (heir === undefined) throw invalid('no other voter of PD answers: let one join or start first')
+  if (heir === undefined) throw invalid('no other voter of PD is responding: start or add one first')
   const result = await call.attempt('TransferPdLeader', { memberId: heir.memberId })
   // NotLeader is success here. Passed on, it would make the next leader resign, too.
   if (!result.ok && result.error.kind !== 'NotLeader') throw apiErrorOf(result.error)
-  return `Leadership is being handed to ${heir.name}.`
+  return `Leadership is being transferred to ${heir.name}.`
 }

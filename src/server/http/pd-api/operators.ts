@@ -41,7 +41,7 @@ export const list: Handler = call => {
 
 export const ofRegion: Handler = call => {
   const [record] = operatorRecords(call.leader, [regionId(call.param('id').id())])
-  if (record === undefined) throw notFound(`region ${call.region().regionId} has no operator, and has had none lately`)
+  if (record === undefined) throw notFound(`region ${call.region().regionId} has no operator, running or recent`)
   return statusLine(call, record)
 }
 
@@ -56,14 +56,14 @@ export const records: Handler = call => {
 
 export const cancel: Handler = call => {
   const [{ operators }, { regionId: id }] = [call.leader, call.region()]
-  if (operators.of(id) === undefined) throw notFound(`region ${id} has no operator; GET operators lists those under way`)
+  if (operators.of(id) === undefined) throw notFound(`region ${id} has no operator; GET operators lists the running ones`)
   operators.cancel(id, withdrawn)
-  return 'The operator is withdrawn.'
+  return 'The operator is cancelled.'
 }
 
 export const cancelAll: Handler = ({ leader: { operators } }) => {
   for (const { operator } of operators.all()) operators.cancel(operator.regionId, withdrawn)
-  return 'All operators are withdrawn.'
+  return 'All operators are cancelled.'
 }
 
 function peerOn(region: RegionRecord, store: Input): PeerRef {

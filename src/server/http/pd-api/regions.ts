@@ -154,5 +154,5 @@ export const stats: Handler = async call => {
 
 export const forget: Handler = call => {
   call.informedLeader().tree.forget(call.region().regionId)
-  return 'The region is forgotten until its store reports it again.'
+  return 'The region is removed from the cache until its store reports it again.'
 }

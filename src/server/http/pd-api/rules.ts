@@ -84,6 +84,6 @@ export const setBundle: Handler = call => {
 }
 
 export const removeBundle: Handler = call => {
-  if (call.flag('regexp')) throw invalid('groups are removed by name, one at a time: leave regexp out')
+  if (call.flag('regexp')) throw invalid('groups are removed by name, one at a time: omit regexp')
   return apply(call, [emptyBundle(call.param('group').text())])
 }

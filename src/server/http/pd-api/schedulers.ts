@@ -41,7 +41,7 @@ export const list: Handler = call => {
 async function addKind(call: Call, kind: SchedulerKind): Promise<string> {
   const { body } = call
   const isRange = kind === 'scatter-range'
-  if (body.field('ranges').isGiven) throw invalid('only scatter-range-scheduler is for a range of keys: leave ranges out')
+  if (body.field('ranges').isGiven) throw invalid('only scatter-range-scheduler accepts a key range: omit ranges')
   const keyOf = (name: string): Uint8Array => unescaped(body.field(name).text())
   const { start, end } = isRange ? call.keys.range(keyOf('start_key'), keyOf('end_key')) : allKeys
   const suffix = isRange ? `-${body.field('range_name').text()}` : isOfStores(kind) ? `-${body.field('store_id').id()}` : ''
@@ -55,7 +55,7 @@ export const add: Handler = call => addKind(call, call.body.field('name').pick(k
 export const addStore: Handler = call => {
   const [{ kind }] = named(call)
   if (isOfStores(kind) && call.body.field('store_id').isGiven) return addKind(call, kind)
-  throw invalid('only store_id can be set, of evict-leader-scheduler and grant-leader-scheduler; limits are set with POST config')
+  throw invalid('only store_id can be set, for evict-leader-scheduler and grant-leader-scheduler; limits are set with POST config')
 }
 
 export const remove: Handler = async call => {
@@ -72,7 +72,7 @@ export const pause: Handler = async call => {
   const changeOf = ({ name }: SchedulerEntry): SchedulingChange =>
     delay === 0 ? { kind: 'resume', name } : { kind: 'pauseUntil', name, untilMs }
   await call.change(...entries.map(changeOf))
-  return delay === 0 ? 'The scheduler runs.' : `The scheduler is paused until ${timeText(untilMs)}.`
+  return delay === 0 ? 'The scheduler is resumed.' : `The scheduler is paused until ${timeText(untilMs)}.`
 }
 
 export const config: Handler = call => {

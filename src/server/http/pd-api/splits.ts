@@ -22,7 +22,7 @@ export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
     const mistake = boundaryMistake(key)
-    if (mistake !== undefined) throw invalid(`regions cannot meet at ${one.name}: ${mistake}`)
+    if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })
   if (keys.length === 0) throw input.wrong('a list of at least one key')
@@ -32,7 +32,7 @@ export function splitKeys(call: Call, input: Input): readonly string[] {
 /** @param keys  none: in about two halves @returns the parts, or why it may work later @throws ApiError when it will not */
 export async function splitRegion(call: Call, region: RegionRecord, keys: readonly string[]): Promise<readonly Region[] | ApiError> {
   const { node: { env, state, clusterId } } = call
-  const later = (reason: string): ApiError => new ApiError('Unavailable', `region ${region.regionId} may not be split yet: ${reason}`)
+  const later = (reason: string): ApiError => new ApiError('Unavailable', `region ${region.regionId} cannot be split yet: ${reason}`)
   const store = region.leader && state.stores.get(region.leader.storeId)
   if (store === undefined) return later('it has no leader')
   const channel = openChannel({ env, address: store.address, hello: () => ({ protocolVersion, clusterId, role: 'client', nodeId: 0 }) })

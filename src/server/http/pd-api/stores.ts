@@ -87,7 +87,7 @@ export const labels: Handler = call =>
 /** PD takes regular expressions here. A stranger's could hold the loop for ever. */
 export const withLabel: Handler = call => {
   const [name = '', value = ''] = ['name', 'value'].map(part => call.query(part).or('').text().toLowerCase())
-  if (!/^[\w./$-]*$/.test(name + value)) throw invalid('name and value are parts of a label, and no regular expressions')
+  if (!/^[\w./$-]*$/.test(name + value)) throw invalid('name and value match substrings of a label: use no regular expressions')
   return storesJson(call, store => store.state !== 'tombstone'
     && labelsOf(store).some(label => label.key.toLowerCase().includes(name) && label.value.toLowerCase().includes(value)))
 }
@@ -97,10 +97,10 @@ export const remove: Handler = async call => {
   if (store.state === 'up' && !call.flag('force')) {
     call.informedLeader()
     const { obstacles } = await call.ask('Explain', { subject: 'store', name: String(store.storeId) })
-    if (obstacles.length > 0) throw invalid(`it cannot be emptied: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
+    if (obstacles.length > 0) throw invalid(`the store cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
   }
   await call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })
-  return 'The store is offline, and is being emptied.'
+  return 'The store is offline and is being drained.'
 }
 
 export const setState: Handler = async call => {
@@ -137,7 +137,7 @@ export const limits: Handler = call => byStore(liveStores(call), ({ storeId }) =
 })
 
 function rateOf({ body }: Call): number {
-  if (body.field('type').isGiven) throw invalid('a store has one limit for add-peer and remove-peer: leave type out')
+  if (body.field('type').isGiven) throw invalid('a store has one limit for add-peer and remove-peer: omit type')
   return body.field('rate').integer(1, storeLimitMax)
 }
 
@@ -162,7 +162,7 @@ export const progress: Handler = call => {
   const action = id === undefined ? call.query('action').choice(['preparing', 'removing']) : undefined
   const moving = schedulingStatus(call.leader).stores
     .flatMap(({ storeId, state, progress }) => progress && (storeId === id || state === action) ? { state, ...progress } : [])
-  if (moving[0] === undefined) throw notFound('no such store is being filled or emptied')
+  if (moving[0] === undefined) throw notFound('no matching store is being filled or drained')
   return {
     action: moving[0].state, store_id: id, progress: moving.reduce((sum, { percent }) => sum + percent, 0) / moving.length / 100,
     // PD's word for "not known".

@@ -22,7 +22,7 @@ t.test('a wrong path or value is told what is allowed, and changes nothing', t =
     [`DELETE store/${store}`, 400, /needs 3 stores.*add 1/], [`POST store/${store}/state?state=Tombstone`, 400, /Up, Offline/],
     [`POST store/${store}/label {"a b":"c"}`, 400, /letters, digits/], [`POST store/${store}/weight {"leader":0,"region":1}`, 400, /0.01 to 100/],
     [`POST store/${store}/limit {"rate":5,"type":"add-peer"}`, 400, /one limit/], ['POST stores/limit {"rate":-1}', 400, /from 1 to/],
-    ['POST config {', 400, /must be JSON/], ['POST config {"max-replicas":5,"x":1}', 400, /"x" is no setting.*max-replicas/],
+    ['POST config {', 400, /must be JSON/], ['POST config {"max-replicas":5,"x":1}', 400, /"x" is not a karst setting.*max-replicas/],
     ['POST config {"lease":"1s"}', 400, /file of each member/], ['POST config {"isolation-level":"dc"}', 400, /zone, rack, host/],
     ['POST config {"location-labels":"a b"}', 400, /letters, digits/], ['POST config {"max-store-down-time":"2s"}', 400, /at least 20s/],
     ['POST config {"enable-placement-rules":"false"}', 400, /one of true/], ['POST config?ttlSecond=5 {"max-replicas":1}', 400, /do not expire/],
