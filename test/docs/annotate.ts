@@ -35,7 +35,7 @@ class Annotator {
     this.add(3, 1, `kind ${kind & 0x7f}, ${name}${kind > 0x7f ? ', response' : ''}`)
     this.add(4, 4, 'flags')
     this.add(8, 8, `request id ${this.u64(8)}`)
-    this.add(16, 4, `bytes of the body: ${this.u32(16)}`)
+    this.add(16, 4, `body length: ${this.u32(16)}`)
     this.add(20, 4, 'CRC-32C of bytes 0 to 19')
   }
 
@@ -106,7 +106,7 @@ class Annotator {
     if (field.path === 'route') return this.route(at + 4)
     const isString = field.kind !== FieldKind.Bytes
     if (bytes > 0) this.add(at + 4, bytes, `${name} = ${printable(this.frame.subarray(at + 4, at + 4 + bytes))}`)
-    if (isString) this.add(at + 4 + bytes, 1, 'zero behind a string')
+    if (isString) this.add(at + 4 + bytes, 1, 'string terminator')
   }
 
   route(at: number): void {

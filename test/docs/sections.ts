@@ -19,19 +19,19 @@ const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft
 
 const kindNames: Readonly<Record<string, string>> = {
   kv: 'store', txn: 'store', pd: 'PD', pd_members: 'PD', schedule: 'PD', snapshot: 'store', survey: 'store', upkeep: 'store', vitals: 'store',
-  common: 'everybody',
+  common: 'both',
 }
 
 function askedBy(name: string): string {
   const roles = rolesFor(name as RpcName)
-  return typeof roles === 'string' ? roles : roles.map(role => `\`${role}\``).join(', ')
+  return roles === 'anybody' ? 'any' : typeof roles === 'string' ? roles : roles.map(role => `\`${role}\``).join(', ')
 }
 
 function kinds(): string {
   const rows = schemaText.flatMap(({ name, text }) =>
     [...text.matchAll(/^ {2}(\w+)\((\w+)\):(\w+) \(kind: "(\d+)"\);/gm)].map(([, rpc, request, response, kind]) =>
       ({ kind: Number(kind), row: `| ${kind} | \`${rpc}\` | ${kindNames[name]} | ${askedBy(rpc ?? '')} | \`${request}\` | \`${response}\` |` })))
-  return ['| kind | name | served by | to roles | request table | response table |', '|---|---|---|---|---|---|',
+  return ['| kind | name | served by | allowed roles | request table | response table |', '|---|---|---|---|---|---|',
     ...rows.sort((left, right) => left.kind - right.kind).map(({ row }) => row)].join('\n')
 }
 
@@ -41,12 +41,12 @@ function limitRows(): string {
     `| \`${name}\` | ${limits[name as keyof typeof limits].toLocaleString('en')} | ${doc} |`)
   const more: readonly (readonly [string, number, string])[] = [
     ['ttlSecondsMax', ttlSecondsMax, 'Time to live, in seconds.'],
-    ['tsoCountMax', logicalMax, 'Timestamps of one Tso request.'],
-    ['idsPerRequestMax', 1 << 16, 'Ids of one AllocId request.'],
-    ['splitKeysMax', splitKeysMax, 'Keys of one SplitRegion request.'],
-    ['splitCountMax', defaultPdConfig.splitCountMax, 'New regions of one AskSplit request.'],
+    ['tsoCountMax', logicalMax, 'Timestamps in one Tso request.'],
+    ['idsPerRequestMax', 1 << 16, 'Ids in one AllocId request.'],
+    ['splitKeysMax', splitKeysMax, 'Keys in one SplitRegion request.'],
+    ['splitCountMax', defaultPdConfig.splitCountMax, 'New regions in one AskSplit request.'],
   ]
-  return ['| name | at most | what |', '|---|---|---|', ...rows,
+  return ['| name | maximum | applies to |', '|---|---|---|', ...rows,
     ...more.map(([name, max, doc]) => `| \`${name}\` | ${max.toLocaleString('en')} | ${doc} |`)].join('\n')
 }
 
@@ -94,7 +94,7 @@ function enumLines(title: string, body: string): string[] {
 
 const openLine = (attributes: string): string[] => {
   const open = /open: "([^"]*)"/.exec(attributes)?.[1]
-  return open === undefined ? [] : [`  any other: ${open.split('; ').map(one => one.replace(/^(\d+) (\w+)$/, 'from $1 on as $2')).join(', ')}`]
+  return open === undefined ? [] : [`  any other: ${open.split('; ').map(one => one.replace(/^(\d+) (\w+)$/, '$1 and above as $2')).join(', ')}`]
 }
 
 export const sections: Readonly<Record<string, () => string>> = { kinds, limits: limitRows, examples, tables }
@@ -103,7 +103,7 @@ export const sections: Readonly<Record<string, () => string>> = { kinds, limits:
 export function renewed(page: string): string {
   return page.replace(/<!-- generated: (\w+) -->\n[^]*?<!-- end -->/g, (whole, name: string) => {
     const write = sections[name]
-    if (write === undefined) throw new Error(`docs/PROTOCOL.md asks for a part "${name}" that nobody writes`)
+    if (write === undefined) throw new Error(`docs/PROTOCOL.md has a generated part "${name}" without a generator`)
     return `<!-- generated: ${name} -->\n${write()}\n<!-- end -->`
   })
 }
