@@ -9,7 +9,7 @@ import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
 
 /** What a page answers when only PD's leader can, and this member does not lead. The request is then made again, at the leader. */
-export const askLeader = unavailable('this member cannot reach a PD leader: check that a majority of members is running and connected')
+export const askLeader = unavailable('this member cannot reach a PD leader: more than half of the members must be up and connected')
 
 /** An election is waited for, which this member may win. The HTTP server bounds how many requests wait. */
 const electionMsMax = 5_000
