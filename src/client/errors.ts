@@ -110,11 +110,11 @@ export class PermissionDeniedError extends KarstError {
   constructor(reason: string) { super('PermissionDenied', reason) }
 }
 
-/** The server is newer than the client and rejected the request with an error that the client does not know. */
+/** The request failed on the server and changed nothing. Also stands for errors of a newer server that this client does not know. */
 export class RefusedError extends KarstError {
   override readonly name = 'RefusedError'
   constructor(reason: string) {
-    super('Refused', `the server, which runs a newer version of karst, refused it${reason === '' ? '' : `: ${reason}`}`)
+    super('Refused', `the server refused the request${reason === '' ? '' : `: ${reason}`}`)
   }
 }
 

@@ -42,7 +42,7 @@ t.test('a fallback is logged as a warning and shown in /status and benchmark out
   }
   for (const path of ['node_modules', 'build']) symlinkSync(join(packageRoot, path), join(folder, path))
   const { stdout, stderr } = runNode(['--input-type=module', '-e', `import { startCluster } from 'karst'
-    import { describe, machineFacts } from './dist/bench/machine.js'
+    import { describe, machineFacts } from './dist/bench/harness/machine.js'
     const levels = {}
     const log = (node, level, event) => { if (event === 'transport.sockets') levels[node] = level }
     const cluster = await startCluster({ stores: 1, log, storeConfig: { 'server.sockets': 'ws' } })
