@@ -106,7 +106,10 @@ export class Leadership {
       env, config, tree, liveness, stores: () => state().stores, idBound: () => state().idBound, takeId: () => this.#takeId(),
       hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
       settings: () => state().scheduling, leadsNot: store => this.coordinator.leaderBar(store),
-      onBeat: (before, after) => { this.coordinator.onBeat(before, after) },
+      onBeat: (before, after) => {
+        this.flows.onRegionBeat(before, after)
+        this.coordinator.onBeat(before, after)
+      },
     })
     this.merger = new RegionMerger({
       env, config, tree, operators: this.operators, takeId: () => this.#takeId(),

@@ -17,12 +17,32 @@ const idle: Report = { total: { reads: 0, readBytes: 0, writes: 0, writtenBytes:
 /** What each store served between its last two heartbeats, in all and of its busiest regions. No balancing scheduler reads it. */
 export class Flows {
   readonly #reports = new Map<StoreId, Report>()
+  /** Regions whose leadership a store gave up, with the number of its reports that can still include the leader's reads. */
+  readonly #formerlyLed = new Map<StoreId, Map<RegionId, number>>()
   readonly #isUp: (store: StoreId) => boolean
 
   constructor(isUp: (store: StoreId) => boolean) { this.#isUp = isUp }
 
-  heard(store: StoreId, traffic: Traffic | undefined): void { this.#reports.set(store, traffic === undefined ? idle : reportOf(traffic)) }
-  forget(store: StoreId): void { this.#reports.delete(store) }
+  heard(store: StoreId, traffic: Traffic | undefined): void {
+    this.#reports.set(store, traffic === undefined ? idle : reportOf(traffic))
+    const led = this.#formerlyLed.get(store)
+    for (const [region, reports] of led ?? []) {
+      if (reports > 1) led?.set(region, reports - 1)
+      else led?.delete(region)
+    }
+  }
+
+  /** After a leader change, the old leader's current report and its next one include what it served as the leader. */
+  onRegionBeat(before: RegionRecord | undefined, { regionId, leaderStore }: RegionRecord): void {
+    const store = before?.leaderStore
+    if (store === undefined || store === leaderStore || !this.busiestOn(store).has(regionId)) return
+    this.#formerlyLed.set(store, (this.#formerlyLed.get(store) ?? new Map<RegionId, number>()).set(regionId, 2))
+  }
+
+  forget(store: StoreId): void {
+    this.#reports.delete(store)
+    this.#formerlyLed.delete(store)
+  }
 
   ofStore(store: StoreId): Rates { return this.#of(store).total }
   busiestOn(store: StoreId): Report['busiest'] { return this.#of(store).busiest }
@@ -37,8 +57,9 @@ export class Flows {
 
   /** Follower reads and stale reads per second that replicas other than the leader served. */
   followerReadsOf(region: RegionRecord): number {
-    return region.peers().reduce((sum, { storeId }) =>
-      storeId === region.leaderStore ? sum : sum + (this.busiestOn(storeId).get(region.regionId)?.reads ?? 0), 0)
+    const { regionId, leaderStore } = region
+    return region.peers().filter(({ storeId }) => storeId !== leaderStore && this.#formerlyLed.get(storeId)?.has(regionId) !== true)
+      .reduce((sum, { storeId }) => sum + (this.busiestOn(storeId).get(regionId)?.reads ?? 0), 0)
   }
 
   /** The regions that are among the busiest of any store. */
