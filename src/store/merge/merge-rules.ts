@@ -64,8 +64,8 @@ export const isAttempt = (source: Shaped | undefined, entry: Entry): boolean =>
   source?.merge.merging !== undefined && source.merge.merging.index === decodeCommitMerge(entry.data).prepare.index
 
 /**
- * What became of an attempt, as one replica of the target can tell. `open`: nothing yet, as far as it has come. `taken`, `void`: for ever.
- * `unknown`: it was too long ago.
+ * The outcome of an attempt, as one replica of the target knows it. `open`: undecided so far. `taken` and `void` are final. `unknown`: it
+ * is decided, but the replica's bounded history no longer has the outcome.
  */
 export type MergeFate = 'open' | 'taken' | 'void' | 'unknown'
 
@@ -73,7 +73,8 @@ export function mergeFate({ epoch }: Merging, source: RegionId, { region, merge 
   if (hasTaken(merge, source)) return 'taken'
   const { confVer, version } = region.epoch
   if (confVer <= epoch.confVer && version <= epoch.version) return 'open'
-  return merge.takenSince <= epoch.version ? 'void' : 'unknown'
+  // The list is ordered by version and loses its oldest entries. Had the source been taken, it would follow all entries up to its epoch.
+  return Math.min(merge.takenSince, merge.taken[0]?.version ?? Infinity) <= epoch.version ? 'void' : 'unknown'
 }
 
 /** The same by the word of a region that has taken the target itself, or was cut from who did; undefined: it has not. */

@@ -32,6 +32,8 @@ interface Frozen {
   readonly sinceMs: number
   /** The term in which this store's leader of one of the two regions has proposed what comes next; 0: in none. */
   askedIn: number
+  /** This replica's term when it first saw that the attempt was decided with an unknown outcome. */
+  decidedIn?: number
 }
 
 /**
@@ -219,15 +221,16 @@ export class Merges {
 
   #drive(source: Peer, merging: Merging, frozen: Frozen): void {
     const fate = this.#fateOf(source, merging)
+    if (fate === 'unknown') frozen.decidedIn ??= source.node.term
     if (fate === 'taken') this.#bury(source)
     else if (fate === 'open') this.#commit(source, merging, frozen)
-    else if (fate === 'void') this.#rollBack(source, merging, frozen)
-    // Another replica may have one of the target beside it that knows more.
+    else if (fate === 'void' || hasSurvivedEverywhere(source, frozen)) this.#rollBack(source, merging, frozen)
+    // Another store may know more about the target, and a new term can prove that the source has survived.
     else if (source.isLeader && this.#nowMs - frozen.sinceMs > storeLimits.mergeFreshMs) this.#ports.handOver.handOverToAny(source)
   }
 
-  /** By the word of the target beside it, or of whoever has the target's keys since. */
-  #fateOf({ regionId, region }: Peer, merging: Merging): MergeFate {
+  /** From the local replica of the target, or of the region that absorbed it. undefined: this store has neither. */
+  #fateOf({ regionId, region }: Peer, merging: Merging): MergeFate | undefined {
     const { peers } = this.#ports.shared
     const target = peers.get(merging.target)?.state
     if (target !== undefined) return mergeFate(merging, regionId, target)
@@ -236,7 +239,7 @@ export class Merges {
       const fate = state && mergeFateOfHeir(merging, regionId, state)
       if (fate !== undefined) return fate
     }
-    return 'unknown'
+    return undefined
   }
 
   #neighbours(region: Region): readonly Region[] {
@@ -283,6 +286,13 @@ function hasAllEverywhere(peer: Peer): boolean {
   const { lastIndex, committed } = peer.node
   return committed === lastIndex && peer.region!.peers.every(({ peerId }) => peer.hasEntry(peerId, lastIndex))
 }
+
+/**
+ * Proves that an attempt with an unknown outcome failed. Some store has applied the target's log past the attempt, and would have
+ * destroyed its replica of the source if the merge had been committed. Yet every replica has acknowledged an entry of a later term.
+ */
+const hasSurvivedEverywhere = (source: Peer, { decidedIn = Infinity }: Frozen): boolean =>
+  source.isLeader && source.node.term > decidedIn && hasAllEverywhere(source)
 
 function hardStateAt({ node }: Peer, { index, term }: Entry): HardState {
   const isVoteKept = node.term >= term

@@ -154,6 +154,52 @@ t.test('a target that is cut meanwhile takes nobody: the source is rolled back o
   t.end()
 })
 
+for (const laterMerges of [0, 2]) {
+  t.test(`a source whose target took another region is rolled back, after a long merge history and ${laterMerges} later merges`, t => {
+    const { cluster, left, right } = halves(3, 10)
+    const at = (key: string): Region => cluster.region(cluster.at(key))
+    const split = (key: string): void => { for (const part of cluster.mustSplit(key)) cluster.elect(part.regionId) }
+    const merge = (source: Region, target: Region): void => {
+      cluster.operators.push(wish(cluster, source, target))
+      t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, source.regionId)), 20_000))
+      cluster.operators.length = 0
+    }
+    // Both parts of a split inherit the history, so each merge doubles it until older entries are dropped.
+    mustMerge(cluster, left, right)
+    for (let round = 0; round < 7; round++) {
+      split('m')
+      merge(at('a'), at('x'))
+    }
+    split('c')
+    split('m')
+    const [loser, winner, target] = [at('x'), at('a'), at('d')]
+    const isFrozen = ({ regionId: id, epoch }: Region): boolean =>
+      cluster.machines.every(({ store }) => store!.peers(id)[0]?.region.epoch.version === epoch.version + 1)
+    const held = new Set([target.regionId])
+    cluster.keeps = envelope => held.has(envelope.regionId)
+    for (const source of [winner, loser]) {
+      cluster.operators.push(wish(cluster, source, target))
+      t.ok(cluster.world.until(() => isFrozen(source), 500), 'frozen')
+      cluster.operators.length = 0
+    }
+    // The loser has no leader while the target moves on.
+    held.add(loser.regionId)
+    t.ok(cluster.world.until(() => cluster.leader(loser.regionId) === undefined, 10_000))
+    held.delete(target.regionId)
+    t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, winner.regionId)), 20_000))
+    for (let round = 0; round < laterMerges; round++) {
+      split('c')
+      merge(at('a'), at('d'))
+    }
+    held.clear()
+    cluster.world.runFor(10_000)
+    cluster.mustPut('x', 'x1')
+    t.same(['a', 'x', 'y'].map(key => cluster.mustGet(key)), ['a0', 'x1', 'y0'])
+    t.same(cluster.fatal, [])
+    t.end()
+  })
+}
+
 t.test('a store that dies before it has flushed a split and the merge of its child replays both, and keeps the rows of before', t => {
   const { cluster, left, right } = halves(3, 9)
   const victim = cluster.machines.find(machine => machine !== cluster.leader(right.regionId))!
