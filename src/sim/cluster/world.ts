@@ -55,6 +55,7 @@ import { VersionBook } from './version-book.js'
 import type { LedRange } from './version-book.js'
 import { Watcher } from './watcher.js'
 
+const wallClocksAgreeMs = 1_000
 const file = 'sim/cluster/world.ts'
 const lookMs = 120
 const sparePds = 2
@@ -345,7 +346,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     if (event === 'request.exception' || event === 'store.bad-record') {
       this.#failure ??= new OracleFailure('no request fails by an exception or a bad record', file, `${node.name}: ${fields?.['reason']}`)
     }
-    if (level !== 'info') this.complaints.push(`${node.name}: ${event}`)
+    // Healing does not correct wall clocks, so a warning about them can be true in quiet times.
+    const isTrue = event === 'store.clocks-disagree' && wallClockSpreadMs(this.nodes) > wallClocksAgreeMs
+    if (level !== 'info' && !isTrue) this.complaints.push(`${node.name}: ${event}`)
     if (this.nodes.includes(node) && event !== 'request.slow') this.nemesis.onStep(node, event)
     this.#mergeFaults.onLogged(node, event)
   }
@@ -416,4 +419,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       this.#failure ??= error
     }
   }
+}
+
+function wallClockSpreadMs(nodes: readonly SimNode[]): number {
+  const clocks = nodes.map(node => node.clock.wallMs())
+  return Math.max(...clocks) - Math.min(...clocks)
 }
