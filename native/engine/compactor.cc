@@ -81,7 +81,8 @@ bool Compactor::Compact(int32_t cf, const std::string& first, const std::string&
       continue;
     }
     // Aborted: another compaction has one of the files. InvalidArgument: it has replaced one since they were listed.
-    if ((!status.IsAborted() && !status.IsInvalidArgument()) || ++busy == kBusyTriesMax) return false;
+    // Paused: dropFiles is deleting files of level 0.
+    if ((!status.IsAborted() && !status.IsInvalidArgument() && !status.IsManualCompactionPaused()) || ++busy == kBusyTriesMax) return false;
     std::unique_lock<std::mutex> lock(mutex_);
     wake_.wait_for(lock, kBusyPause, [this] { return stopping_.load(); });
   }

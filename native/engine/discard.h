@@ -7,6 +7,7 @@
 #include <rocksdb/version.h>
 
 #include <algorithm>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -33,32 +34,58 @@ inline std::vector<LiveFileMetaData> LiveFiles(const Engine& engine) {
   return files;
 }
 
+/** Ordered by level. Level 0 is listed newest first. */
+inline std::vector<LiveFileMetaData> FilesOf(const Engine& engine, const rocksdb::ColumnFamilyHandle* family) {
+  std::vector<LiveFileMetaData> files = LiveFiles(engine);
+  const auto isOther = [&](const LiveFileMetaData& file) { return file.column_family_name != family->GetName(); };
+  files.erase(std::remove_if(files.begin(), files.end(), isOther), files.end());
+  return files;
+}
+
+inline bool IsWithin(const LiveFileMetaData& file, const std::string& first, const std::string& last) {
+  return file.smallestkey >= first && file.largestkey <= last;
+}
+
+#if ROCKSDB_MAJOR < 10
+/**
+ * Deletes level-0 files within [first, last], oldest first. RocksDB allows that only while all lower levels are empty.
+ *
+ * DB::DeleteFile does not reserve the file while it writes the MANIFEST. A compaction or a second DeleteFile that picks the file then
+ * fails to commit, and stays at the head of the MANIFEST queue: every later flush, ingest and compaction hangs. So neither may start
+ * meanwhile. A compaction that is already running is safe, because DeleteFile skips its inputs.
+ */
+inline void DropOldestOfLevel0(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
+  static std::mutex mutex;
+  const std::lock_guard<std::mutex> lock(mutex);
+  const auto canDrop = [&](const LiveFileMetaData& file) { return file.level == 0 && IsWithin(file, first, last); };
+  const std::vector<LiveFileMetaData> files = FilesOf(engine, family);
+  // SetOptions queues behind writers, which a full disk can stall indefinitely.
+  if (files.empty() || !canDrop(files.back()) || engine.damage().IsOutOfSpace()) return;
+  rocksdb::DB* db = engine.db();
+  db->DisableManualCompaction();
+  bool isOk = db->SetOptions(family, {{"disable_auto_compactions", "true"}}).ok();
+  for (auto file = files.rbegin(); isOk && file != files.rend() && canDrop(*file); ++file) isOk = db->DeleteFile(file->name).ok();
+  // The option takes effect in memory even if RocksDB fails to persist it.
+  db->SetOptions(family, {{"disable_auto_compactions", "false"}}).PermitUncheckedError();
+  db->EnableManualCompaction();
+}
+#endif
+
 /**
  * Deletes the files of `family` that lie within [first, last]. The caller needs no row of that range.
  * @returns Incomplete while a damaged one remains
  */
 inline Status DropFiles(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
   rocksdb::DB* db = engine.db();
-  const auto within = [&] {
-    std::vector<LiveFileMetaData> files = LiveFiles(engine);
-    files.erase(std::remove_if(files.begin(), files.end(), [&](const LiveFileMetaData& file) {
-      return file.column_family_name != family->GetName() || file.smallestkey < first || file.largestkey > last;
-    }), files.end());
-    return files;
-  };
   const rocksdb::Slice low(first);
   const rocksdb::Slice high(last);
   if (Status status = rocksdb::DeleteFilesInRange(db, family, &low, &high); !status.ok()) return status;
 #if ROCKSDB_MAJOR < 10
-  // RocksDB accepts this for the oldest file of level 0, if all lower levels are empty. Files are listed newest first.
-  const std::vector<LiveFileMetaData> left = within();
-  for (auto file = left.rbegin(); file != left.rend(); ++file) {
-    if (file->level == 0 && !db->DeleteFile(file->name).ok()) break;
-  }
+  DropOldestOfLevel0(engine, family, first, last);
 #endif
   Status result;
-  for (const LiveFileMetaData& file : within()) {
-    if (!engine.damage().IsDamaged(file.name)) continue;
+  for (const LiveFileMetaData& file : FilesOf(engine, family)) {
+    if (!IsWithin(file, first, last) || !engine.damage().IsDamaged(file.name)) continue;
     if (!IsMarked(engine, file)) {
       // The tombstone is newer than the file and cannot be compacted past it. So the file's removal changes no read, whenever it happens.
       rocksdb::WriteBatch batch;

@@ -6,7 +6,7 @@
 
 namespace karst {
 
-/** In place of RocksDB's skip list, which costs more (bench/RESULTS.md). For its bytewise comparator, and one writer at a time. */
+/** In place of RocksDB's skip list, which costs more (docs/benchmarks.md). For its bytewise comparator, and one writer at a time. */
 std::shared_ptr<rocksdb::MemTableRepFactory> NewTreeMemtables();
 
 }  // namespace karst

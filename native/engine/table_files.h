@@ -29,7 +29,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
   rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
                                         std::unique_ptr<rocksdb::FSRandomAccessFile>* file, rocksdb::IODebugContext* debug) override {
-    const rocksdb::IOStatus status = OpenToRead(path, options, file);
+    rocksdb::IOStatus status = OpenToRead(path, options, file);
     if (!status.ok()) return status;
     if (held_.fetch_add(1) < heldMax_) {
       *file = std::make_unique<HeldFile>(this, std::move(*file));
@@ -50,7 +50,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
     const size_t nameAt = path.rfind('/') + 1;
     if (path.compare(nameAt, 9, "MANIFEST-") == 0) {
       std::string current;
-      const rocksdb::IOStatus status = rocksdb::ReadFileToString(target(), path.substr(0, nameAt) + "CURRENT", &current);
+      rocksdb::IOStatus status = rocksdb::ReadFileToString(target(), path.substr(0, nameAt) + "CURRENT", &current);
       if (!status.ok() && !status.IsPathNotFound()) return status;
       if (current == path.substr(nameAt) + "\n") return rocksdb::IOStatus::IOError(path, "is named by CURRENT");
     }
@@ -102,7 +102,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
   static rocksdb::IOStatus WithDescriptor(Open open) {
     for (int tries = 1;; tries++) {
       errno = 0;
-      const rocksdb::IOStatus status = open();
+      rocksdb::IOStatus status = open();
       if (status.ok() || (errno != EMFILE && errno != ENFILE) || tries == kOpenTries) return status;
       std::this_thread::sleep_for(kOpenPause);
     }
