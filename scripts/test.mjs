@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Runs the built test files (dist/test/**/*.test.js) with plain node, two at a time, and reads their TAP.
+// Runs the built test files (dist/test/**/*.test.js) with plain node, three at a time, and reads their TAP.
 // tap is used as a library: its own runner costs ten times as much a file.
 //   npm test                      everything
 //   npm test -- store/split       files whose path contains the text
@@ -53,7 +53,7 @@ function runFile(file) {
     let output = ''
     const started = performance.now()
     const temporary = mkdtempSync(join(tmpdir(), 'karst-test-'))
-    const child = spawn(process.execPath, ['--enable-source-maps', file, ...flags],
+    const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', file, ...flags],
       { cwd: root, env: { ...process.env, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
     const take = chunk => { if (output.length < 4e6) output += chunk }
@@ -87,10 +87,12 @@ if (files.some(file => file.endsWith('.browser.test.js'))) {
   spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), '--browser'], { stdio: 'inherit' })
 }
 const total = { passed: 0, failed: 0 }
-const queue = [...files]
+// Files that start processes are long and wait much: they go first, and one more file runs than there are cores.
+const isSlow = file => /e2e|browser|verify\/command|bench\/smoke|sim\/plants/.test(relative(root, file))
+const [slow, quick] = [files.filter(isSlow), files.filter(file => !isSlow(file))]
 const failures = []
-async function lane() {
-  for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
+async function lane(first, second) {
+  for (let file; (file = first.shift() ?? second.shift()) !== undefined;) {
     const name = relative(join(root, 'dist'), file).replace(/\.js$/, '')
     const result = await runFile(file)
     total.passed += result.passed
@@ -103,7 +105,7 @@ async function lane() {
     }
   }
 }
-await Promise.all(Array.from({ length: Math.min(2, availableParallelism()) }, lane))
+await Promise.all([lane(slow, quick), lane(quick, slow), ...availableParallelism() > 1 ? [lane(slow, quick)] : []])
 for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 ? 0 : 1)

@@ -1,9 +1,10 @@
 // A bounded set of seeds. docs/testing.md describes longer runs.
 import t from 'tap'
+import { rounds } from '../long.js'
 import { mustPass } from './runs.js'
 
-const raftSeeds = 120
-const clusterSeeds = 14
+const raftSeeds = rounds(30, 120)
+const clusterSeeds = { min: rounds(3, 14), max: 14 }
 
 t.test(`${raftSeeds} seeds at raft level break no rule, and do something`, async t => {
   let operations = 0
@@ -17,17 +18,18 @@ t.test(`${raftSeeds} seeds at raft level break no rule, and do something`, async
   t.ok(faults > 5 * raftSeeds, `${faults} faults struck`)
 })
 
-t.test(`${clusterSeeds} seeds at cluster level break no rule, and do something`, async t => {
+t.test('seeds at cluster level break no rule, and do something', async t => {
   let operations = 0
   let faults = 0
   const unseen = new Set(['region.split', 'merge.grown', 'pd.member-id', 'pd.machine-spare', 'check.equal'])
-  for (let seed = 1; seed <= clusterSeeds; seed++) {
-    const outcome = await mustPass(t, 'cluster', seed)
+  let seeds = 0
+  while (seeds < (unseen.size > 0 ? clusterSeeds.max : clusterSeeds.min)) {
+    const outcome = await mustPass(t, 'cluster', ++seeds)
     for (const event of Object.keys(outcome.logged ?? {})) unseen.delete(event)
     operations += outcome.operations.ok
     faults += Object.values(outcome.faults).reduce((sum, count) => sum + count, 0)
   }
-  t.ok(operations > 200 * clusterSeeds, `${operations} operations were carried out`)
+  t.ok(operations > 200 * seeds, `${operations} operations were carried out`)
   t.same([...unseen], [], 'regions were cut, merged and checked; members of PD came and went')
-  t.ok(faults > 5 * clusterSeeds, `${faults} faults struck`)
+  t.ok(faults > 5 * seeds, `${faults} faults struck`)
 })

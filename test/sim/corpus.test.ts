@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import type { Level } from '../../src/sim/outcome.js'
+import { isLong } from '../long.js'
 import { mustPass } from './runs.js'
 
 const path = fileURLToPath(new URL('../../../test/sim/corpus.txt', import.meta.url))
@@ -11,9 +12,11 @@ const path = fileURLToPath(new URL('../../../test/sim/corpus.txt', import.meta.u
 t.test('seeds that once failed pass', async t => {
   const lines = readFileSync(path, 'utf8').split('\n').filter(line => line !== '' && !line.startsWith('#'))
   t.ok(lines.length > 0)
+  // A cluster seed takes seconds, so `npm test` runs only the latest ones.
+  const skipped = isLong ? [] : lines.filter(line => line.startsWith('cluster')).slice(0, -2)
   for (const line of lines) {
     const match = /^(raft|cluster) +(\d+) +\S/.exec(line)
     if (match === null) t.fail(`not a line of the corpus: ${line}`)
-    else await mustPass(t, match[1] as Level, Number(match[2]))
+    else if (!skipped.includes(line)) await mustPass(t, match[1] as Level, Number(match[2]))
   }
 })

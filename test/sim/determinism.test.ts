@@ -2,11 +2,12 @@ import t from 'tap'
 import type { Level } from '../../src/sim/outcome.js'
 import { GlobalsGuard } from '../../src/sim/guard.js'
 import { runSeed, runTwice } from '../../src/sim/run.js'
+import { rounds } from '../long.js'
 import { run } from './runs.js'
 
-for (const [level, seeds] of [['raft', [1, 2, 3, 4, 5, 6, 7, 8]], ['cluster', [1, 2, 3]]] as [Level, number[]][]) {
+for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(1, 3)]] as [Level, number][]) {
   t.test(`${level} level: the same seed is the same story to the last byte`, async t => {
-    for (const seed of seeds) {
+    for (let seed = 1; seed <= seeds; seed++) {
       const { outcome, otherHash } = await runTwice(level, { seed, untilMs: undefined, print: undefined })
       t.equal(otherHash, undefined, `seed ${seed}: ${outcome.events} events, hash ${outcome.hash}`)
     }

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { isLong } from '../long.js'
 
 const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
 
@@ -27,7 +28,7 @@ function hunt(...words: readonly string[]): readonly Hunted[] {
 }
 
 t.test('raft level: each is found by the rule that its file names, and its seed passes without it', async t => {
-  const names = ['P1', 'P2', 'P4', 'P5', 'P8', 'P9', 'P48', 'forgetful']
+  const names = ['P1', 'P5', 'P8', ...isLong ? ['P2', 'P4', 'P9', 'P48', 'forgetful'] : []]
   const all = hunt(...names, '--level', 'raft', '--seeds', '60')
   t.equal(all.length, names.length)
   for (const { name, what, oracle, rule, cleanRule } of all) {
@@ -37,7 +38,7 @@ t.test('raft level: each is found by the rule that its file names, and its seed 
 })
 
 t.test('cluster level: some that are found soon', async t => {
-  for (const { name, what, status, cleanRule } of hunt('P10', 'P27', '--seeds', '20')) {
+  for (const { name, what, status, cleanRule } of hunt('P27', ...isLong ? ['P10'] : [], '--seeds', '20')) {
     t.equal(status, 'found', `${name}: ${what}`)
     t.equal(cleanRule, undefined)
   }

@@ -9,6 +9,7 @@ import type { KarstClient } from '../../src/client/client.js'
 import { fromUtf8 } from '../../src/common/bytes.js'
 import type { Act, Scenario, SimulateOptions } from '../../src/sim/program/simulate.js'
 import { simulate, SimulationError } from '../../src/sim/program/simulate.js'
+import { rounds } from '../long.js'
 
 type Transfer = (client: KarstClient, from: string, to: string, amount: number) => Promise<boolean>
 
@@ -49,10 +50,10 @@ t.test('a read outside of its transaction is found in less than 100 seeds, and r
 })
 
 t.test('the bank that reads in its transactions stays right, whatever strikes', async t => {
-  const { seeds, faults, simulatedMs } = await simulate({ seeds: 15 }, bankScenario(bank.transfer))
-  t.equal(seeds, 15)
-  t.ok(Object.values(faults).reduce((sum, count) => sum + count, 0) > 30, JSON.stringify(faults))
-  t.ok(simulatedMs > 15_000)
+  const { seeds, faults, simulatedMs } = await simulate({ seeds: rounds(4, 15) }, bankScenario(bank.transfer))
+  t.equal(seeds, rounds(4, 15))
+  t.ok(Object.values(faults).reduce((sum, count) => sum + count, 0) > 2 * seeds, JSON.stringify(faults))
+  t.ok(simulatedMs > 1_000 * seeds)
 })
 
 t.test('what setup returns is the state of one run; raw keys, clock and dice are there', async t => {
