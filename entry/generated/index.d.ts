@@ -5,11 +5,11 @@ export { AbortedError, Bytes, CasOptions, Change, ClosedError, ClusterMismatchEr
 import { Connection } from './shared2.js';
 export { ConnectOptions, KeyElement, TypedKeys, bigInteger, boolean, bytes, clientMetrics, connect, double, integer, limits, rawKeys, text, txnKeys } from './shared2.js';
 
-/** What PD answers under /dashboard/api/, to the page and to `karst top`. Times in ms since 1970 are on the clock of timestamps. */
+/** The JSON that PD serves under /dashboard/api/ to the web page and `karst top`. Absolute times are Unix ms on PD's timestamp clock. */
 
 declare const faults: readonly ["kill", "pause", "slow", "cut"];
 type Fault = (typeof faults)[number];
-/** Faults and `heal` take the id of a store, the others that of a region. */
+/** Faults and `heal` take a store id; the other actions take a region id. */
 declare const actions: readonly ["kill", "pause", "slow", "cut", "heal", "split", "scatter"];
 interface Action {
     readonly action: (typeof actions)[number];
@@ -20,27 +20,27 @@ interface Note {
     readonly text: string;
 }
 interface PlaygroundState {
-    /** Those that this playground can cause. */
+    /** The faults that this playground can inject. */
     readonly faults: readonly Fault[];
     readonly stores: readonly {
         readonly storeId: number;
         readonly fault: Fault | null;
     }[];
-    /** What `--demo` shows now; else ''. */
+    /** The current `--demo` scene, or empty. */
     readonly scene: string;
-    /** What was done last. */
+    /** The most recent actions. */
     readonly notes: readonly Note[];
 }
-/** The playground that has started this PD. */
+/** The playground that started this PD. */
 interface Playground {
     state(): Promise<PlaygroundState>;
-    /** Rejects with an Error that says why it was not done. */
+    /** Rejects with an Error that explains why the action failed. */
     act(action: Action): Promise<void>;
 }
 
 type LogSink = (node: string, level: LogLevel, event: string, fields?: LogFields) => void;
 
-/** Small records that ride in the same group commit as entries. */
+/** Kinds of small state records, which are written in the same group commit as entries. */
 declare const LogStateKind: {
     readonly Region: 1;
     readonly Store: 2;
@@ -48,7 +48,7 @@ declare const LogStateKind: {
     readonly PdPosition: 4;
 };
 type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind];
-/** What the log knows of one region when it is opened. Entries are (truncatedIndex, lastIndex]. */
+/** The log's state for one region. It has the entries (truncatedIndex, lastIndex]. */
 interface RegionLog {
     readonly regionId: RegionId;
     readonly truncatedIndex: LogIndex;
@@ -57,41 +57,43 @@ interface RegionLog {
     readonly lastIndex: LogIndex;
     readonly hardState: HardState | undefined;
 }
-/** One group of changes, durable together and in order. Built, handed to append, never reused. */
+/** Changes that become durable together, in order. A batch is appended once and never reused. */
 interface LogBatch {
     /** Consecutive entries. The first may be at or below lastIndex: everything from it on is replaced. */
     entries(regionId: RegionId, entries: readonly Entry[]): void;
     hardState(regionId: RegionId, hardState: HardState): void;
     /** A small record of a region (or of the store: regionId 0). Empty bytes remove it. */
     state(regionId: RegionId, kind: LogStateKind, bytes: Uint8Array): void;
-    /** Forget entries <= index (log GC). The entries above stay. */
+    /** Discards the entries up to and including `index` (log GC). */
     compact(regionId: RegionId, index: LogIndex, term: Term): void;
-    /** The log restarts behind a snapshot: all entries are dropped, the next one is index + 1. */
+    /** Restarts the log after a snapshot: all entries are dropped, and the next one is index + 1. */
     reset(regionId: RegionId, index: LogIndex, term: Term): void;
     /** All entries, the HardState and truncation of a region are dropped; `state` records stay. */
     remove(regionId: RegionId): void;
     readonly isEmpty: boolean;
     readonly bytes: number;
 }
-/** How much room a log takes, in three senses that must not be mixed up. */
+/** The log's disk usage. */
 interface LogSpace {
-    /** For the operator: all its files, with what is written ahead and files kept to be used again. */
+    /** All its files, including preallocated space and spare segments. */
     readonly diskBytes: number;
     /** Entries, HardStates and state records that are still needed, as they are on disk. */
     readonly liveBytes: number;
-    /** Written in segments that the log has left behind and that something alive still keeps: what log GC can win. */
+    /** Bytes in closed segments that live records still pin. Log GC can free at most this much. */
     readonly pinnedBytes: number;
-    /** Asked to be appended since the log was opened, as `LogBatch.bytes` counts. */
+    /** Bytes appended since the log was opened, as counted by `LogBatch.bytes`. */
     readonly appendedBytes: number;
 }
 /**
- * Append-only log of all regions of a store. Batches become durable in the order of append: whoever finds batch n
- * after a crash finds all before it. A write or sync error stops the process (onError), it is never retried.
+ * The append-only log of all regions of a store. Batches become durable in append order: if batch n survives a crash, so do all earlier
+ * ones. A write or sync error stops the process (`onError`) and is never retried.
  */
 interface RaftLog {
     batch(): LogBatch;
-    /** Visible to readers at once; durable when onDurable runs (a later turn, in order).
-     *  @param sync false: no sync is forced for this batch; it becomes durable with the next one that is. */
+    /**
+     * The batch is readable immediately, and durable when `onDurable` runs (in a later turn, in order).
+     * @param sync  if false, the batch becomes durable with the next one that is synced
+     */
     append(batch: LogBatch, sync: boolean, onDurable: () => void): void;
     regions(): readonly RegionLog[];
     region(regionId: RegionId): RegionLog | undefined;
@@ -100,9 +102,9 @@ interface RaftLog {
     term(regionId: RegionId, index: LogIndex): Term | undefined;
     /** [low, high): at least one entry, then while they fit into bytesMax. All must be present. */
     entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[];
-    /** Of a region that has a log: from this index on `entries` reads no file. */
+    /** The first index from which `entries` needs no file read. The region must have a log. */
     firstCached(regionId: RegionId): LogIndex;
-    /** Keeps consecutive entries in memory as if they were new, if they are still the log's and reach up to `firstCached`. */
+    /** Adds consecutive entries to the cache, if they are still in the log and reach up to `firstCached`. */
     cache(regionId: RegionId, entries: readonly Entry[]): void;
     /** Regions whose entries keep the oldest segments alive, oldest first: for log GC. */
     oldestRegions(limit: number): readonly RegionId[];
@@ -117,44 +119,44 @@ declare class StoreFaults {
     set(fault: InnerFault): void;
     /** While the store is cut off, each connection ends with its first message. */
     network(real: Network): Network;
-    /** While the disk is slow, the store hears late that something is durable; always in order. */
+    /** While the disk is slow, syncs complete late, but still in order. */
     raftLog(real: RaftLog, env: Env): RaftLog;
 }
 
 interface ClusterOptions {
-    /** Default 3. 0: PD alone. */
+    /** The number of stores. Default 3. With 0, only PD starts. */
     readonly stores?: number;
-    /** Members of PD; default 1. */
+    /** The number of PD members. Default 1. */
     readonly pd?: number;
-    /** Where the nodes have their folders. Absent: everything is in memory and gone with the cluster. */
+    /** The parent of the nodes' data directories. Default: all data is in memory, and is lost when the cluster closes. */
     readonly dataDir?: string;
-    /** Log lines of all nodes. Default: none. */
+    /** Receives the log lines of all nodes. Default: no logging. */
     readonly log?: LogSink;
-    /** Settings of every store by their outside name, such as `{ 'raftstore.raft-base-tick-interval': '20ms' }`. */
+    /** Configuration keys for every store, such as `{ 'raftstore.raft-base-tick-interval': '20ms' }`. */
     readonly storeConfig?: Readonly<Record<string, unknown>>;
     readonly pdConfig?: Readonly<Record<string, unknown>>;
-    /** Ports that are taken if they are free; else any. */
+    /** Preferred ports. If one is in use, a free port is chosen instead. */
     readonly ports?: {
         readonly pd?: readonly number[];
         readonly stores?: readonly number[];
         readonly status?: readonly number[];
     };
-    /** How long the start may take. Default 60 s. */
+    /** The time limit for startup. Default 60 s. */
     readonly timeoutMs?: number;
-    /** A node stopped by itself: a broken disk or a bug. Default: an error that nobody catches. */
+    /** Called when a node stops because of a disk failure or a bug. Default: throw an uncaught exception. */
     readonly onFatal?: (node: string, error: Error) => void;
-    /** For `karst playground --in-memory`: who carries out the buttons of the dashboard, and the faults of each store. */
+    /** For `karst playground --in-memory`: the handler of the dashboard's buttons, and the fault injector of each store. */
     readonly playground?: {
         readonly control: Playground;
         readonly faults: readonly StoreFaults[];
     };
 }
 interface ClusterStore {
-    /** 0 until it has joined. */
+    /** 0 until the store has joined the cluster. */
     readonly storeId: number;
     readonly address: string;
     readonly statusAddress: string;
-    /** For clients of TiKV, with `server.grpc-addr`; else ''. */
+    /** The address for TiKV's clients if `server.grpc-addr` is set, otherwise ''. */
     readonly grpcAddress: string;
     readonly isUp: boolean;
 }
@@ -164,23 +166,23 @@ interface ClientSettings {
     readonly readFrom?: ReadFrom;
     readonly labels?: Labels;
 }
-/** A whole cluster in this process. */
+/** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */
 interface Cluster {
     readonly pdAddresses: readonly string[];
-    /** HTTP of each PD member; the dashboard is at `/`. */
+    /** The HTTP address of each PD member. The dashboard is at `/`. */
     readonly pdStatusAddresses: readonly string[];
-    /** For clients of TiKV, with `grpc-addr`; else ''. */
+    /** The addresses for TiKV's clients if `grpc-addr` is set, otherwise ''. */
     readonly pdGrpcAddresses: readonly string[];
     readonly stores: readonly ClusterStore[];
-    /** A client of its own; closed with the cluster. */
+    /** Opens a new client, which is closed with the cluster. */
     client(settings?: ClientSettings): KarstClient;
-    /** Client, PD and channels to single stores; closed with the cluster. */
+    /** Opens a new Connection, which is closed with the cluster. */
     connection(settings?: ClientSettings): Connection;
-    /** As SIGTERM: leaderships go elsewhere, then it ends. */
+    /** Stops a store as SIGTERM does: it transfers its leaderships first. */
     stopStore(index: number): Promise<void>;
-    /** As SIGKILL: it is gone without a word. In memory, what was not durable is lost with it. */
+    /** Stops a store as SIGKILL does. An in-memory store also loses the writes that it had not synced. */
     killStore(index: number): Promise<void>;
-    /** On its data, at the same address. */
+    /** Restarts a store with its data, at the same address. */
     startStore(index: number): Promise<void>;
     stopPd(index: number): Promise<void>;
     startPd(index: number): Promise<void>;
@@ -190,7 +192,7 @@ interface Cluster {
     close(): Promise<void>;
 }
 
-/** Why a node does not start, or must not go on, in words for the operator. `code` is for machines and exit codes. */
+/** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
 type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew';
 declare class StartupError extends Error {
     readonly code: StartupCode;

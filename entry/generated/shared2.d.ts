@@ -2,7 +2,7 @@
 /// <reference lib="esnext.disposable" />
 import { KarstClient, PdClient, RpcChannel, ReadFrom, Labels, RawKey, TxnKey } from './shared.js';
 
-/** A program's way into a cluster: the client, PD, and channels to single stores for operators' requests. */
+/** A client, a PD client, and channels to individual stores for administrative requests. */
 interface Connection {
     readonly client: KarstClient;
     readonly pd: PdClient;
@@ -12,62 +12,61 @@ interface Connection {
     close(): void;
 }
 interface ConnectOptions {
-    /** Client addresses of PD members, `host:port` or `http://host:port`; one that answers is enough. */
+    /** The client addresses of PD members, as `host:port` or `http://host:port`. One reachable member is enough. */
     readonly pd: string | readonly string[];
-    /** Of every operation that brings no time-out of its own, and of `connect` itself. Default 10 s. */
+    /** The timeout of `connect`, and of operations that do not set their own. Default 10 s. */
     readonly timeoutMs?: number;
-    /** Default 0. Keyspaces share a cluster and see nothing of each other. */
+    /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
     readonly keyspace?: number;
-    /**
-     * Of reads of transactions and snapshots that do not say it themselves: `follower` lets any replica answer, `nearest` the one that
-     * shares most of `labels`. Default: the leader.
-     */
+    /** The default replica for reads of transactions and snapshots. Default `leader`. */
     readonly readFrom?: ReadFrom;
-    /** Where it stands (client/client.ts). */
+    /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
     readonly labels?: Labels;
 }
 /**
- * Opens a connection for many requests at once; one per process is enough.
- * Rejects with PdUnreachableError when no PD member answers in time, InvalidArgumentError for what is no address.
+ * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
+ * Rejects with PdUnreachableError if no PD member responds in time, and with InvalidArgumentError if an address is malformed.
  */
 declare function connect(options: ConnectOptions): Promise<KarstClient>;
-/** A client's retries in Prometheus' text format, for the metrics page of the program that uses it. */
+/** Formats a client's retry statistics in Prometheus' text format, for your program's metrics page. */
 declare const clientMetrics: (client: KarstClient) => Promise<string>;
 
 /**
- * What a typed key is made of. The bytes are those of FoundationDB's tuple layer (design/tuple.md there), so that programs in other
- * languages have a codec for them: the order of keys is the order of their elements, one after the other.
+ * The type of one element of a typed key. Keys sort by their elements, from left to right. The encoding is that of FoundationDB's tuple
+ * layer, so programs in other languages can use an existing codec.
  */
 interface KeyElement<T> {
-    /** As in `a key's second element is an integer`. */
+    /** The name of the type in error messages, such as `a string`. */
     readonly noun: string;
     /** @throws InvalidArgumentError */
     encode(value: T, into: number[]): void;
-    /** @returns undefined where something else stands */
+    /** @returns undefined if the bytes at the cursor are not an element of this type */
     decode(from: KeyCursor): T | undefined;
 }
 interface KeyCursor {
     readonly bytes: Uint8Array;
     at: number;
 }
-/** Any string, in the order of its code points. */
+/** A string. Strings sort by code point. */
 declare const text: KeyElement<string>;
+/** A byte string, in bytewise order. */
 declare const bytes: KeyElement<Uint8Array>;
-/** A whole number, exact: up to 2^53 - 1 on either side. `bigInteger` takes more, and has the same bytes. */
+/** An integer from -(2^53 - 1) to 2^53 - 1. `bigInteger` has a wider range and the same encoding. */
 declare const integer: KeyElement<number>;
+/** An integer from -(2^64 - 1) to 2^64 - 1. */
 declare const bigInteger: KeyElement<bigint>;
-/** Any number but NaN, which has no place in an order. */
+/** Any number except NaN. */
 declare const double: KeyElement<number>;
-/** False comes first. */
+/** `false` sorts before `true`. */
 declare const boolean: KeyElement<boolean>;
 
 type Elements<T extends readonly unknown[]> = {
     readonly [at in keyof T]: KeyElement<T[at]>;
 };
-/** None, or some of the first elements. */
+/** A prefix of the tuple `T`, possibly empty. */
 type Head<T extends readonly unknown[]> = T extends readonly [infer First, ...infer Rest] ? readonly [] | readonly [First, ...Head<Rest>] : readonly [];
 /**
- * Keys of one kind, each made of the same elements, in their order:
+ * A family of keys with a common name and the same element types:
  *
  *   const seats = txnKeys('seat', text, integer)
  *   txn.put(seats.key('A', 12), 'me')
@@ -76,34 +75,34 @@ type Head<T extends readonly unknown[]> = T extends readonly [infer First, ...in
 declare class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
     #private;
     constructor(name: string, elements: Elements<T>);
-    /** @throws InvalidArgumentError */
+    /** Encodes a key. @throws InvalidArgumentError */
     key(...values: T): K;
-    /** All keys that begin with these elements; without any, all of this kind. */
+    /** The range of all keys that begin with these elements. Without arguments, the whole family. */
     range(...head: Head<T>): {
         readonly start: K;
         readonly end: K;
     };
-    /** The elements of a key that `key` has made. @throws InvalidArgumentError for any other */
+    /** Decodes a key into its elements. @throws InvalidArgumentError if it is not a key of this family */
     parse(key: Uint8Array): T;
 }
-/** Keys for `client.raw`; the compiler refuses them in transactions. */
+/** Defines typed keys for `client.raw`. The compiler rejects them in transactions. */
 declare function rawKeys<T extends readonly unknown[]>(name: string, ...elements: Elements<T>): TypedKeys<RawKey, T>;
-/** Keys for transactions and snapshots; the compiler refuses them in `client.raw`. */
+/** Defines typed keys for transactions and snapshots. The compiler rejects them in `client.raw`. */
 declare function txnKeys<T extends readonly unknown[]>(name: string, ...elements: Elements<T>): TypedKeys<TxnKey, T>;
 
-/** Limits that a request is checked against before raft sees it. Every one has a name, and errors carry the name. */
+/** The limits that a request is checked against before it reaches Raft. A LimitExceeded error names the limit. */
 declare const limits: {
-    /** User key, before the API v2 prefix and encoding. */
+    /** The length of a user key, before the API v2 prefix and encoding. */
     readonly keyBytesMax: number;
-    /** One raft entry: all operations of one request, encoded. */
+    /** The size of one Raft entry: all operations of one request, encoded. */
     readonly entryBytesMax: number;
-    /** Keys in one batch request. */
+    /** The number of keys in one batch request. */
     readonly batchKeysMax: 10240;
-    /** Rows one scan answers at most; a client pages beyond it. */
+    /** The number of rows in one scan response. A client reads more rows page by page. */
     readonly scanRowsMax: 10240;
-    /** Bytes of rows one answer holds at most; the answer says where to resume. */
+    /** The size of the rows in one response. The response says where to resume. */
     readonly responseBytesMax: number;
-    /** One frame on the wire, header included. */
+    /** The size of one frame, including its header. */
     readonly frameBytesMax: number;
 };
 

@@ -4,104 +4,104 @@ import { ClientOptions } from './shared.js';
 import { KarstClient } from './client.js';
 
 /**
- * What may happen to the cluster while actors run. Each seed draws which of the allowed kinds strike at all, and how hard.
+ * The faults that may occur while the actors run. Each seed chooses which of the allowed kinds occur, and how severe they are.
  *
- *   kill        processes end, and come back after a while
- *   powerLoss   the same, and what was not yet synced to disk is lost; sometimes it strikes all machines at once
- *   pause       a process stands still for a while, and goes on as if nothing had been
- *   partition   machines do not hear each other, in one direction or both; connections break
- *   network     messages are slow, or held back
- *   disk        disks are slow, get stuck, or fail to sync
- *   clock       wall clocks jump, others run fast or slow
- *   regions     ranges of keys are cut in two, and their leaders and replicas move
+ *   kill        processes are killed, and restart later
+ *   powerLoss   the same, and unsynced writes are lost; sometimes on all machines at once
+ *   pause       a process is suspended, then resumes
+ *   partition   machines cannot reach each other, in one direction or both; connections break
+ *   network     messages are slow or held back
+ *   disk        disks are slow, stall, or fail to sync
+ *   clock       wall clocks jump, and other clocks run fast or slow
+ *   regions     regions split, and their leaders and replicas move
  */
 declare const faultNames: readonly ["kill", "powerLoss", "pause", "partition", "network", "disk", "clock", "regions"];
 type FaultName = (typeof faultNames)[number];
 interface SimulateOptions {
-    /** So many seeds, one after the other, until one fails. Default 100. */
+    /** How many consecutive seeds to run. The run stops at the first failure. Default 100. */
     readonly seeds?: number;
-    /** The first of them. Default 1. */
+    /** The first seed. Default 1. */
     readonly from?: number;
-    /** This seed alone: to replay it. */
+    /** Run only this seed, to replay it. */
     readonly seed?: number;
-    /** 3 to 7. Default: drawn from the seed. */
+    /** The number of stores, 3 to 7. Default: chosen by the seed. */
     readonly stores?: number;
-    /** Members of the Placement Driver, 1 or 3. Default: drawn from the seed. */
+    /** The number of PD members, 1 or 3. Default: chosen by the seed. */
     readonly pd?: number;
-    /** Default true: all kinds. false: a cluster that is well. */
+    /** The allowed kinds of fault. true (the default): all kinds. false: none. */
     readonly faults?: boolean | readonly FaultName[];
-    /** Simulated ms after which faults end, though actors go on. Default 8,000. */
+    /** Faults stop after this many simulated milliseconds, even if actors are still running. Default 8,000. */
     readonly faultsMs?: number;
-    /** Simulated ms that `setup`, the actors together, and `check` may take each. Default 60,000. */
+    /** The limit in simulated milliseconds for each phase: `setup`, the actors, and `check`. Default 60,000. */
     readonly timeoutMs?: number;
-    /** Real ms that the program may keep the thread without ever waiting: an endless loop is ended then. Default 10,000. */
+    /** How many real milliseconds the program may block the thread before it is stopped as an endless loop. Default 10,000. */
     readonly stuckMs?: number;
-    /** Time-out and keyspace of the clients, as for `connect`. */
+    /** Options for the clients, as in `connect`. */
     readonly client?: ClientOptions;
     /**
-     * What `Date`, `setTimeout`, `Math.random` and the like are for code under simulation. Default 'reported': whoever uses them
-     * fails the seed, because a replay would go another way. 'simulated': they tell simulated time and roll the seed's dice.
+     * What happens when simulated code uses `Date`, `setTimeout`, `Math.random` and similar globals. `reported` (the default): the seed
+     * fails, because a replay would differ. `simulated`: they use simulated time and the seed's random numbers.
      */
     readonly globals?: 'reported' | 'simulated';
-    /** Gets each line of the story as it comes: what actors log, and what strikes the cluster. */
+    /** Receives each line as it happens: the actors' log lines and the injected faults. */
     readonly print?: (line: string) => void;
 }
 
-/** The seed's dice. Called, it is what `Math.random` is. */
+/** The seed's random number generator. Call it as you would `Math.random`. */
 interface Dice {
     (): number;
     /** A whole number from 0 to `bound` - 1. */
     below(bound: number): number;
-    /** true with this probability. */
+    /** Returns true with this probability. */
     chance(probability: number): boolean;
-    /** One of them. @throws RangeError when there is none */
+    /** A random element. @throws RangeError if the list is empty */
     pick<T>(list: readonly T[]): T;
-    /** A copy in another order. */
+    /** A shuffled copy. */
     shuffled<T>(list: readonly T[]): T[];
 }
 /** Simulated time. */
 interface ProgramClock {
-    /** What `Date.now` is: ms since 1970. */
+    /** Like `Date.now`: milliseconds since 1970. */
     now(): number;
-    /** What `performance.now` is: ms with fraction, from some moment on. */
+    /** Like `performance.now`: fractional milliseconds from an arbitrary origin. */
     monotonic(): number;
 }
-/** What simulated code is given in place of the real world. */
+/** What simulated code uses instead of the real network, clock and randomness. */
 interface Stage<S = undefined> {
-    /** Of the machine that this code runs on: `setup`, `check`, or the actor's function and number, such as `teller-2`. */
+    /** The name of the simulated machine: `setup`, `check`, or the actor's function name and number, such as `teller-2`. */
     readonly name: string;
     readonly seed: number;
-    /** The ordinary client, as `connect` gives it, of a machine of its own. */
+    /** An ordinary client, as `connect` returns it, on this machine. */
     readonly client: KarstClient;
     readonly clock: ProgramClock;
     readonly random: Dice;
-    /** Resolves after simulated ms. */
+    /** Resolves after this many simulated milliseconds. */
     readonly sleep: (ms: number) => Promise<void>;
-    /** A line for the story that a failure tells. */
+    /** Adds a line to the event log that a failure reports. */
     readonly log: (text: string) => void;
-    /** What `setup` has returned. */
+    /** The value that `setup` returned. */
     readonly state: S;
 }
-/** Code under simulation. It fails the seed by throwing; what it returns is not looked at. */
+/** A function that runs under simulation. It fails the seed by throwing. Its return value is ignored. */
 type Act<S = undefined> = (stage: Stage<S>) => unknown;
-/** A program and what must hold of it. All of it runs anew for each seed: keep what belongs to one run in `state`. */
+/** A program and its checks. All of it runs again for each seed, so keep the data of one run in `state`. */
 interface Scenario<S = undefined> {
-    /** First, alone, on a cluster that is well. What it returns is `state` for all others. */
+    /** Runs first, alone, on a healthy cluster. Its result becomes `state` for the actors and `check`. */
     readonly setup?: (stage: Stage) => S | Promise<S>;
-    /** Side by side, each on a machine of its own, while faults strike. The same function may be there several times. */
+    /** Run concurrently, each on its own machine, while faults are injected. A function may appear more than once. */
     readonly actors: readonly Act<S>[];
-    /** Last, alone, after all faults have healed: what must be true now? */
+    /** Runs last, alone, after the cluster has recovered from all faults. Assert the program's invariants here. */
     readonly check?: Act<S>;
 }
 
-/** Why a seed failed, and who was at it: an actor, `setup`, `check`, or karst itself. */
+/** Why a seed failed, and where: in an actor, `setup`, `check`, or karst itself. */
 interface Breach {
     readonly where: string;
     readonly cause: unknown;
 }
 interface ProgramOutcome {
     readonly seed: number;
-    /** Of all that happened. Two runs that differ in it are two stories. */
+    /** A hash of all events. Runs with different hashes behaved differently. */
     readonly hash: string;
     readonly simulatedMs: number;
     readonly faults: Readonly<Record<string, number>>;
@@ -110,43 +110,42 @@ interface ProgramOutcome {
     readonly breach: Breach | undefined;
 }
 
-/** A seed has failed. `cause` is what the program threw. */
+/** A seed failed. `cause` is what the program threw. */
 declare class SimulationError extends Error {
     readonly name = "SimulationError";
     readonly seed: number;
-    /** Of all that happened: a replay has the same. */
+    /** A hash of all events. A replay has the same hash. */
     readonly hash: string;
-    /** Who was at it: an actor such as `teller-2`, `setup`, `check`; `karst` if the database itself broke a promise. */
+    /** Where it failed: an actor such as `teller-2`, `setup`, `check`, or `karst` if the database violated one of its guarantees. */
     readonly where: string;
-    /** What the actors logged and what struck the cluster, in order. */
+    /** The actors' log lines and the injected faults, in order. */
     readonly story: readonly string[];
     /** A command that runs this seed again. */
     readonly replay: string;
-    /** @param otherHash  of the second run, when it went another way */
+    /** @param otherHash  the hash of a second run, if that run behaved differently */
     constructor({ seed, hash, story, cluster, simulatedMs }: ProgramOutcome, where: string, cause: unknown, otherHash: string | undefined);
 }
 
-/** What was run, when no seed failed. */
+/** The summary of a simulation in which no seed failed. */
 interface SimulationReport {
     readonly seeds: number;
-    /** Of all that happened in all seeds: the same options and program give the same hash, on every machine. */
+    /** A hash of all events of all seeds. The same options and program give the same hash on every machine. */
     readonly hash: string;
     readonly simulatedMs: number;
-    /** How often each kind of fault struck. */
+    /** How often each kind of fault was injected. */
     readonly faults: Readonly<Record<string, number>>;
 }
 /**
- * Runs a program with the real client against a cluster of simulated machines, once for each seed. The seed decides what the
- * cluster is like, what strikes it and when, and who of those that wait goes first; so a seed that fails once fails always.
- * Everything is in this thread and takes no real time but that of the processor: a third of a second for a seed, so give a test of many
- * seeds minutes.
+ * Runs a program with the real client against a simulated cluster, once per seed. The seed determines the cluster's shape, the faults
+ * and the order of events, so a seed that fails once always fails. Everything runs in this thread and costs only CPU time, about a
+ * third of a second per seed: give a test with many seeds a timeout of minutes.
  *
- * Assertions are those that throw (node:assert, `expect`, chai). The first seed that fails ends the simulation. The environment variable
- * KARST_SIM_SEED, which the replay line sets, runs one seed and says so.
+ * Use any assertions that throw (node:assert, `expect`, chai). The first failing seed ends the simulation. Set the environment variable
+ * KARST_SIM_SEED to run a single seed, as the replay command does.
  *
- * @param scenario  a function alone is a scenario with one actor
- * @throws SimulationError       a seed failed; the message has the seed, what failed, and the line that replays it
- * @throws InvalidArgumentError  an option is not what it should be
+ * @param scenario  a Scenario, or a single function as its only actor
+ * @throws SimulationError if a seed fails. The message has the seed, the failure and the replay command
+ * @throws InvalidArgumentError if an option is invalid
  */
 declare function simulate<S = undefined>(options: SimulateOptions, scenario: Scenario<S> | Act): Promise<SimulationReport>;
 

@@ -44,7 +44,7 @@ export class StoreFaults {
     }
   }
 
-  /** While the disk is slow, the store hears late that something is durable; always in order. */
+  /** While the disk is slow, syncs complete late, but still in order. */
   raftLog(real: RaftLog, env: Env): RaftLog {
     const late: (() => void)[] = []
     const report = (onDurable: () => void): void => {
