@@ -1,4 +1,5 @@
 /** Large requests and responses, against a store whose answers are given. */
+import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
@@ -11,6 +12,8 @@ import { PackedRows } from '../../src/common/rows.js'
 import { messageCommandsMax } from '../../src/gateway/kv/batch-message.js'
 import type { RawBatchScanRequest, ScanRequest } from '../../src/gateway/generated/kvrpcpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../../src/gateway/generated/tikvpb.js'
+import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
+import { OversizedMessages } from '../../src/gateway/grpc/oversized-messages.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
@@ -65,9 +68,38 @@ async function batch(requests: readonly Sent<BatchedRequest>[]): Promise<readonl
 const put = (value: Uint8Array): Sent<BatchedRequest> => ({ RawPut: { context, key, value } })
 
 t.test('48 writes of 1 MiB in one message all succeed, 32 MiB at a time', async t => {
+  const release = t.capture(OversizedMessages.prototype, 'release', OversizedMessages.prototype.release)
   const responses = await batch(Array.from({ length: 48 }, () => put(mib)))
   t.same(responses.map(response => response?.RawPut), Array.from({ length: 48 }, () => ({})))
   t.equal(puts.mostAtOnce, 32)
+  t.equal(release().length, 1, 'the message no longer counts against the budget')
+})
+
+t.test('oversized messages of all streams share one budget, which is returned after use and when a stream ends', async t => {
+  const oversized = new OversizedMessages(40 << 20)
+  const small = new GrpcServer(env)
+  const received: Buffer[] = []
+  small.allowMessages('/tikvpb.Tikv/BatchCommands', oversized)
+  small.add<TikvService>('tikvpb.Tikv', {} as never, {
+    BatchCommands: stream => { stream.on('data', (bytes: Buffer) => { stream.write(Buffer.of(received.push(bytes))) }).on('end', () => stream.end()) },
+  })
+  const socket = createServer(connection => { small.accept(connection) })
+  await new Promise<void>(resolve => { socket.listen(0, '127.0.0.1', resolve) })
+  const client = new GrpcClient<TikvService>(`127.0.0.1:${(socket.address() as AddressInfo).port}`, 'tikvpb.Tikv')
+  t.teardown(() => { for (const one of [client, small, socket]) one.close() })
+  const send = (stream: ReturnType<typeof client.stream>, mebibytes: number): Promise<unknown> => {
+    stream.write(Buffer.alloc(mebibytes << 20))
+    return once(stream, 'data')
+  }
+  const [first, second] = [client.stream('BatchCommands'), client.stream('BatchCommands')]
+  await send(first, 24)
+  await t.rejects(send(client.stream('BatchCommands'), 24), /RESOURCE_EXHAUSTED.*memory together/)
+  await t.resolves(send(second, 16), 'a message within the usual limit is not counted')
+  oversized.release(received[0]!)
+  await t.resolves(send(second, 24))
+  await Promise.all([once(second, 'status'), second.resume().end()])
+  await t.resolves(send(first, 24))
+  await Promise.all([once(first, 'status'), first.resume().end()])
 })
 
 t.test('a command over the limit fails alone', async t => {

@@ -8,6 +8,7 @@ import { fromUtf8 } from '../../src/common/bytes.js'
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
+import { OversizedMessages } from '../../src/gateway/grpc/oversized-messages.js'
 import { ResponseBudget } from '../../src/gateway/grpc/response-budget.js'
 import { BatchStream } from '../../src/gateway/kv/batch-commands.js'
 import type { BatchCommandsRequest, TikvService } from '../../src/gateway/generated/tikvpb.js'
@@ -19,6 +20,7 @@ import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { bounded } from '../../src/gateway/kv/store-services.js'
 import { GrpcClient } from './grpc-client.js'
 
+const oversized = new OversizedMessages(0)
 const bytesMax = 1 << 20
 const value = new Uint8Array(100_000)
 const longValue = new Uint8Array(400_000)
@@ -38,7 +40,7 @@ async function open(): Promise<{ readonly address: string; readonly answers: Res
   const commands = bounded(rawCommands(calls) as UnaryCalls<TikvService>, 1 << 30)
   const server = new GrpcServer(env, answers)
   server.add<TikvService>('tikvpb.Tikv', commands, {
-    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers }, stream, remote) },
+    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers, oversized }, stream, remote) },
   })
   const sockets = new Set<Socket>()
   const listener = createServer(socket => {

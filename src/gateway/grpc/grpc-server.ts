@@ -8,6 +8,7 @@ import { ResponseBudget } from './response-budget.js'
 import type { ResponseClaim } from './response-budget.js'
 import { ServingStatus } from '../generated/grpc.js'
 import type { HealthService } from '../generated/grpc.js'
+import type { OversizedMessages, ReceivingCall } from './oversized-messages.js'
 import { methodsOf } from './proto-codec.js'
 import type { Method, Sent } from './proto-codec.js'
 
@@ -46,19 +47,13 @@ const windowBytes = 1 << 20
 const streamsMax = 1_024
 const asIs = (bytes: Buffer): Buffer => bytes
 
-/** Where grpc-js keeps the receive limit of one call: for the message as it arrives, and after decompression. */
-interface ReceiveLimits {
-  readonly decoder: { maxReadMessageLength: number }
-  maxReceiveMessageSize: number
-}
-
 /** gRPC in clear text: services are added, then it takes connections. Health is answered as long as it does. */
 export class GrpcServer {
   readonly #env: Env
   readonly #server: Server
   readonly #injector: ReturnType<Server['createConnectionInjector']>
   readonly #services = new Set([''])
-  readonly #bytesMaxByPath = new Map<string, number>()
+  readonly #oversizedByPath = new Map<string, OversizedMessages>()
 
   constructor(env: Env, readonly answers = new ResponseBudget(env)) {
     this.#env = env
@@ -74,15 +69,11 @@ export class GrpcServer {
     }, {})
   }
 
-  /** Raises the size limit of request messages for one method. grpc-js has an option only for the whole server. */
-  allowMessages(path: string, bytesMax: number): void { this.#bytesMaxByPath.set(path, bytesMax) }
+  /** Raises the size limit of request messages for one method. */
+  allowMessages(path: string, oversized: OversizedMessages): void { this.#oversizedByPath.set(path, oversized) }
 
   readonly #interceptor: ServerInterceptor = (method, call) => {
-    const bytesMax = this.#bytesMaxByPath.get(method.path)
-    if (bytesMax !== undefined) {
-      const receive = call as unknown as ReceiveLimits
-      receive.decoder.maxReadMessageLength = receive.maxReceiveMessageSize = bytesMax
-    }
+    this.#oversizedByPath.get(method.path)?.allow(call as unknown as ReceivingCall)
     return this.answers.interceptor(method, call)
   }
 

@@ -7,6 +7,7 @@ import type { BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvServic
 import type { ResponseBudget, ResponseClaim } from '../grpc/response-budget.js'
 import { decoded, statusOf } from '../grpc/grpc-server.js'
 import type { Caller, Stream, UnaryCalls } from '../grpc/grpc-server.js'
+import type { OversizedMessages } from '../grpc/oversized-messages.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
 
@@ -28,7 +29,7 @@ const names = {
 const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
 const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
 
-/** Of one request message. client-go packs up to 128 commands into it whatever their size, and each may fill a Raft entry. */
+/** Of all oversized request messages of a store. client-go packs up to 128 commands into one whatever their size. */
 export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
 /** Responses share a message up to this size, half of what gRPC clients accept by default. A larger response travels alone. */
 const responseBytesMax = 2 << 20
@@ -41,6 +42,7 @@ export interface BatchTarget {
   readonly env: Env
   readonly commands: Commands
   readonly answers: ResponseBudget
+  readonly oversized: OversizedMessages
 }
 
 interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
@@ -52,12 +54,12 @@ interface Answer {
 }
 
 /**
- * One stream of many commands: answers leave as they come, those together that came while others were on their way. Who does not read
- * them is not read from either.
+ * One BatchCommands stream. Responses that become ready during a write share the next message. The store stops reading from a client
+ * that is not consuming its responses.
  */
 export class BatchStream {
   readonly #env: Env
-  readonly #door: BatchTarget
+  readonly #target: BatchTarget
   readonly #stream: Stream
   readonly #remote: string
   /** Commands whose answer has not left. */
@@ -66,13 +68,15 @@ export class BatchStream {
   /** Received commands, of which the first `#started` have been started. */
   readonly #waiting: Waiting[] = []
   #started = 0
+  /** The messages that the waiting commands are part of. */
+  readonly #messages: Uint8Array[] = []
   #answers: Answer[] = []
   #isWriting = false
   #isOver = false
 
-  constructor(door: BatchTarget, stream: Stream, remote: string) {
-    this.#env = door.env
-    this.#door = door
+  constructor(target: BatchTarget, stream: Stream, remote: string) {
+    this.#env = target.env
+    this.#target = target
     this.#stream = stream
     this.#remote = remote
     stream.on('data', (bytes: Uint8Array) => { this.#take(bytes) })
@@ -88,6 +92,7 @@ export class BatchStream {
   #take(message: Uint8Array): void {
     if (this.#isOver) return
     try {
+      this.#messages.push(message)
       const arrivedAtMs = this.#env.clock.monotonicMs()
       for (const command of commandsOf(message)) this.#waiting.push({ ...command, arrivedAtMs })
       this.#goOn()
@@ -101,7 +106,10 @@ export class BatchStream {
   /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
   #goOn(): void {
     while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) void this.#run(this.#waiting[this.#started++]!)
-    if (this.#started === this.#waiting.length) this.#started = this.#waiting.length = 0
+    if (this.#started === this.#waiting.length) {
+      this.#started = this.#waiting.length = 0
+      for (const message of this.#messages.splice(0)) this.#target.oversized.release(message)
+    }
     if (this.#isFull) this.#stream.pause()
     else if (this.#stream.isPaused()) this.#stream.resume()
     if (this.#stream.readableEnded) this.#finish()
@@ -109,7 +117,7 @@ export class BatchStream {
 
   /** A response without a command tells the client that this one command failed. */
   async #run({ id, bytes, arrivedAtMs }: Waiting): Promise<void> {
-    const claim = this.#door.answers.claim(this.#remote)
+    const claim = this.#target.answers.claim(this.#remote)
     this.#running++
     this.#requestBytes += bytes.length
     const response = await this.#respond(bytes, { remote: this.#remote, arrivedAtMs, bytes: bytes.length, claim })
@@ -132,7 +140,7 @@ export class BatchStream {
     const { cmd } = request
     if (cmd === undefined) return {}
     if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
-    const command = this.#door.commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
+    const command = this.#target.commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
     return { [cmd]: await command(request[cmd], caller) }
   }
 

@@ -5,6 +5,7 @@ import { batchBytesMax, BatchStream } from './batch-commands.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { OversizedMessages } from '../grpc/oversized-messages.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
 import { refuse, Refused, regionErrorOut } from './region-errors.js'
@@ -28,9 +29,10 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
   const commands = bounded(checkedCommands(mapped, calls), requestBytesMax)
   const server = new GrpcServer(env)
-  server.allowMessages('/tikvpb.Tikv/BatchCommands', batchBytesMax)
+  const oversized = new OversizedMessages(batchBytesMax)
+  server.allowMessages('/tikvpb.Tikv/BatchCommands', oversized)
   server.add<TikvService>('tikvpb.Tikv', commands, {
-    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers: server.answers }, stream, remote) },
+    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers: server.answers, oversized }, stream, remote) },
   })
   return server
 }
