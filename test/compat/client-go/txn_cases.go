@@ -28,6 +28,7 @@ var txnCases = []testCase{
 	{"txn: a pipelined transaction", pipelined},
 	{"txn: regions split in the middle of transactions", splitInTheMiddle},
 	{"txn: ranges go in all regions, and what is written there later stays", destroyRanges},
+	{"txn: a read below the safe point fails with ErrGCTooEarly", gcTooEarly},
 }
 
 func write(ctx context.Context, on *cluster, pairs map[string]string) error {
@@ -433,3 +434,38 @@ func splitInTheMiddle(ctx context.Context, on *cluster) error {
 }
 
 var errTimeout = errors.New("nothing happened in time")
+
+// The client learns the safe point from a poll every ten seconds. Until then the old read must succeed, not be refused by a store.
+func gcTooEarly(ctx context.Context, on *cluster) error {
+	if err := write(ctx, on, map[string]string{"gc/key": "old"}); err != nil {
+		return err
+	}
+	oldTs, err := on.txn.GetTimestamp(ctx)
+	if err != nil {
+		return err
+	}
+	if err := write(ctx, on, map[string]string{"gc/key": "new"}); err != nil {
+		return err
+	}
+	now, err := on.txn.GetTimestamp(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := on.txn.GC(ctx, now); err != nil {
+		return err
+	}
+	for {
+		value, err := on.txn.GetSnapshot(oldTs).Get(ctx, []byte("gc/key"))
+		var tooEarly *tikverr.ErrGCTooEarly
+		if errors.As(err, &tooEarly) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if string(bytesOf(value)) != "old" {
+			return fmt.Errorf("the old snapshot read %q", bytesOf(value))
+		}
+		time.Sleep(500 * time.Millisecond)
+	}
+}
