@@ -10,6 +10,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
+import { groupTests } from './testing/groups.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 /** For what hangs. A machine that does much else may need ten times what an idle one does. */
@@ -45,7 +46,8 @@ function count(parser, totals, path) {
   })
 }
 
-function runFile(file) {
+function runFile(group) {
+  const program = group.length === 1 ? group : [join(root, 'dist/test/run-together.js'), ...group]
   return new Promise(resolve => {
     const totals = { passed: 0, failed: 0, skipped: 0, failures: [] }
     const parser = new Parser()
@@ -53,7 +55,7 @@ function runFile(file) {
     let output = ''
     const started = performance.now()
     const temporary = mkdtempSync(join(tmpdir(), 'karst-test-'))
-    const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', file, ...flags],
+    const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', ...program, ...flags],
       { cwd: root, env: { ...process.env, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
     const take = chunk => { if (output.length < 4e6) output += chunk }
@@ -87,14 +89,12 @@ if (files.some(file => file.endsWith('.browser.test.js'))) {
   spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), '--browser'], { stdio: 'inherit' })
 }
 const total = { passed: 0, failed: 0 }
-// Files that start processes are long and wait much: they go first, and one more file runs than there are cores.
-const isSlow = file => /e2e|browser|verify\/command|bench\/smoke|sim\/plants/.test(relative(root, file))
-const [slow, quick] = [files.filter(isSlow), files.filter(file => !isSlow(file))]
+const { slow, quick } = groupTests(join(root, 'dist/test'), files)
 const failures = []
 async function lane(first, second) {
-  for (let file; (file = first.shift() ?? second.shift()) !== undefined;) {
-    const name = relative(join(root, 'dist'), file).replace(/\.js$/, '')
-    const result = await runFile(file)
+  for (let group; (group = first.shift() ?? second.shift()) !== undefined;) {
+    const name = group.map(file => relative(join(root, 'dist'), file).replace(/\.js$/, '')).join(' ')
+    const result = await runFile(group)
     total.passed += result.passed
     total.failed += result.failed
     console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.ms} ms`)
@@ -105,6 +105,7 @@ async function lane(first, second) {
     }
   }
 }
+// One more process than two cores, because the slow files wait much.
 await Promise.all([lane(slow, quick), lane(quick, slow), ...availableParallelism() > 1 ? [lane(slow, quick)] : []])
 for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)

@@ -44,7 +44,7 @@ t.test('everything is served again, no id or timestamp comes twice, and what is 
   rmSync(pd.dataDir, { recursive: true })
   const dry = await recover(pd.dataDir)
   t.equal(dry.code, 0, dry.err)
-  t.match(dry.out, new RegExp(`cluster +${before.clusterId}[^]*regions +2\\n[^]*Nothing was changed. --yes makes`))
+  t.match(dry.out, new RegExp(`cluster +${before.clusterId}[^]*regions +2\\n[^]*Nothing was changed. --yes creates`))
   t.notOk(existsSync(pd.dataDir))
 
   await cluster.kill(stores[2]!)

@@ -151,7 +151,7 @@ t.test('PD splits regions at keys of several of them', async t => {
   }
   const unknown = [99_999n, 2n ** 63n]
   t.match(await pd.call('ScatterRegion', { header, regionsId: unknown }), { finishedPercentage: 0n, failedRegionsId: unknown })
-  t.match(await pd.call('GetOperator', { header, regionId: 99_999n }), { header: { error: { message: /no operator/ } } })
+  t.match(await pd.call('GetOperator', { header, regionId: 99_999n }), { header: { error: { message: /no recent operator/ } } })
 })
 
 t.test('a range goes in all regions, whatever stands there, and whichever store is asked', async t => {

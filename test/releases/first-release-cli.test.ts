@@ -3,7 +3,7 @@ import { cpSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { startCluster } from '../../src/index.js'
-import { patienceMs } from '../../src/verify/waiting.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { runCli } from './nodes.js'
@@ -33,10 +33,14 @@ t.test('ctl region add-peer --json has the id of the new replica', async t => {
   const cluster = await startCluster({ stores: 2, pdConfig, timeoutMs: patienceMs })
   t.teardown(() => cluster.close())
   const { pd } = cluster.connection()
+  // Otherwise PD removes the surplus replica, perhaps before the test has seen it.
+  await waitFor('PD to enable scheduling commands', patienceMs,
+    () => pd.changeScheduling({ action: 'pause', scheduler: 'all' }).then(() => true, () => undefined))
   const { regionId, peers } = (await pd.getRegion(new Uint8Array(0)))!.region
   const { storeId } = cluster.stores.find(store => store.storeId !== peers[0]!.storeId)!
   const { out } = await runCli(currentRoot, folder(t),
     ['ctl', 'region', 'add-peer', '--region', String(regionId), '--store', String(storeId), '--pd', cluster.pdAddresses.join(), '--json'])
-  const added = (await pd.getRegionById(regionId))!.region.peers.find(peer => peer.storeId === storeId)
-  t.same(JSON.parse(out), { ok: true, kind: 'addLearner', region: regionId, store: storeId, peer: added?.peerId })
+  const added = await waitFor('PD to list the new replica', patienceMs,
+    async () => (await pd.getRegionById(regionId))!.region.peers.find(peer => peer.storeId === storeId))
+  t.same(JSON.parse(out), { ok: true, kind: 'addLearner', region: regionId, store: storeId, peer: added.peerId })
 })

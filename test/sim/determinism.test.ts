@@ -5,19 +5,20 @@ import { runSeed, runTwice } from '../../src/sim/run.js'
 import { rounds } from '../long.js'
 import { run } from './runs.js'
 
-for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(1, 3)]] as [Level, number][]) {
+for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]] as [Level, number][]) {
+  const hashes = new Map<number, string>()
   t.test(`${level} level: the same seed is the same story to the last byte`, async t => {
-    for (let seed = 1; seed <= seeds; seed++) {
+    for (let seed = 2; seed <= seeds; seed++) {
       const { outcome, otherHash } = await runTwice(level, { seed, untilMs: undefined, print: undefined })
+      hashes.set(seed, outcome.hash)
       t.equal(otherHash, undefined, `seed ${seed}: ${outcome.events} events, hash ${outcome.hash}`)
     }
   })
 
   t.test(`${level} level: another seed is another story; reading along changes nothing`, async t => {
-    const [one, other] = [await run(level, 1), await run(level, 2)]
-    t.not(one.hash, other.hash)
     let lines = 0
-    const { otherHash } = await runTwice(level, { seed: 1, untilMs: undefined, print: () => { lines++ } })
+    const { outcome, otherHash } = await runTwice(level, { seed: 1, untilMs: undefined, print: () => { lines++ } })
+    t.equal(new Set([outcome.hash, ...hashes.values()]).size, seeds)
     t.equal(otherHash, undefined)
     t.ok(lines > 100, `${lines} lines`)
   })

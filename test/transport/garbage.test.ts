@@ -10,6 +10,7 @@ import { openChannel } from '../../src/transport/rpc-channel.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { listenRpc } from '../../src/transport/rpc-server.js'
 import type { RpcServer } from '../../src/transport/rpc-server.js'
+import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { Mutator, repair } from '../wire/fuzz.js'
@@ -19,7 +20,7 @@ import { hello, patienceMs, realNode, until, waitMs, secret } from './real.js'
 
 useSteadyClock()
 
-const garbageCount = 4_000
+const garbageCount = rounds(1_200, 4_000)
 const lanes = 16
 
 const server = realNode('server')

@@ -52,7 +52,7 @@ function oneLeader(): { readonly cluster: StoreCluster; readonly leader: Machine
   return { cluster, leader: cluster.elect() }
 }
 
-const gone = { message: /let go: StaleCommand/ }
+const gone = { message: /was released: StaleCommand/ }
 const region = { regionId: 1, startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] } as unknown as RegionView['region']
 
 function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (wish: PinWish) => Pin } {
