@@ -79,6 +79,7 @@ export class Greetings {
       // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
       if (memberId !== id) directory.failed(id, url)
       if (members.some(member => member.isLeader)) directory.listed(members)
+      else directory.mentioned(members)
       if (isRemoved) this.removedAtMs ??= this.#nowMs
     })
   }

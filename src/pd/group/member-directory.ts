@@ -11,6 +11,8 @@ export class MemberDirectory {
   readonly #told = new Map<number, readonly string[]>()
   /** By another member: one that was away knows nobody who joined meanwhile. */
   #listed: readonly PdMember[] = []
+  /** From a member that knows no leader. The list may be outdated, so it only adds members to contact. */
+  #mentioned: readonly PdMember[] = []
   readonly #inUse = new Map<number, string>()
 
   constructor(configured: readonly PdMember[], recorded: () => ReadonlyMap<number, PdMember>) {
@@ -19,10 +21,17 @@ export class MemberDirectory {
   }
 
   /** Until a list is heard, those that it began with: the raft of a new member knows only the founders, who may be gone. */
-  get listedIds(): readonly number[] { return (this.#listed.length > 0 ? this.#listed : this.#configured).map(member => member.memberId) }
+  get listedIds(): readonly number[] {
+    return [...this.#listed.length > 0 ? this.#listed : this.#configured, ...this.#mentioned].map(member => member.memberId)
+  }
 
   told(memberId: number, peerUrls: readonly string[]): void { this.#told.set(memberId, peerUrls) }
-  listed(members: readonly PdMember[]): void { this.#listed = members }
+  mentioned(members: readonly PdMember[]): void { this.#mentioned = members }
+
+  listed(members: readonly PdMember[]): void {
+    this.#listed = members
+    this.#mentioned = []
+  }
 
   /** The peer URL to dial now. */
   urlOf(memberId: number): string | undefined { return this.#inUse.get(memberId) ?? this.#candidates(memberId)[0] }
@@ -47,6 +56,7 @@ export class MemberDirectory {
   #candidates(id: number): readonly string[] {
     const sources = [
       find(this.#configured, id)?.peerUrls, this.#told.get(id), this.#recorded().get(id)?.peerUrls, find(this.#listed, id)?.peerUrls,
+      find(this.#mentioned, id)?.peerUrls,
     ]
     return [...new Set(sources.flatMap(urls => urls?.[0] ?? []))]
   }

@@ -95,6 +95,26 @@ t.test('a member that is removed while it is down exits, also when only a new me
     t.match(c.ended.splice(0), [/was removed from PD/])
   }))
 
+t.test('a member that is removed while it is down exits, also when it learns of its successors while PD has no leader', t =>
+  play(t, { members: 1, stores: 0 }, async c => {
+    await c.startMember('pd-2')
+    await votes(c, 'pd-2')
+    const removed = c.memberId('pd-2')
+    await c.pd.removeMember(removed)
+    c.kill('pd-2')
+    await c.startMember('pd-3')
+    await votes(c, 'pd-3')
+    c.kill('pd-3')
+    await c.until('no leader', () => c.members.get('pd-1')!.members().every(member => !member.isLeader))
+    await c.startMember('pd-2')
+    await c.sleep(3_000)
+    c.cut('pd-2', ['pd-1'])
+    await c.startMember('pd-3')
+    await c.until('pd-3 leads', () => c.pd.transferPdLeader(c.memberId('pd-3')).then(() => true, () => false))
+    await c.sleep(30_000)
+    t.match(c.ended.splice(0), [/pd-2 was removed from PD/])
+  }))
+
 t.test('a member that never starts is listed as such and does not count', t => play(t, { members: 3, stores: 0 }, async c => {
   const ghost = await c.pd.addMember('ghost')
   t.equal(await c.pd.addMember('ghost'), ghost)
