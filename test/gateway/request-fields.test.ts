@@ -265,6 +265,12 @@ t.test('what karst does not implement is refused by name, before anything is rea
   }
 })
 
+t.test('a raw client without API V2 may write the keyspace prefix itself, as in release 290b2f5', async t => {
+  const key = Buffer.from('r\0\0\0key')
+  await send(storeV2, 'tikvpb.Tikv', 'RawPut', { ...usual('RawPut', 2), context: { ...context, apiVersion: 0 }, key })
+  t.match(calls, [['RawPut', { key }]])
+})
+
 t.test('a prewrite may have more pessimistic actions than mutations, as those of client-rust do', async t => {
   await send(storeV2, 'tikvpb.Tikv', 'KvPrewrite', { ...usual('KvPrewrite', 2), pessimisticActions: [1, 1, 1] })
   const checked = { pessimisticAction: 'DoPessimisticCheck' }

@@ -8,7 +8,9 @@ import type { StoreCalls } from './store-calls.js'
 /** The fields that are checked here, of whichever request has them. */
 type Checked = Partial<
   Pick<kvrpcpb.ResolveLockRequest, 'context' | 'isTxnFile' | 'txnInfos'> & Pick<kvrpcpb.PrewriteRequest, 'txnFileChunks'> &
-  Pick<kvrpcpb.PessimisticLockRequest, 'force'> & Pick<kvrpcpb.RawChecksumRequest, 'algorithm'>
+  Pick<kvrpcpb.PessimisticLockRequest, 'force'> & Pick<kvrpcpb.RawChecksumRequest, 'algorithm' | 'ranges'> &
+  Pick<kvrpcpb.RawGetRequest, 'key'> & Pick<kvrpcpb.RawBatchGetRequest, 'keys'> & Pick<kvrpcpb.RawBatchPutRequest, 'pairs'> &
+  Pick<kvrpcpb.RawScanRequest, 'startKey'>
 >
 type Command = (request: Checked, caller: Caller) => Promise<object>
 
@@ -20,12 +22,18 @@ export function checkedCommands<Commands extends object>(commands: Commands, cal
   const checked = (name: string, run: Command): Command => answered(inRegionError, async (request: Checked, caller) => {
     const { context } = request
     calls.checkCluster(context)
-    checkApiVersion(context, name.startsWith('Raw') && calls.bareKeys === undefined)
+    checkApiVersion(context, name.startsWith('Raw') && calls.bareKeys === undefined && !hasOwnPrefix(request))
     checkFeatures(request)
     if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)
     return await run(request, caller)
   })
   return Object.fromEntries(Object.entries(commands).map(([name, run]) => [name, checked(name, run as Command)])) as Commands
+}
+
+/** A client without API V2 may write the prefix of a keyspace itself. No text key has a zero as its second byte. */
+function hasOwnPrefix({ key, keys, pairs, startKey, ranges }: Checked): boolean {
+  const first = key ?? keys?.[0] ?? pairs?.[0]?.key ?? startKey ?? ranges?.[0]?.startKey
+  return first?.[1] === 0
 }
 
 /** @param needsKeyspace  without API V2, the first four bytes of the client's key would be taken for a keyspace prefix */
