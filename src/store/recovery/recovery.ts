@@ -107,7 +107,8 @@ export class Recovery {
       if (this.#unreadable.has(id)) continue
       const state = this.#states.get(id)
       if (record.state === 'applying' && state !== undefined) this.#settleSnapshot(id, record, state)
-      else if (record.state === 'initial' && !this.#states.has(id)) this.#refound(id, record.region)
+      // The engine may have flushed the merge of the first region before the log synced its tombstone.
+      else if (record.state === 'initial' && state === undefined && this.#heirOf(id) === undefined) this.#refound(id, record.region)
     }
     for (const state of this.#states.values()) this.#bearLog(state)
     this.#replayAll()
