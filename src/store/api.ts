@@ -312,6 +312,8 @@ export interface StorePd {
   getRegionById(regionId: RegionId, done: (region: Region | undefined) => void): void
   /** The region that currently contains the key. */
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void
+  /** The stores in PD's latest heartbeat response, except tombstones. Sends no request; empty before the first response. */
+  storeIds(): readonly StoreId[]
 }
 
 /** CRC-32C. @param before  the checksum of the preceding bytes; 0 at the start */

@@ -222,6 +222,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       askSplit: (region, count, done) => { this.askSplit(region, count, done) },
       reportSplit: () => {},
       storeHeartbeat: () => {},
+      storeIds: () => this.machines.map(({ id }) => id),
       getRegionById: (id, done) => { later(() => { done(this.shapes.get(id)) }) },
       getRegion: (key, done) => { later(() => { done([...this.shapes.values()].find(region => regionContains(region, key))) }) },
       regionHeartbeat: (beats, done, led) => {

@@ -67,6 +67,7 @@ export class StorePdAdapter implements StorePd {
   #lastStats: StoreStats | undefined
   #tsoBound: { readonly boundMs: number; readonly atMs: number } | undefined
   #known = new Set<StoreId>()
+  #storeIds: readonly StoreId[] = []
   #bornAtMs: number | undefined
   #isReporting = false
   #isPolling = false
@@ -115,6 +116,8 @@ export class StorePdAdapter implements StorePd {
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void {
     this.#ask('GetRegion', this.#pd.getRegion(engineKey), route => { done(route?.region) })
   }
+
+  storeIds(): readonly StoreId[] { return this.#storeIds }
 
   /** For transactions: undefined while PD is away. */
   timestamp(done: (now: Ts | undefined) => void): void { this.#ask('Tso', this.#pd.tso(1), done) }
@@ -204,6 +207,7 @@ export class StorePdAdapter implements StorePd {
 
   #learn(stores: readonly StoreMeta[]): void {
     this.#options.onStores(stores)
+    this.#storeIds = stores.filter(store => store.state !== 'tombstone').map(store => store.storeId)
     const isAnyNew = this.#known.size > 0 && stores.some(store => store.state === 'up' && !this.#known.has(store.storeId))
     this.#known = new Set(stores.filter(store => store.state === 'up').map(store => store.storeId))
     if (isAnyNew) this.#options.onNewStore()

@@ -27,17 +27,21 @@ export class StalePeers {
   /** PD knows no such region; it does not know all regions at all times. */
   ask(peer: Peer): void {
     const { region, strangers } = peer
-    this.#askThem(peer, region?.peers ?? (strangers.size > 0 ? [...strangers.values()] : this.#knownStores()))
+    this.#askThem(peer, region?.peers ?? this.#allStores([...strangers.values()]))
     if (region === undefined) return
     this.#shared.deps.pd.getRegion(region.startKey, heir => {
       this.#shared.guarded(() => { if (heir !== undefined && !peer.isRemoved) this.#askThem(peer, heir.peers) })
     })
   }
 
-  /** For a peer without rows, which forgets in a restart who called it. The lowest id is taken for nobody's successor. */
-  #knownStores(): readonly PeerRef[] {
-    const stores = new Set([...this.#shared.peers.values()].flatMap(({ region }) => region?.peers.map(one => one.storeId) ?? []))
-    return Array.from(stores, storeId => ({ peerId: peerId(1), storeId, role: 'voter' }))
+  /**
+   * An uninitialized peer knows neither its region's members nor its key range, so any store may hold the record of the merge.
+   * Where the peer id is unknown, the lowest id is used: no store mistakes it for the successor of its own peer.
+   * @param senders  the peers that it has received messages from since the store started
+   */
+  #allStores(senders: readonly PeerRef[]): readonly PeerRef[] {
+    const others = this.#shared.deps.pd.storeIds().filter(id => !senders.some(one => one.storeId === id))
+    return [...senders, ...others.map((storeId): PeerRef => ({ peerId: peerId(1), storeId, role: 'voter' }))]
   }
 
   #askThem(peer: Peer, others: readonly PeerRef[]): void {
