@@ -98,10 +98,13 @@ export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
     regionId: peer.regionId, startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 0, version: 0 }, peers: [],
   }
   const known = log.region(peer.regionId)
+  // A merge catches its source up by writing to the log directly, so the raft node's indexes are out of date.
+  const stored = peer.isTaken ? known : undefined
+  const committed = Math.max(node.committed, stored?.hardState?.commit ?? 0)
   return {
     region: peer.region ?? nobody, peerId: peer.peerId, role: node.role, leaderId: node.lead, term: node.term,
-    committed: node.committed, applied: state?.visibleIndex ?? 0, firstIndex: (known?.truncatedIndex ?? 0) + 1,
-    lastIndex: node.lastIndex, leaseValid: peer.canReadLocally(),
+    committed, applied: state?.visibleIndex ?? 0, firstIndex: (known?.truncatedIndex ?? 0) + 1,
+    lastIndex: Math.max(node.lastIndex, stored?.lastIndex ?? 0), leaseValid: peer.canReadLocally(),
   }
 }
 

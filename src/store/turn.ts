@@ -1,10 +1,11 @@
 import type { StorageError } from '../common/errors.js'
 import { logIndex } from '../common/ids.js'
+import type { LogIndex } from '../common/ids.js'
 import { Stage } from '../common/request-trace.js'
 import type { LogBatch } from '../engine/api.js'
 import { localAppendThread, localApplyThread } from '../raft/message.js'
 import { MessageType } from '../raft/types.js'
-import type { HardState, Message } from '../raft/types.js'
+import type { Message } from '../raft/types.js'
 import type { Ready } from '../raft/raw-node.js'
 import { slowMsMin } from '../wire/schedule-messages.js'
 import type { Applied } from './apply/applier.js'
@@ -147,7 +148,7 @@ export class Turn {
     if (peer.driver.rounds.hasQueued) this.#startReads(peer)
     while (peer.held.length > 0 && !peer.isInstalling) {
       const { asked, mustSync } = peer.held.shift()!
-      this.#store(peer, asked, mustSync, work)
+      this.#store(peer, asked, mustSync, asked.commit, work)
     }
     if (this.pump.isFull) {
       peer.node.holdApply(true)
@@ -175,19 +176,23 @@ export class Turn {
   }
 
   #carryOut(peer: Peer, message: Message, ready: Ready, work: Gathered): void {
-    if (message.to === localAppendThread) this.#store(peer, message, ready.mustSync, work)
+    if (message.to === localAppendThread) this.#store(peer, message, ready.mustSync, peer.node.committed, work)
     else if (message.to === localApplyThread) this.pump.take(peer, message)
     else this.#send(peer, message)
   }
 
-  /** A commit index that moved needs no write of its own: it goes with the next, or before what follows from it. */
-  #store(peer: Peer, asked: Message, mustSync: boolean, work: Gathered): void {
+  /**
+   * A new commit index needs no write of its own: it is stored with the next write, or before anything that depends on it.
+   * @param commit the commit index when raft asked for this write. After a held write, raft may have accepted entries or a snapshot
+   *   that the log does not have yet, so its current commit index must not be stored.
+   */
+  #store(peer: Peer, asked: Message, mustSync: boolean, commit: LogIndex, work: Gathered): void {
     if (asked.term > peer.toldTerm) {
       peer.toldTerm = asked.term
       this.#shared.observers.term(peer.regionId, asked.term)
     }
     if (peer.isInstalling) {
-      peer.held.push({ asked, mustSync })
+      peer.held.push({ asked: { ...asked, commit }, mustSync })
       return
     }
     if (asked.snapshot !== undefined) {
@@ -201,7 +206,7 @@ export class Turn {
       this.#shared.grown.add(peer)
     }
     if (mustSync) {
-      if (peer.commitUnsaved) work.batch.hardState(peer.regionId, this.#hardState(peer, asked))
+      if (peer.commitUnsaved) work.batch.hardState(peer.regionId, { ...peer.hardState, commit })
       peer.commitUnsaved = false
       peer.syncsPending++
       work.sync = true
@@ -218,14 +223,6 @@ export class Turn {
     } else {
       work.now.push({ peer, messages: asked.responses })
     }
-  }
-
-  /** What was held may be behind what the node knows by now; a commit index is never written before its entry. */
-  #hardState(peer: Peer, { entries }: Message): HardState {
-    const { hardState } = peer
-    if (peer.held.length === 0) return hardState
-    const last = entries[entries.length - 1]?.index ?? this.#shared.log.region(peer.regionId)?.lastIndex ?? logIndex(0)
-    return { ...hardState, commit: logIndex(Math.min(hardState.commit, last)) }
   }
 
   #append(work: Gathered): void {
@@ -317,6 +314,8 @@ export class Turn {
    * soon, and a leader of two that forgot the commit would need its vote.
    */
   saveCommit(peer: Peer): void {
+    // The merge has stored its commit index and term. Raft's older values must not overwrite them.
+    if (peer.isTaken) return
     const batch = this.#shared.log.batch()
     const { hardState } = peer
     // What was committed with entries that this turn has not written yet: the log must never end before its commit index.
