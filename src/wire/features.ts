@@ -35,6 +35,10 @@ export const features = {
   pdMembers: 1n << 8n,
   /** Replicas compare their rows at an entry of their log. */
   consistencyCheck: 1n << 10n,
+  /** Region boundaries may lie among TiDB's unprefixed keys, which start with `m` or `t`. */
+  tidbBoundaries: 1n << 18n,
+  /** PD's Raft group holds the etcd key-value store, with its revisions and leases. */
+  etcd: 1n << 19n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
