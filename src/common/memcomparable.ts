@@ -38,3 +38,23 @@ export function decodeBytes(encoded: Uint8Array): { plain: Uint8Array; taken: nu
   }
   return undefined
 }
+
+/**
+ * The smallest plain key whose encoding is not below `boundary`, which may be any bytes. The first group that is not full decides
+ * how much of it the key needs.
+ */
+export function ceilDecoded(boundary: Uint8Array): Uint8Array {
+  const groupLength = groupBytes + 1
+  let groups = 0
+  while ((groups + 1) * groupLength <= boundary.length && boundary[groups * groupLength + groupBytes] === marker) groups++
+  const key = new Uint8Array((groups + 1) * groupBytes)
+  for (let group = 0; group <= groups; group++) {
+    key.set(boundary.subarray(group * groupLength, group * groupLength + groupBytes), group * groupBytes)
+  }
+  const at = groups * groupLength
+  if (at === boundary.length) return key.subarray(0, groups * groupBytes)
+  let count = groupBytes
+  while (count > 0 && key[groups * groupBytes + count - 1] === 0) count--
+  const last = (boundary[at + groupBytes] ?? 0) + (boundary.length > at + groupLength ? 1 : 0)
+  return key.subarray(0, groups * groupBytes + Math.max(count, last - (marker - groupBytes)))
+}

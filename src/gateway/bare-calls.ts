@@ -53,6 +53,7 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
     const isRaw = name.startsWith('Raw') || request['isRawKv'] === true
     const reason = refusalOf(name, request, keys.api)
     if (reason !== undefined) return { ...inRegionError(reason) }
+    if (takesCodec(name)) return regionErrorOnly(await run(request, caller), keys)
     // The command refuses an empty bound. It must not become a bound of the whole key space first.
     if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange)) return await run(request, caller)
     const encode = isRaw ? keys.raw : keys.txn
@@ -71,6 +72,12 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
   const all = Object.entries(commands).map(([name, run]) => [name, bare(name, run as unknown as Call)])
   return Object.fromEntries(all) as unknown as UnaryCalls<TikvService>
 }
+
+/** These commands translate their own keys with `txnCodecOf`. New commands belong here: rewriting by field name is not extended. */
+const takesCodec = (name: string): boolean => name.includes('Coprocessor') || name === 'GetLockWaitInfo'
+
+const regionErrorOnly = (answer: Message, keys: BareKeys): Message =>
+  answer['regionError'] === undefined ? answer : { ...answer, ...answerOut({ regionError: answer['regionError'] }, keys) }
 
 const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
 
