@@ -1,0 +1,81 @@
+import type { CallExpression, ColumnExpression, ConstantExpression, Expression } from '../plan/expression.js'
+import type { Context } from '../types/context.js'
+import { PlanError } from '../types/errors.js'
+import { isHybrid, kindOf } from '../types/field-type.js'
+import type { FieldType, Kind } from '../types/field-type.js'
+import { hybridText } from '../types/hybrid.js'
+import type { Int } from '../types/values.js'
+import type { Operand, Signature } from './signature.js'
+import { batchRowsMax, newVector, setValue, valueAt } from './vector.js'
+import type { Vector } from './vector.js'
+
+/** Compiling and evaluating recurse, so depth is limited. */
+export const expressionDepthMax = 1_000
+/** Function calls in one plan. Each owns a vector of about 9 KiB. */
+export const callsMax = 8_192
+
+/** Checks the expressions of one plan and binds them to functions, before any row is read. */
+export class Compiler {
+  /** Whether an expression depends on the clock or on randomness. */
+  isVolatile = false
+  #calls = 0
+
+  constructor(readonly context: Context, readonly signatures: ReadonlyMap<string, Signature>) {}
+
+  /**
+   * @param schema  the types of the input columns
+   * @param wanted  the kind that the consumer needs; an ENUM, SET or BIT is converted to it
+   * @throws PlanError
+   */
+  compile(expression: Expression, schema: readonly FieldType[], wanted: Kind | 'any' = 'any', depth = 1): Operand {
+    if (depth > expressionDepthMax) throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
+    const operand = expression.node === 'call' ? this.#call(expression, schema, depth)
+      : expression.node === 'column' ? column(expression, schema) : constant(expression, wanted)
+    if (wanted === 'any' || operand.kind === wanted) return operand
+    const stored = expression.node === 'column' ? schema[expression.offset]! : expression.type
+    if (wanted === 'string' && operand.kind === 'int' && isHybrid(stored)) return hybridAsString(operand as Operand<Int>, stored)
+    throw new PlanError(`an expression of kind ${operand.kind} stands where ${wanted} is required`)
+  }
+
+  #call({ signature: name, args, type, inUnion = false }: CallExpression, schema: readonly FieldType[], depth: number): Operand {
+    const signature = this.signatures.get(name)
+    if (signature === undefined) throw new PlanError(`the function ${name} is not supported`)
+    if (++this.#calls > callsMax) throw new PlanError(`a plan has more than ${callsMax} function calls`)
+    const kinds = signature.kindsFor(args.length)
+    if (kinds === undefined) throw new PlanError(`the function ${name} does not take ${args.length} arguments`)
+    this.isVolatile ||= signature.isVolatile === true
+    const operands = args.map((arg, at) => this.compile(arg, schema, kinds[at], depth + 1))
+    return { type, kind: signature.result, evaluate: signature.bind({ context: this.context, type, args: operands, inUnion }) }
+  }
+}
+
+function column({ offset, type }: ColumnExpression, schema: readonly FieldType[]): Operand {
+  const stored = schema[offset]
+  if (stored === undefined) throw new PlanError(`column offset ${offset} is out of range: the input has ${schema.length} columns`)
+  return { type, kind: kindOf(stored), evaluate: (batch, selection) => batch.column(offset, selection) }
+}
+
+function constant({ type, kind, value }: ConstantExpression, wanted: Kind | 'any'): Operand {
+  // The vector is made on first use, because a long IN list reads its constants without evaluating them.
+  let vector: Vector<unknown> | undefined
+  const fill = (): Vector<unknown> => ({
+    values: typeof value === 'number' ? new Float64Array(batchRowsMax).fill(value) : new Array<unknown>(batchRowsMax).fill(value),
+    nulls: new Uint8Array(batchRowsMax).fill(value === null ? 1 : 0),
+  })
+  return { type, kind: value === null && wanted !== 'any' ? wanted : kind, constant: { value }, evaluate: () => vector ??= fill() }
+}
+
+function hybridAsString(input: Operand<Int>, stored: FieldType): Operand {
+  const textOf = (value: Int | null): string | null => value === null ? null : hybridText(value, stored)
+  if (input.constant !== undefined) {
+    return constant({ node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) }, 'string')
+  }
+  const out = newVector<string>()
+  return {
+    type: input.type, kind: 'string', evaluate: (batch, selection) => {
+      const numbers = input.evaluate(batch, selection)
+      for (let at = 0; at < selection.count; at++) setValue(out, selection.rows[at]!, textOf(valueAt(numbers, selection.rows[at]!)))
+      return out
+    },
+  }
+}

@@ -1,0 +1,41 @@
+/** The most rows in one batch. */
+export const batchRowsMax = 1024
+
+/** One column of a batch, indexed by row. A value is undefined under a null flag and outside the rows that were asked for. */
+export interface Vector<T> {
+  /** An array, or a `Float64Array` for reals and for integers that are all safe. */
+  readonly values: { [row: number]: T }
+  /** 1 for NULL. */
+  readonly nulls: Uint8Array
+}
+
+/** Row numbers in ascending order. Only the first `count` are valid. */
+export interface Selection {
+  readonly rows: Uint16Array
+  count: number
+}
+
+/** Columns of up to `batchRowsMax` rows. They are valid until their producer is asked for the next batch. */
+export interface Batch {
+  /** A scan decodes a column when it is first asked for, and possibly only the selected rows of it. */
+  column(offset: number, selection: Selection): Vector<unknown>
+}
+
+export const newVector = <T>(): Vector<T> => ({ values: new Array<T>(batchRowsMax), nulls: new Uint8Array(batchRowsMax) })
+export const newNumberVector = (): Vector<number> => ({ values: new Float64Array(batchRowsMax), nulls: new Uint8Array(batchRowsMax) })
+export const newSelection = (): Selection => ({ rows: new Uint16Array(batchRowsMax), count: 0 })
+
+const everyRow = Uint16Array.from({ length: batchRowsMax }, (_, row) => row)
+/** Its `rows` are shared and must not be written. */
+export const firstRows = (count: number): Selection => ({ rows: everyRow, count })
+
+export const valueAt = <T>(vector: Vector<T>, row: number): T | null => vector.nulls[row] === 1 ? null : vector.values[row]!
+
+export function setValue<T>(vector: Vector<T>, row: number, value: T | null): void {
+  if (value === null) {
+    vector.nulls[row] = 1
+  } else {
+    vector.nulls[row] = 0
+    vector.values[row] = value
+  }
+}

@@ -1,0 +1,2 @@
+/** A JSON document. */
+export interface Json { readonly kind: string }
