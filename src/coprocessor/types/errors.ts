@@ -13,3 +13,8 @@ export class PlanError extends Error {
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
+
+/** A task needs more memory than its limit. */
+export class MemoryLimitError extends Error {
+  override readonly name = 'MemoryLimitError'
+}

@@ -1,0 +1,27 @@
+import type { Host } from '../types/context.js'
+import type { OpenSource } from './scan.js'
+
+/** What a task gets from the worker that runs it. */
+export interface TaskEnvironment {
+  readonly openSource: OpenSource
+  /** The task supplies `allocate` itself, from `memoryBytesMax`. */
+  readonly host: Omit<Host, 'allocate'>
+  /** A monotonic clock, for execution summaries. */
+  readonly nowMs: () => number
+  /** The limit on the current batch, the executors' state and the response together. */
+  readonly memoryBytesMax: number
+  /** If positive, the task may stop once it has produced this many rows, or when memory runs low. */
+  readonly pagingSize: number
+}
+
+export interface TaskResult {
+  /** The encoded response. It owns its `ArrayBuffer`, so it can be transferred. */
+  readonly data: Uint8Array
+  /** If false, `data` covers exactly the rows that the source delivered, and the client resumes after the last of them. */
+  readonly isComplete: boolean
+  /** The same rows always give this response. */
+  readonly isCacheable: boolean
+}
+
+/** Yields after each batch, so that a worker can interleave tasks. A task holds nothing that needs closing and may be dropped. */
+export type Task<Result = TaskResult> = Generator<void, Result, void>

@@ -1,0 +1,14 @@
+import type { Task, TaskEnvironment } from '../plan/task.js'
+import { PlanError } from '../types/errors.js'
+
+/** Values of `coprocessor.Request.tp`. */
+export const RequestType = { dag: 103, analyze: 104, checksum: 105 } as const
+
+/**
+ * Runs one of TiDB's requests. An evaluation error is part of the response.
+ * @throws PlanError, MemoryLimitError, DecodeError, and whatever the source or the host throws
+ */
+export function* runRequest(type: number, _data: Uint8Array, _environment: TaskEnvironment): Task {
+  yield
+  throw new PlanError(`coprocessor request type ${type} is not supported`)
+}
