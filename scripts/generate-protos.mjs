@@ -16,12 +16,20 @@ root.resolveAll()
 
 const scalars = {
   bool: 'boolean', string: 'string', bytes: 'Uint8Array', int32: 'number', uint32: 'number', int64: 'bigint', uint64: 'bigint',
+  double: 'number', float: 'number', sint32: 'number', fixed32: 'number', sfixed32: 'number',
+  sint64: 'bigint', fixed64: 'bigint', sfixed64: 'bigint',
 }
+
+const withNested = item => [item, ...item instanceof protobuf.Type ? item.nestedArray.flatMap(withNested) : []]
+/** A nested type is named `Outer_Inner`. */
+const flatNameOf = item => item.parent instanceof protobuf.Type ? `${flatNameOf(item.parent)}_${item.name}` : item.name
+const kindOf = ({ requestStream, responseStream }) =>
+  requestStream ? responseStream ? 'bidiStream' : 'clientStream' : responseStream ? 'serverStream' : 'unary'
 
 const packages = []
 const visit = (namespace, path) => {
   const own = namespace.nestedArray.filter(item => !(item instanceof protobuf.Namespace) || item instanceof protobuf.Type || item instanceof protobuf.Service)
-  if (own.length > 0) packages.push({ name: path.join('.'), file: path[0], items: own })
+  if (own.length > 0) packages.push({ name: path.join('.'), file: path[0], items: own.flatMap(withNested) })
   for (const item of namespace.nestedArray) if (item.constructor === protobuf.Namespace) visit(item, [...path, item.name])
 }
 visit(root, [])
@@ -31,26 +39,27 @@ function emitPackage(one) {
   const imports = new Set()
   const nameOf = item => {
     const from = packageOf(item)
-    if (from === one) return item.name
+    if (from === one) return flatNameOf(item)
     imports.add(from.file)
-    return `${from.file}.${item.name}`
+    return `${from.file}.${flatNameOf(item)}`
   }
   const typeOf = field => {
     const single = scalars[field.type] ?? (field.resolvedType instanceof protobuf.Enum ? 'number' : nameOf(field.resolvedType))
+    if (field.map) return `Readonly<Record<string, ${single}>>`
     if (field.repeated) return `readonly ${single}[]`
     return field.resolvedType instanceof protobuf.Type ? `${single} | undefined` : single
   }
   const blocks = one.items.map(item => {
     if (item instanceof protobuf.Enum) {
-      return `export const ${item.name} = { ${Object.entries(item.values).map(([name, value]) => `${name}: ${value}`).join(', ')} } as const`
+      return `export const ${flatNameOf(item)} = { ${Object.entries(item.values).map(([name, value]) => `${name}: ${value}`).join(', ')} } as const`
     }
     if (item instanceof protobuf.Service) {
       const calls = item.methodsArray.map(method => `  ${method.name}: { readonly request: ${nameOf(method.resolvedRequestType)}; `
-        + `readonly response: ${nameOf(method.resolvedResponseType)}; readonly isStream: ${Boolean(method.requestStream)} }`)
+        + `readonly response: ${nameOf(method.resolvedResponseType)}; readonly kind: '${kindOf(method)}' }`)
       return `export interface ${item.name}Service {\n${calls.join('\n')}\n}`
     }
     const choices = item.oneofsArray.map(choice => `  readonly ${choice.name}: ${choice.oneof.map(name => `'${name}'`).join(' | ')} | undefined`)
-    return `export interface ${item.name} {\n${[...choices, ...item.fieldsArray.map(field => `  readonly ${field.name}: ${typeOf(field)}`)].join('\n')}\n}`
+    return `export interface ${flatNameOf(item)} {\n${[...choices, ...item.fieldsArray.map(field => `  readonly ${field.name}: ${typeOf(field)}`)].join('\n')}\n}`
   })
   const lines = [...imports].sort().map(file => `import type * as ${file} from './${file}.js'`)
   return `${[`// Written by scripts/generate-protos.mjs.`, ...lines].join('\n')}\n\n${blocks.join('\n\n')}\n`

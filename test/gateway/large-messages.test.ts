@@ -12,8 +12,8 @@ import { PackedRows } from '../../src/common/rows.js'
 import { messageCommandsMax } from '../../src/gateway/kv/batch-message.js'
 import type { RawBatchScanRequest, ScanRequest } from '../../src/gateway/generated/kvrpcpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../../src/gateway/generated/tikvpb.js'
+import type { MessageStream } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import { OversizedMessages } from '../../src/gateway/grpc/oversized-messages.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
@@ -68,21 +68,19 @@ async function batch(requests: readonly Sent<BatchedRequest>[]): Promise<readonl
 const put = (value: Uint8Array): Sent<BatchedRequest> => ({ RawPut: { context, key, value } })
 
 t.test('48 writes of 1 MiB in one message all succeed, 32 MiB at a time', async t => {
-  const release = t.capture(OversizedMessages.prototype, 'release', OversizedMessages.prototype.release)
   const responses = await batch(Array.from({ length: 48 }, () => put(mib)))
   t.same(responses.map(response => response?.RawPut), Array.from({ length: 48 }, () => ({})))
   t.equal(puts.mostAtOnce, 32)
-  t.equal(release().length, 1, 'the message no longer counts against the budget')
+  t.equal(server.requests.oversized.heldBytes, 0, 'the message no longer counts against the budget')
 })
 
 t.test('oversized messages of all streams share one budget, which is returned after use and when a stream ends', async t => {
-  const oversized = new OversizedMessages(40 << 20)
-  const small = new GrpcServer(env)
-  const received: Buffer[] = []
-  small.allowMessages('/tikvpb.Tikv/BatchCommands', oversized)
-  small.add<TikvService>('tikvpb.Tikv', {} as never, {
-    BatchCommands: stream => { stream.on('data', (bytes: Buffer) => { stream.write(Buffer.of(received.push(bytes))) }).on('end', () => stream.end()) },
-  })
+  const small = new GrpcServer(env, { oversizedBytesMax: 54 << 20 })
+  const received: MessageStream[] = []
+  const serve = (stream: MessageStream): void => {
+    stream.receive({ onMessage: () => { stream.write(Buffer.of(received.push(stream))) }, onEnd: () => { stream.finish() }, onClose: () => {} })
+  }
+  small.add<TikvService>('tikvpb.Tikv', {} as never, { BatchCommands: { messageBytesMax: 40 << 20, serve } })
   const socket = createServer(connection => { small.accept(connection) })
   await new Promise<void>(resolve => { socket.listen(0, '127.0.0.1', resolve) })
   const client = new GrpcClient<TikvService>(`127.0.0.1:${(socket.address() as AddressInfo).port}`, 'tikvpb.Tikv')
@@ -95,7 +93,7 @@ t.test('oversized messages of all streams share one budget, which is returned af
   await send(first, 24)
   await t.rejects(send(client.stream('BatchCommands'), 24), /RESOURCE_EXHAUSTED.*memory together/)
   await t.resolves(send(second, 16), 'a message within the usual limit is not counted')
-  oversized.release(received[0]!)
+  received[0]!.release()
   await t.resolves(send(second, 24))
   await Promise.all([once(second, 'status'), second.resume().end()])
   await t.resolves(send(first, 24))

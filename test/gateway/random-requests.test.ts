@@ -30,7 +30,7 @@ interface Method { readonly service: string; readonly name: string }
 const store = 'tikvpb.Tikv'
 const services = [store, 'pdpb.PD', 'keyspacepb.Keyspace', 'etcdserverpb.KV', 'etcdserverpb.Cluster']
 const methods: readonly Method[] = services.flatMap(service =>
-  methodsOf(service).filter(({ name }) => name !== 'BatchCommands').map(({ name }) => ({ service, name })))
+  methodsOf(service).filter(({ name }) => name !== 'BatchCommands' && name !== 'Coprocessor').map(({ name }) => ({ service, name })))
 /** Each phase sends every method once, and these many more times. */
 const extra: Readonly<Record<string, number>> = { KvPrewrite: 14, KvCommit: 4, KvPessimisticLock: 3, KvFlush: 2, KvGet: 3, KvScan: 3, RawPut: 3 }
 /** With many regions, few requests would have all their keys in one. */

@@ -200,6 +200,8 @@ t.test('a request field has an effect or is listed as harmless, and a harmless o
   for (const { fullName, methodsArray } of servicesOf(root)) {
     const service = fullName.slice(1)
     for (const { name, resolvedRequestType } of methodsArray) {
+      // Its request is a query plan, which a recording store cannot run.
+      if (name === 'Coprocessor') continue
       // Only API V1 encodes raw and transactional split keys differently.
       const [address, apiVersion] = service !== 'tikvpb.Tikv' ? [pd, 2] : name === 'SplitRegion' ? [storeV1, 0] : [storeV2, 2]
       const outcome = async (request: Message): Promise<string> =>

@@ -8,9 +8,8 @@ import { fromUtf8 } from '../../src/common/bytes.js'
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
-import { OversizedMessages } from '../../src/gateway/grpc/oversized-messages.js'
 import { ResponseBudget } from '../../src/gateway/grpc/response-budget.js'
-import { BatchStream } from '../../src/gateway/kv/batch-commands.js'
+import { batchCommands } from '../../src/gateway/kv/batch-commands.js'
 import type { BatchCommandsRequest, TikvService } from '../../src/gateway/generated/tikvpb.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
 import type { UnaryCalls } from '../../src/gateway/grpc/grpc-server.js'
@@ -20,7 +19,6 @@ import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { bounded } from '../../src/gateway/kv/store-services.js'
 import { GrpcClient } from './grpc-client.js'
 
-const oversized = new OversizedMessages(0)
 const bytesMax = 1 << 20
 const value = new Uint8Array(100_000)
 const longValue = new Uint8Array(400_000)
@@ -38,10 +36,8 @@ async function open(): Promise<{ readonly address: string; readonly answers: Res
     handlers: { RawGet: ({ key }, respond) => { respond(ok({ value: fromUtf8(key).endsWith('long') ? longValue : value })) } },
   })
   const commands = bounded(rawCommands(calls) as UnaryCalls<TikvService>, 1 << 30)
-  const server = new GrpcServer(env, answers)
-  server.add<TikvService>('tikvpb.Tikv', commands, {
-    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers, oversized }, stream, remote) },
-  })
+  const server = new GrpcServer(env, { responses: answers })
+  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands) })
   const sockets = new Set<Socket>()
   const listener = createServer(socket => {
     sockets.add(socket)

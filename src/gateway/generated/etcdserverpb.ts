@@ -1,12 +1,12 @@
 // Written by scripts/generate-protos.mjs.
 
 export interface KVService {
-  Range: { readonly request: RangeRequest; readonly response: RangeResponse; readonly isStream: false }
-  Put: { readonly request: PutRequest; readonly response: PutResponse; readonly isStream: false }
+  Range: { readonly request: RangeRequest; readonly response: RangeResponse; readonly kind: 'unary' }
+  Put: { readonly request: PutRequest; readonly response: PutResponse; readonly kind: 'unary' }
 }
 
 export interface ClusterService {
-  MemberList: { readonly request: MemberListRequest; readonly response: MemberListResponse; readonly isStream: false }
+  MemberList: { readonly request: MemberListRequest; readonly response: MemberListResponse; readonly kind: 'unary' }
 }
 
 export interface ResponseHeader {

@@ -1,7 +1,7 @@
 // Written by scripts/generate-protos.mjs.
 
 export interface HealthService {
-  Check: { readonly request: HealthCheckRequest; readonly response: HealthCheckResponse; readonly isStream: false }
+  Check: { readonly request: HealthCheckRequest; readonly response: HealthCheckResponse; readonly kind: 'unary' }
 }
 
 export const ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const

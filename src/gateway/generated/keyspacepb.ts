@@ -2,8 +2,8 @@
 import type * as pdpb from './pdpb.js'
 
 export interface KeyspaceService {
-  LoadKeyspace: { readonly request: LoadKeyspaceRequest; readonly response: LoadKeyspaceResponse; readonly isStream: false }
-  GetAllKeyspaces: { readonly request: GetAllKeyspacesRequest; readonly response: GetAllKeyspacesResponse; readonly isStream: false }
+  LoadKeyspace: { readonly request: LoadKeyspaceRequest; readonly response: LoadKeyspaceResponse; readonly kind: 'unary' }
+  GetAllKeyspaces: { readonly request: GetAllKeyspacesRequest; readonly response: GetAllKeyspacesResponse; readonly kind: 'unary' }
 }
 
 export const KeyspaceState = { ENABLED: 0, DISABLED: 1, ARCHIVED: 2, TOMBSTONE: 3 } as const

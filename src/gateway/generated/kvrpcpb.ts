@@ -727,3 +727,34 @@ export interface StoreSafeTSRequest {
 export interface StoreSafeTSResponse {
   readonly safeTs: bigint
 }
+
+export interface ExecDetails {
+  readonly timeDetail: TimeDetail | undefined
+}
+
+export interface ExecDetailsV2 {
+  readonly timeDetail: TimeDetail | undefined
+  readonly scanDetailV2: ScanDetailV2 | undefined
+  readonly timeDetailV2: TimeDetailV2 | undefined
+}
+
+export interface TimeDetail {
+  readonly waitWallTimeMs: bigint
+  readonly processWallTimeMs: bigint
+  readonly kvReadWallTimeMs: bigint
+  readonly totalRpcWallTimeNs: bigint
+}
+
+export interface TimeDetailV2 {
+  readonly waitWallTimeNs: bigint
+  readonly processWallTimeNs: bigint
+  readonly processSuspendWallTimeNs: bigint
+  readonly kvReadWallTimeNs: bigint
+  readonly totalRpcWallTimeNs: bigint
+}
+
+export interface ScanDetailV2 {
+  readonly processedVersions: bigint
+  readonly totalVersions: bigint
+  readonly processedVersionsSize: bigint
+}

@@ -2,27 +2,27 @@
 import type * as metapb from './metapb.js'
 
 export interface PDService {
-  GetMembers: { readonly request: GetMembersRequest; readonly response: GetMembersResponse; readonly isStream: false }
-  GetClusterInfo: { readonly request: GetClusterInfoRequest; readonly response: GetClusterInfoResponse; readonly isStream: false }
-  Tso: { readonly request: TsoRequest; readonly response: TsoResponse; readonly isStream: true }
-  IsBootstrapped: { readonly request: IsBootstrappedRequest; readonly response: IsBootstrappedResponse; readonly isStream: false }
-  GetClusterConfig: { readonly request: GetClusterConfigRequest; readonly response: GetClusterConfigResponse; readonly isStream: false }
-  GetStore: { readonly request: GetStoreRequest; readonly response: GetStoreResponse; readonly isStream: false }
-  GetAllStores: { readonly request: GetAllStoresRequest; readonly response: GetAllStoresResponse; readonly isStream: false }
-  GetRegion: { readonly request: GetRegionRequest; readonly response: GetRegionResponse; readonly isStream: false }
-  GetPrevRegion: { readonly request: GetRegionRequest; readonly response: GetRegionResponse; readonly isStream: false }
-  GetRegionByID: { readonly request: GetRegionByIDRequest; readonly response: GetRegionResponse; readonly isStream: false }
-  ScanRegions: { readonly request: ScanRegionsRequest; readonly response: ScanRegionsResponse; readonly isStream: false }
-  BatchScanRegions: { readonly request: BatchScanRegionsRequest; readonly response: BatchScanRegionsResponse; readonly isStream: false }
-  SplitRegions: { readonly request: SplitRegionsRequest; readonly response: SplitRegionsResponse; readonly isStream: false }
-  SplitAndScatterRegions: { readonly request: SplitAndScatterRegionsRequest; readonly response: SplitAndScatterRegionsResponse; readonly isStream: false }
-  ScatterRegion: { readonly request: ScatterRegionRequest; readonly response: ScatterRegionResponse; readonly isStream: false }
-  GetOperator: { readonly request: GetOperatorRequest; readonly response: GetOperatorResponse; readonly isStream: false }
-  GetExternalTimestamp: { readonly request: GetExternalTimestampRequest; readonly response: GetExternalTimestampResponse; readonly isStream: false }
-  SetExternalTimestamp: { readonly request: SetExternalTimestampRequest; readonly response: SetExternalTimestampResponse; readonly isStream: false }
-  GetGCSafePoint: { readonly request: GetGCSafePointRequest; readonly response: GetGCSafePointResponse; readonly isStream: false }
-  UpdateGCSafePoint: { readonly request: UpdateGCSafePointRequest; readonly response: UpdateGCSafePointResponse; readonly isStream: false }
-  UpdateServiceGCSafePoint: { readonly request: UpdateServiceGCSafePointRequest; readonly response: UpdateServiceGCSafePointResponse; readonly isStream: false }
+  GetMembers: { readonly request: GetMembersRequest; readonly response: GetMembersResponse; readonly kind: 'unary' }
+  GetClusterInfo: { readonly request: GetClusterInfoRequest; readonly response: GetClusterInfoResponse; readonly kind: 'unary' }
+  Tso: { readonly request: TsoRequest; readonly response: TsoResponse; readonly kind: 'bidiStream' }
+  IsBootstrapped: { readonly request: IsBootstrappedRequest; readonly response: IsBootstrappedResponse; readonly kind: 'unary' }
+  GetClusterConfig: { readonly request: GetClusterConfigRequest; readonly response: GetClusterConfigResponse; readonly kind: 'unary' }
+  GetStore: { readonly request: GetStoreRequest; readonly response: GetStoreResponse; readonly kind: 'unary' }
+  GetAllStores: { readonly request: GetAllStoresRequest; readonly response: GetAllStoresResponse; readonly kind: 'unary' }
+  GetRegion: { readonly request: GetRegionRequest; readonly response: GetRegionResponse; readonly kind: 'unary' }
+  GetPrevRegion: { readonly request: GetRegionRequest; readonly response: GetRegionResponse; readonly kind: 'unary' }
+  GetRegionByID: { readonly request: GetRegionByIDRequest; readonly response: GetRegionResponse; readonly kind: 'unary' }
+  ScanRegions: { readonly request: ScanRegionsRequest; readonly response: ScanRegionsResponse; readonly kind: 'unary' }
+  BatchScanRegions: { readonly request: BatchScanRegionsRequest; readonly response: BatchScanRegionsResponse; readonly kind: 'unary' }
+  SplitRegions: { readonly request: SplitRegionsRequest; readonly response: SplitRegionsResponse; readonly kind: 'unary' }
+  SplitAndScatterRegions: { readonly request: SplitAndScatterRegionsRequest; readonly response: SplitAndScatterRegionsResponse; readonly kind: 'unary' }
+  ScatterRegion: { readonly request: ScatterRegionRequest; readonly response: ScatterRegionResponse; readonly kind: 'unary' }
+  GetOperator: { readonly request: GetOperatorRequest; readonly response: GetOperatorResponse; readonly kind: 'unary' }
+  GetExternalTimestamp: { readonly request: GetExternalTimestampRequest; readonly response: GetExternalTimestampResponse; readonly kind: 'unary' }
+  SetExternalTimestamp: { readonly request: SetExternalTimestampRequest; readonly response: SetExternalTimestampResponse; readonly kind: 'unary' }
+  GetGCSafePoint: { readonly request: GetGCSafePointRequest; readonly response: GetGCSafePointResponse; readonly kind: 'unary' }
+  UpdateGCSafePoint: { readonly request: UpdateGCSafePointRequest; readonly response: UpdateGCSafePointResponse; readonly kind: 'unary' }
+  UpdateServiceGCSafePoint: { readonly request: UpdateServiceGCSafePointRequest; readonly response: UpdateServiceGCSafePointResponse; readonly kind: 'unary' }
 }
 
 export const ErrorType = { OK: 0, UNKNOWN: 1, NOT_BOOTSTRAPPED: 2, REGION_NOT_FOUND: 6, ENTRY_NOT_FOUND: 9, INVALID_VALUE: 10, REGIONS_NOT_CONTAIN_ALL_KEY_RANGE: 12 } as const

@@ -1,44 +1,46 @@
 // Written by scripts/generate-protos.mjs.
+import type * as coprocessor from './coprocessor.js'
 import type * as kvrpcpb from './kvrpcpb.js'
 
 export interface TikvService {
-  KvGet: { readonly request: kvrpcpb.GetRequest; readonly response: kvrpcpb.GetResponse; readonly isStream: false }
-  KvBatchGet: { readonly request: kvrpcpb.BatchGetRequest; readonly response: kvrpcpb.BatchGetResponse; readonly isStream: false }
-  KvScan: { readonly request: kvrpcpb.ScanRequest; readonly response: kvrpcpb.ScanResponse; readonly isStream: false }
-  KvBufferBatchGet: { readonly request: kvrpcpb.BufferBatchGetRequest; readonly response: kvrpcpb.BufferBatchGetResponse; readonly isStream: false }
-  KvPrewrite: { readonly request: kvrpcpb.PrewriteRequest; readonly response: kvrpcpb.PrewriteResponse; readonly isStream: false }
-  KvFlush: { readonly request: kvrpcpb.FlushRequest; readonly response: kvrpcpb.FlushResponse; readonly isStream: false }
-  KvCommit: { readonly request: kvrpcpb.CommitRequest; readonly response: kvrpcpb.CommitResponse; readonly isStream: false }
-  KvBatchRollback: { readonly request: kvrpcpb.BatchRollbackRequest; readonly response: kvrpcpb.BatchRollbackResponse; readonly isStream: false }
-  KvCleanup: { readonly request: kvrpcpb.CleanupRequest; readonly response: kvrpcpb.CleanupResponse; readonly isStream: false }
-  KvPessimisticLock: { readonly request: kvrpcpb.PessimisticLockRequest; readonly response: kvrpcpb.PessimisticLockResponse; readonly isStream: false }
-  KVPessimisticRollback: { readonly request: kvrpcpb.PessimisticRollbackRequest; readonly response: kvrpcpb.PessimisticRollbackResponse; readonly isStream: false }
-  KvTxnHeartBeat: { readonly request: kvrpcpb.TxnHeartBeatRequest; readonly response: kvrpcpb.TxnHeartBeatResponse; readonly isStream: false }
-  KvCheckTxnStatus: { readonly request: kvrpcpb.CheckTxnStatusRequest; readonly response: kvrpcpb.CheckTxnStatusResponse; readonly isStream: false }
-  KvCheckSecondaryLocks: { readonly request: kvrpcpb.CheckSecondaryLocksRequest; readonly response: kvrpcpb.CheckSecondaryLocksResponse; readonly isStream: false }
-  KvScanLock: { readonly request: kvrpcpb.ScanLockRequest; readonly response: kvrpcpb.ScanLockResponse; readonly isStream: false }
-  KvDeleteRange: { readonly request: kvrpcpb.DeleteRangeRequest; readonly response: kvrpcpb.DeleteRangeResponse; readonly isStream: false }
-  UnsafeDestroyRange: { readonly request: kvrpcpb.UnsafeDestroyRangeRequest; readonly response: kvrpcpb.UnsafeDestroyRangeResponse; readonly isStream: false }
-  KvResolveLock: { readonly request: kvrpcpb.ResolveLockRequest; readonly response: kvrpcpb.ResolveLockResponse; readonly isStream: false }
-  BroadcastTxnStatus: { readonly request: kvrpcpb.BroadcastTxnStatusRequest; readonly response: kvrpcpb.BroadcastTxnStatusResponse; readonly isStream: false }
-  MvccGetByKey: { readonly request: kvrpcpb.MvccGetByKeyRequest; readonly response: kvrpcpb.MvccGetByKeyResponse; readonly isStream: false }
-  RawGet: { readonly request: kvrpcpb.RawGetRequest; readonly response: kvrpcpb.RawGetResponse; readonly isStream: false }
-  RawBatchGet: { readonly request: kvrpcpb.RawBatchGetRequest; readonly response: kvrpcpb.RawBatchGetResponse; readonly isStream: false }
-  RawPut: { readonly request: kvrpcpb.RawPutRequest; readonly response: kvrpcpb.RawPutResponse; readonly isStream: false }
-  RawBatchPut: { readonly request: kvrpcpb.RawBatchPutRequest; readonly response: kvrpcpb.RawBatchPutResponse; readonly isStream: false }
-  RawDelete: { readonly request: kvrpcpb.RawDeleteRequest; readonly response: kvrpcpb.RawDeleteResponse; readonly isStream: false }
-  RawBatchDelete: { readonly request: kvrpcpb.RawBatchDeleteRequest; readonly response: kvrpcpb.RawBatchDeleteResponse; readonly isStream: false }
-  RawScan: { readonly request: kvrpcpb.RawScanRequest; readonly response: kvrpcpb.RawScanResponse; readonly isStream: false }
-  RawBatchScan: { readonly request: kvrpcpb.RawBatchScanRequest; readonly response: kvrpcpb.RawBatchScanResponse; readonly isStream: false }
-  RawDeleteRange: { readonly request: kvrpcpb.RawDeleteRangeRequest; readonly response: kvrpcpb.RawDeleteRangeResponse; readonly isStream: false }
-  RawGetKeyTTL: { readonly request: kvrpcpb.RawGetKeyTTLRequest; readonly response: kvrpcpb.RawGetKeyTTLResponse; readonly isStream: false }
-  RawChecksum: { readonly request: kvrpcpb.RawChecksumRequest; readonly response: kvrpcpb.RawChecksumResponse; readonly isStream: false }
-  RawCompareAndSwap: { readonly request: kvrpcpb.RawCASRequest; readonly response: kvrpcpb.RawCASResponse; readonly isStream: false }
-  SplitRegion: { readonly request: kvrpcpb.SplitRegionRequest; readonly response: kvrpcpb.SplitRegionResponse; readonly isStream: false }
-  ReadIndex: { readonly request: kvrpcpb.ReadIndexRequest; readonly response: kvrpcpb.ReadIndexResponse; readonly isStream: false }
-  GetHealthFeedback: { readonly request: kvrpcpb.GetHealthFeedbackRequest; readonly response: kvrpcpb.GetHealthFeedbackResponse; readonly isStream: false }
-  GetStoreSafeTS: { readonly request: kvrpcpb.StoreSafeTSRequest; readonly response: kvrpcpb.StoreSafeTSResponse; readonly isStream: false }
-  BatchCommands: { readonly request: BatchCommandsRequest; readonly response: BatchCommandsResponse; readonly isStream: true }
+  KvGet: { readonly request: kvrpcpb.GetRequest; readonly response: kvrpcpb.GetResponse; readonly kind: 'unary' }
+  KvBatchGet: { readonly request: kvrpcpb.BatchGetRequest; readonly response: kvrpcpb.BatchGetResponse; readonly kind: 'unary' }
+  KvScan: { readonly request: kvrpcpb.ScanRequest; readonly response: kvrpcpb.ScanResponse; readonly kind: 'unary' }
+  KvBufferBatchGet: { readonly request: kvrpcpb.BufferBatchGetRequest; readonly response: kvrpcpb.BufferBatchGetResponse; readonly kind: 'unary' }
+  KvPrewrite: { readonly request: kvrpcpb.PrewriteRequest; readonly response: kvrpcpb.PrewriteResponse; readonly kind: 'unary' }
+  KvFlush: { readonly request: kvrpcpb.FlushRequest; readonly response: kvrpcpb.FlushResponse; readonly kind: 'unary' }
+  KvCommit: { readonly request: kvrpcpb.CommitRequest; readonly response: kvrpcpb.CommitResponse; readonly kind: 'unary' }
+  KvBatchRollback: { readonly request: kvrpcpb.BatchRollbackRequest; readonly response: kvrpcpb.BatchRollbackResponse; readonly kind: 'unary' }
+  KvCleanup: { readonly request: kvrpcpb.CleanupRequest; readonly response: kvrpcpb.CleanupResponse; readonly kind: 'unary' }
+  KvPessimisticLock: { readonly request: kvrpcpb.PessimisticLockRequest; readonly response: kvrpcpb.PessimisticLockResponse; readonly kind: 'unary' }
+  KVPessimisticRollback: { readonly request: kvrpcpb.PessimisticRollbackRequest; readonly response: kvrpcpb.PessimisticRollbackResponse; readonly kind: 'unary' }
+  KvTxnHeartBeat: { readonly request: kvrpcpb.TxnHeartBeatRequest; readonly response: kvrpcpb.TxnHeartBeatResponse; readonly kind: 'unary' }
+  KvCheckTxnStatus: { readonly request: kvrpcpb.CheckTxnStatusRequest; readonly response: kvrpcpb.CheckTxnStatusResponse; readonly kind: 'unary' }
+  KvCheckSecondaryLocks: { readonly request: kvrpcpb.CheckSecondaryLocksRequest; readonly response: kvrpcpb.CheckSecondaryLocksResponse; readonly kind: 'unary' }
+  KvScanLock: { readonly request: kvrpcpb.ScanLockRequest; readonly response: kvrpcpb.ScanLockResponse; readonly kind: 'unary' }
+  KvDeleteRange: { readonly request: kvrpcpb.DeleteRangeRequest; readonly response: kvrpcpb.DeleteRangeResponse; readonly kind: 'unary' }
+  UnsafeDestroyRange: { readonly request: kvrpcpb.UnsafeDestroyRangeRequest; readonly response: kvrpcpb.UnsafeDestroyRangeResponse; readonly kind: 'unary' }
+  KvResolveLock: { readonly request: kvrpcpb.ResolveLockRequest; readonly response: kvrpcpb.ResolveLockResponse; readonly kind: 'unary' }
+  BroadcastTxnStatus: { readonly request: kvrpcpb.BroadcastTxnStatusRequest; readonly response: kvrpcpb.BroadcastTxnStatusResponse; readonly kind: 'unary' }
+  MvccGetByKey: { readonly request: kvrpcpb.MvccGetByKeyRequest; readonly response: kvrpcpb.MvccGetByKeyResponse; readonly kind: 'unary' }
+  RawGet: { readonly request: kvrpcpb.RawGetRequest; readonly response: kvrpcpb.RawGetResponse; readonly kind: 'unary' }
+  RawBatchGet: { readonly request: kvrpcpb.RawBatchGetRequest; readonly response: kvrpcpb.RawBatchGetResponse; readonly kind: 'unary' }
+  RawPut: { readonly request: kvrpcpb.RawPutRequest; readonly response: kvrpcpb.RawPutResponse; readonly kind: 'unary' }
+  RawBatchPut: { readonly request: kvrpcpb.RawBatchPutRequest; readonly response: kvrpcpb.RawBatchPutResponse; readonly kind: 'unary' }
+  RawDelete: { readonly request: kvrpcpb.RawDeleteRequest; readonly response: kvrpcpb.RawDeleteResponse; readonly kind: 'unary' }
+  RawBatchDelete: { readonly request: kvrpcpb.RawBatchDeleteRequest; readonly response: kvrpcpb.RawBatchDeleteResponse; readonly kind: 'unary' }
+  RawScan: { readonly request: kvrpcpb.RawScanRequest; readonly response: kvrpcpb.RawScanResponse; readonly kind: 'unary' }
+  RawBatchScan: { readonly request: kvrpcpb.RawBatchScanRequest; readonly response: kvrpcpb.RawBatchScanResponse; readonly kind: 'unary' }
+  RawDeleteRange: { readonly request: kvrpcpb.RawDeleteRangeRequest; readonly response: kvrpcpb.RawDeleteRangeResponse; readonly kind: 'unary' }
+  RawGetKeyTTL: { readonly request: kvrpcpb.RawGetKeyTTLRequest; readonly response: kvrpcpb.RawGetKeyTTLResponse; readonly kind: 'unary' }
+  RawChecksum: { readonly request: kvrpcpb.RawChecksumRequest; readonly response: kvrpcpb.RawChecksumResponse; readonly kind: 'unary' }
+  RawCompareAndSwap: { readonly request: kvrpcpb.RawCASRequest; readonly response: kvrpcpb.RawCASResponse; readonly kind: 'unary' }
+  Coprocessor: { readonly request: coprocessor.Request; readonly response: coprocessor.Response; readonly kind: 'unary' }
+  SplitRegion: { readonly request: kvrpcpb.SplitRegionRequest; readonly response: kvrpcpb.SplitRegionResponse; readonly kind: 'unary' }
+  ReadIndex: { readonly request: kvrpcpb.ReadIndexRequest; readonly response: kvrpcpb.ReadIndexResponse; readonly kind: 'unary' }
+  GetHealthFeedback: { readonly request: kvrpcpb.GetHealthFeedbackRequest; readonly response: kvrpcpb.GetHealthFeedbackResponse; readonly kind: 'unary' }
+  GetStoreSafeTS: { readonly request: kvrpcpb.StoreSafeTSRequest; readonly response: kvrpcpb.StoreSafeTSResponse; readonly kind: 'unary' }
+  BatchCommands: { readonly request: BatchCommandsRequest; readonly response: BatchCommandsResponse; readonly kind: 'bidiStream' }
 }
 
 export interface BatchCommandsRequest {
@@ -53,7 +55,7 @@ export interface BatchCommandsResponse {
 }
 
 export interface BatchedRequest {
-  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Empty' | undefined
+  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Empty' | undefined
   readonly Get: kvrpcpb.GetRequest | undefined
   readonly Scan: kvrpcpb.ScanRequest | undefined
   readonly Prewrite: kvrpcpb.PrewriteRequest | undefined
@@ -73,6 +75,7 @@ export interface BatchedRequest {
   readonly RawScan: kvrpcpb.RawScanRequest | undefined
   readonly RawDeleteRange: kvrpcpb.RawDeleteRangeRequest | undefined
   readonly RawBatchScan: kvrpcpb.RawBatchScanRequest | undefined
+  readonly Coprocessor: coprocessor.Request | undefined
   readonly PessimisticLock: kvrpcpb.PessimisticLockRequest | undefined
   readonly PessimisticRollback: kvrpcpb.PessimisticRollbackRequest | undefined
   readonly CheckTxnStatus: kvrpcpb.CheckTxnStatusRequest | undefined
@@ -86,7 +89,7 @@ export interface BatchedRequest {
 }
 
 export interface BatchedResponse {
-  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Empty' | undefined
+  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Empty' | undefined
   readonly Get: kvrpcpb.GetResponse | undefined
   readonly Scan: kvrpcpb.ScanResponse | undefined
   readonly Prewrite: kvrpcpb.PrewriteResponse | undefined
@@ -106,6 +109,7 @@ export interface BatchedResponse {
   readonly RawScan: kvrpcpb.RawScanResponse | undefined
   readonly RawDeleteRange: kvrpcpb.RawDeleteRangeResponse | undefined
   readonly RawBatchScan: kvrpcpb.RawBatchScanResponse | undefined
+  readonly Coprocessor: coprocessor.Response | undefined
   readonly PessimisticLock: kvrpcpb.PessimisticLockResponse | undefined
   readonly PessimisticRollback: kvrpcpb.PessimisticRollbackResponse | undefined
   readonly CheckTxnStatus: kvrpcpb.CheckTxnStatusResponse | undefined

@@ -1,128 +1,151 @@
-import { Server, ServerCredentials, status } from '@grpc/grpc-js'
-import type {
-  sendUnaryData, ServerDuplexStream, ServerInterceptor, ServerUnaryCall, ServiceDefinition, UntypedServiceImplementation,
-} from '@grpc/grpc-js'
+import { createServer } from 'node:http2'
+import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import type { Socket } from 'node:net'
+import { clearInterval, setInterval } from 'node:timers'
+import type { TLSSocket } from 'node:tls'
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
-import { ResponseBudget } from './response-budget.js'
-import type { ResponseClaim } from './response-budget.js'
 import { ServingStatus } from '../generated/grpc.js'
 import type { HealthService } from '../generated/grpc.js'
-import type { OversizedMessages, ReceivingCall } from './oversized-messages.js'
+import { CallError, Status } from './call.js'
+import type { EncodedHandler, MessageStream, StreamCalls, TlsIdentity, UnaryCalls } from './call.js'
+import { Http2Call } from './http2-call.js'
+import type { CallConnection } from './http2-call.js'
+import type { RequestBudgets } from './message-reader.js'
 import { methodsOf } from './proto-codec.js'
-import type { Method, Sent } from './proto-codec.js'
+import type { Method } from './proto-codec.js'
+import { RequestBudget } from './request-budget.js'
+import { ResponseBudget } from './response-budget.js'
+import { serveStream, serveUnary } from './typed-calls.js'
+import type { StreamHandler, UnaryHandler } from './typed-calls.js'
 
-export interface Caller {
-  readonly remote: string
-  /** Monotonic ms. */
-  readonly arrivedAtMs: number
-  /** Of the request as it came; of one in a batch its share. */
-  readonly bytes: number
-  /** Room for the answer. Absent: as much as it takes. */
-  readonly claim?: ResponseClaim
-}
-
-interface Call { readonly request: unknown; readonly response: unknown; readonly isStream: boolean }
-type NamesOf<Service, IsStream extends boolean> =
-  { readonly [Name in keyof Service]: Service[Name] extends { readonly isStream: IsStream } ? Name : never }[keyof Service]
-
-/** What answers the calls of a service that are no streams. */
-export type UnaryCalls<Service> = {
-  readonly [Name in NamesOf<Service, false>]: Service[Name] extends Call
-    ? (request: Service[Name]['request'], caller: Caller) => Promise<Sent<Service[Name]['response']>> : never
-}
-type Connection = Parameters<ReturnType<Server['createConnectionInjector']>['injectConnection']>[0]
-export type Stream = ServerDuplexStream<Uint8Array, Uint8Array>
-/** What answers its streams. */
-export type StreamCalls<Service> = { readonly [Name in NamesOf<Service, true>]: (stream: Stream, remote: string) => void }
-
-/** Ends a call with a gRPC status instead of an answer. */
-export class CallError extends Error {
-  override readonly name = 'CallError'
-  constructor(readonly code: status, message: string) { super(message) }
-}
+export { CallError, Status } from './call.js'
+export type { Caller, StreamCalls, UnaryCalls } from './call.js'
 
 const windowBytes = 1 << 20
-/** Of one connection, as TiKV has it. */
+/** Per connection, as in TiKV. */
 const streamsMax = 1_024
-const asIs = (bytes: Buffer): Buffer => bytes
+/** A connection is pinged after one silent interval, and closed after this many. */
+const silentIntervalsMax = 3
 
-/** gRPC in clear text: services are added, then it takes connections. Health is answered as long as it does. */
+export interface GrpcServerOptions {
+  readonly responses?: ResponseBudget
+  readonly requestBytesMax?: number
+  /** For messages above 16 MiB. */
+  readonly oversizedBytesMax?: number
+  readonly keepAliveMs?: number
+  /** Sees each call before its handler. @returns true: it has taken over the call */
+  readonly intercept?: (call: MessageStream) => boolean
+}
+
+/** A gRPC server on node:http2. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
 export class GrpcServer {
+  readonly responses: ResponseBudget
+  readonly requests: RequestBudgets
   readonly #env: Env
-  readonly #server: Server
-  readonly #injector: ReturnType<Server['createConnectionInjector']>
+  readonly #options: GrpcServerOptions
+  // The budgets limit memory. Node's own limit would reset streams while a large response is queued.
+  readonly #http2 = createServer({
+    maxSessionMemory: Number.MAX_SAFE_INTEGER, settings: { initialWindowSize: windowBytes, maxConcurrentStreams: streamsMax },
+  })
+  readonly #sessions = new Set<ServerHttp2Session>()
   readonly #services = new Set([''])
-  readonly #oversizedByPath = new Map<string, OversizedMessages>()
+  readonly #handlers = new Map<string, EncodedHandler>()
+  #isClosed = false
 
-  constructor(env: Env, readonly answers = new ResponseBudget(env)) {
+  constructor(env: Env, options: GrpcServerOptions = {}) {
+    const { responses = new ResponseBudget(env), requestBytesMax = 512 << 20, oversizedBytesMax = 0 } = options
     this.#env = env
-    this.#server = new Server({
-      'grpc.max_receive_message_length': limits.frameBytesMax, 'grpc.max_send_message_length': -1,
-      'grpc-node.flow_control_window': windowBytes, 'grpc.max_concurrent_streams': streamsMax,
-      interceptors: [this.#interceptor],
-    })
-    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure())
+    this.#options = options
+    this.responses = responses
+    this.requests = { usual: new RequestBudget(env.clock, requestBytesMax), oversized: new RequestBudget(env.clock, oversizedBytesMax) }
     this.add<HealthService>('grpc.health.v1.Health', {
       Check: ({ service }) => this.#services.has(service) ? Promise.resolve({ status: ServingStatus.SERVING })
-        : Promise.reject(new CallError(status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`)),
+        : Promise.reject(new CallError(Status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`)),
     }, {})
-  }
-
-  /** Raises the size limit of request messages for one method. */
-  allowMessages(path: string, oversized: OversizedMessages): void { this.#oversizedByPath.set(path, oversized) }
-
-  readonly #interceptor: ServerInterceptor = (method, call) => {
-    this.#oversizedByPath.get(method.path)?.allow(call as unknown as ReceivingCall)
-    return this.answers.interceptor(method, call)
   }
 
   /** @param name  with its package */
   add<Service>(name: string, calls: UnaryCalls<Service>, streams: StreamCalls<Service>): void {
-    const methods = methodsOf(name)
     this.#services.add(name)
-    const definition: ServiceDefinition = Object.fromEntries(methods.map(({ name: method, path, isStream }) => [method, {
-      path, requestStream: isStream, responseStream: isStream, requestSerialize: asIs, requestDeserialize: asIs,
-      responseSerialize: asIs, responseDeserialize: asIs,
-    }]))
-    const implementation: UntypedServiceImplementation = Object.fromEntries(methods.map(method => {
-      if (!method.isStream) return [method.name, this.#unary(method, (calls as Record<string, Answer>)[method.name]!)]
-      const serve = (streams as Record<string, (stream: Stream, remote: string) => void>)[method.name]!
-      return [method.name, (stream: Stream) => { serve(stream, stream.getPeer()) }]
-    }))
-    this.#server.addService(definition, implementation)
-  }
-
-  #unary({ name, request, response }: Method, answer: Answer) {
-    return (call: ServerUnaryCall<Buffer, Buffer>, done: sendUnaryData<Buffer>): void => {
-      const remote = call.getPeer()
-      const claim = this.answers.claim(remote)
-      const caller = { remote, arrivedAtMs: this.#env.clock.monotonicMs(), bytes: call.request.length, claim }
-      const answered = async (): Promise<Buffer> => response.encode(await answer(decoded(request, call.request), caller))
-      answered().finally(() => { claim.end() })
-        .then(bytes => { done(null, bytes) }, (error: unknown) => { done(statusOf(this.#env, name, error)) })
+    const handlers: Readonly<Record<string, unknown>> = { ...calls, ...streams }
+    for (const method of methodsOf(name)) {
+      const handler = handlers[method.name]
+      if (handler !== undefined) this.#handlers.set(method.path, this.#encoded(method, handler))
     }
   }
 
-  /** @param connection  on which the other side begins to speak HTTP/2 */
-  accept(connection: Connection): void { this.#injector.injectConnection(connection) }
+  #encoded(method: Method, handler: unknown): EncodedHandler {
+    if (typeof handler !== 'function') return handler as EncodedHandler
+    if (method.kind === 'unary') return { serve: call => { serveUnary(this.#env.clock, method, handler as UnaryHandler, call) } }
+    return { serve: call => { serveStream(method, handler as StreamHandler, call) } }
+  }
 
-  close(): void { this.#server.forceShutdown() }
-}
+  /** @param socket  whose next bytes are the HTTP/2 preface */
+  accept(socket: Socket): void {
+    if (this.#isClosed || socket.destroyed) return void socket.destroy()
+    this.#http2.once('session', session => { this.#open(session, socket) }).emit('connection', socket)
+  }
 
-type Answer = (request: unknown, caller: Caller) => Promise<Sent<unknown>>
+  #open(session: ServerHttp2Session, socket: Socket): void {
+    const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
+    const responses = this.responses.open(remote, () => { destroy(session, socket) })
+    const connection = { env: this.#env, remote, identity: identityOf(socket), requests: this.requests, responses }
+    const keepAlive = this.#keepAlive(session, socket, remote)
+    this.#sessions.add(session)
+    session.on('stream', (stream, headers) => { this.#serve(connection, stream, headers) })
+    session.once('connect', () => { if (!session.destroyed) session.setLocalWindowSize(windowBytes) })
+    session.once('close', () => {
+      clearInterval(keepAlive)
+      responses.close()
+      this.#sessions.delete(session)
+    })
+  }
 
-export function decoded<Message>(codec: { decode(bytes: Uint8Array): Message }, bytes: Uint8Array): Message {
-  try {
-    return codec.decode(bytes)
-  } catch (error) {
-    throw new CallError(status.INVALID_ARGUMENT, `cannot decode the request: ${(error as Error).message}`)
+  /** Counts intervals, not time, so that a stall of this process does not close healthy connections. */
+  #keepAlive(session: ServerHttp2Session, socket: Socket, remote: string): NodeJS.Timeout {
+    let bytesRead = 0
+    let silentIntervals = 0
+    return setInterval(() => {
+      silentIntervals = socket.bytesRead === bytesRead ? silentIntervals + 1 : 0
+      bytesRead = socket.bytesRead
+      if (silentIntervals === 1 && !session.destroyed) session.ping(() => {})
+      if (silentIntervals !== silentIntervalsMax) return
+      this.#env.log('info', 'gateway.ping-timeout', { remote })
+      destroy(session, socket)
+    }, this.#options.keepAliveMs ?? 10_000).unref()
+  }
+
+  #serve(connection: CallConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    if (stream.destroyed || stream.closed) return void stream.on('error', () => {}).resume()
+    if (headers['content-type']?.startsWith('application/grpc') !== true) {
+      return stream.on('error', () => {}).respond({ ':status': 415 }, { endStream: true })
+    }
+    const path = headers[':path'] ?? ''
+    const handler = this.#handlers.get(path)
+    const call = new Http2Call(connection, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
+    try {
+      if (handler === undefined) throw new CallError(Status.UNIMPLEMENTED, `karst does not implement the method ${path}`)
+      if (this.#options.intercept?.(call) !== true) handler.serve(call)
+    } catch (error) {
+      call.finish(error)
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const session of this.#sessions) session.destroy()
   }
 }
 
-/** What is nobody's refusal is a bug: it is logged, and costs this call alone. */
-export function statusOf(env: Env, call: string, error: unknown): { readonly code: status; readonly details: string } {
-  if (error instanceof CallError) return { code: error.code, details: error.message }
-  env.log('error', 'gateway.call-failed', { call, reason: error instanceof Error ? error.stack ?? error.message : String(error) })
-  return { code: status.INTERNAL, details: `a bug: ${error instanceof Error ? error.message : String(error)}` }
+/** A session alone would wait for its socket to drain. */
+function destroy(session: ServerHttp2Session, socket: Socket): void {
+  session.destroy()
+  socket.destroy()
+}
+
+function identityOf(socket: Socket | TLSSocket): TlsIdentity | undefined {
+  if (!('authorized' in socket) || !socket.authorized) return undefined
+  const { subject } = socket.getPeerCertificate() as { readonly subject?: { readonly CN?: unknown } }
+  return { commonName: typeof subject?.CN === 'string' ? subject.CN : '' }
 }

@@ -14,17 +14,23 @@ const bitsOf = (value: unknown): Wide => {
   return { low: Number(whole & lowBits), high: Number(whole >> 32n), unsigned: true } as unknown as Wide
 }
 
+const unsignedOf = ({ low, high }: Wide): bigint => high === 0 ? BigInt(low >>> 0) : BigInt(high >>> 0) << 32n | BigInt(low >>> 0)
+const signedOf = (bits: Wide): bigint => BigInt.asIntN(64, unsignedOf(bits))
+
 export class WideReader extends protobuf.Reader {
-  override uint64(): Wide {
-    const { low, high } = super.uint64()
-    return (BigInt(high >>> 0) << 32n | BigInt(low >>> 0)) as unknown as Wide
-  }
-  override int64(): Wide { return BigInt.asIntN(64, this.uint64() as unknown as bigint) as unknown as Wide }
+  override uint64(): Wide { return unsignedOf(super.uint64()) as unknown as Wide }
+  override int64(): Wide { return signedOf(super.int64()) as unknown as Wide }
+  override sint64(): Wide { return signedOf(super.sint64()) as unknown as Wide }
+  override fixed64(): Wide { return unsignedOf(super.fixed64()) as unknown as Wide }
+  override sfixed64(): Wide { return signedOf(super.sfixed64()) as unknown as Wide }
 }
 
 class WideWriter extends protobuf.BufferWriter {
   override uint64(value: Wide): protobuf.Writer { return super.uint64(bitsOf(value)) }
   override int64(value: Wide): protobuf.Writer { return super.int64(bitsOf(value)) }
+  override sint64(value: Wide): protobuf.Writer { return super.sint64(bitsOf(value)) }
+  override fixed64(value: Wide): protobuf.Writer { return super.fixed64(bitsOf(value)) }
+  override sfixed64(value: Wide): protobuf.Writer { return super.sfixed64(bitsOf(value)) }
 }
 
 /** A message that we send: what it leaves out is the default. */
@@ -39,11 +45,14 @@ export interface Codec<Message> {
   encode(message: Sent<Message>): Buffer
 }
 
+export type MethodKind = 'unary' | 'serverStream' | 'clientStream' | 'bidiStream'
+
 export interface Method {
   readonly name: string
   readonly path: string
   readonly request: Codec<unknown>
   readonly response: Codec<unknown>
+  readonly kind: MethodKind
   readonly isStream: boolean
 }
 
@@ -58,11 +67,12 @@ function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
 
 function setDefaults({ ctor, fieldsArray }: protobuf.Type): void {
   const prototype = ctor.prototype as unknown as Record<string, unknown>
-  for (const { name, type, repeated, resolvedType } of fieldsArray) {
-    if (repeated) continue
-    if (type === 'uint64' || type === 'int64') prototype[name] = 0n
+  for (const { name, type, repeated, map, resolvedType, typeDefault } of fieldsArray) {
+    if (repeated || map) continue
+    if (type in protobuf.types.long) prototype[name] = BigInt(String(typeDefault ?? 0))
     else if (type === 'bytes') prototype[name] = emptyBytes
     else if (resolvedType instanceof protobuf.Type) prototype[name] = undefined
+    else prototype[name] ??= resolvedType === null ? (protobuf.types.defaults as Record<string, unknown>)[type] : 0
   }
 }
 
@@ -82,7 +92,11 @@ export function firstFieldOf(name: string, bytes: Uint8Array): string | undefine
 }
 
 export function methodsOf(service: string): readonly Method[] {
-  return root.lookupService(service).methodsArray.map(({ name, requestType, responseType, requestStream }) => ({
-    name, path: `/${service}/${name}`, request: codecOf(requestType), response: codecOf(responseType), isStream: requestStream === true,
-  }))
+  const { methodsArray } = root.lookupService(service)
+  return methodsArray.map(({ name, resolvedRequestType, resolvedResponseType, requestStream, responseStream }) => {
+    const kind = requestStream === true ? responseStream === true ? 'bidiStream' : 'clientStream'
+      : responseStream === true ? 'serverStream' : 'unary'
+    const [request, response] = [codec(resolvedRequestType!), codec(resolvedResponseType!)]
+    return { name, path: `/${service}/${name}`, request, response, kind, isStream: kind !== 'unary' }
+  })
 }

@@ -1,13 +1,11 @@
-import type { status } from '@grpc/grpc-js'
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
 import { commandsOf } from './batch-message.js'
 import type { UnparsedCommand } from './batch-message.js'
 import type { BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../generated/tikvpb.js'
-import type { ResponseBudget, ResponseClaim } from '../grpc/response-budget.js'
-import { decoded, statusOf } from '../grpc/grpc-server.js'
-import type { Caller, Stream, UnaryCalls } from '../grpc/grpc-server.js'
-import type { OversizedMessages } from '../grpc/oversized-messages.js'
+import type { ResponseClaim } from '../grpc/response-budget.js'
+import { decoded, statusOf } from '../grpc/call.js'
+import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
 
@@ -23,7 +21,7 @@ const names = {
   BroadcastTxnStatus: 'BroadcastTxnStatus', GetHealthFeedback: 'GetHealthFeedback',
   RawGet: 'RawGet', RawBatchGet: 'RawBatchGet', RawPut: 'RawPut', RawBatchPut: 'RawBatchPut',
   RawDelete: 'RawDelete', RawBatchDelete: 'RawBatchDelete', RawScan: 'RawScan', RawDeleteRange: 'RawDeleteRange',
-  RawBatchScan: 'RawBatchScan',
+  RawBatchScan: 'RawBatchScan', Coprocessor: 'Coprocessor',
 } as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
 
 const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
@@ -38,12 +36,8 @@ const responseBytesMax = 2 << 20
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
 
-export interface BatchTarget {
-  readonly env: Env
-  readonly commands: Commands
-  readonly answers: ResponseBudget
-  readonly oversized: OversizedMessages
-}
+export const batchCommands = (env: Env, commands: Commands): EncodedHandler =>
+  ({ messageBytesMax: batchBytesMax, serve: stream => { stream.receive(new BatchStream(env, commands, stream)) } })
 
 interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
 
@@ -57,50 +51,40 @@ interface Answer {
  * One BatchCommands stream. Responses that become ready during a write share the next message. The store stops reading from a client
  * that is not consuming its responses.
  */
-export class BatchStream {
+class BatchStream implements MessageReceiver {
   readonly #env: Env
-  readonly #target: BatchTarget
-  readonly #stream: Stream
-  readonly #remote: string
+  readonly #commands: Commands
+  readonly #stream: MessageStream
   /** Commands whose answer has not left. */
   #running = 0
   #requestBytes = 0
   /** Received commands, of which the first `#started` have been started. */
   readonly #waiting: Waiting[] = []
   #started = 0
-  /** The messages that the waiting commands are part of. */
-  readonly #messages: Uint8Array[] = []
   #answers: Answer[] = []
   #isWriting = false
-  #isOver = false
+  #isHalfClosed = false
 
-  constructor(target: BatchTarget, stream: Stream, remote: string) {
-    this.#env = target.env
-    this.#target = target
+  constructor(env: Env, commands: Commands, stream: MessageStream) {
+    this.#env = env
+    this.#commands = commands
     this.#stream = stream
-    this.#remote = remote
-    stream.on('data', (bytes: Uint8Array) => { this.#take(bytes) })
-    stream.on('end', () => { this.#finish() })
-    for (const end of ['cancelled', 'error']) {
-      stream.on(end, () => {
-        this.#isOver = true
-        for (const { claim } of this.#answers.splice(0)) claim.end()
-      })
-    }
   }
 
-  #take(message: Uint8Array): void {
-    if (this.#isOver) return
-    try {
-      this.#messages.push(message)
-      const arrivedAtMs = this.#env.clock.monotonicMs()
-      for (const command of commandsOf(message)) this.#waiting.push({ ...command, arrivedAtMs })
-      this.#goOn()
-    } catch (error) {
-      this.#fail(statusOf(this.#env, 'BatchCommands', error))
-    }
+  onMessage(message: Uint8Array): void {
+    const arrivedAtMs = this.#env.clock.monotonicMs()
+    for (const { id, bytes } of commandsOf(message)) this.#waiting.push({ id, bytes, arrivedAtMs })
+    this.#goOn()
   }
 
+  onEnd(): void {
+    this.#isHalfClosed = true
+    this.#goOn()
+  }
+
+  onClose(): void { for (const { claim } of this.#answers.splice(0)) claim.end() }
+
+  get #isOver(): boolean { return this.#stream.isEnded }
   get #isFull(): boolean { return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax }
 
   /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
@@ -108,19 +92,19 @@ export class BatchStream {
     while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) void this.#run(this.#waiting[this.#started++]!)
     if (this.#started === this.#waiting.length) {
       this.#started = this.#waiting.length = 0
-      for (const message of this.#messages.splice(0)) this.#target.oversized.release(message)
+      this.#stream.release()
     }
-    if (this.#isFull) this.#stream.pause()
-    else if (this.#stream.isPaused()) this.#stream.resume()
-    if (this.#stream.readableEnded) this.#finish()
+    this.#stream.setPaused(this.#isFull)
+    if (this.#isHalfClosed && this.#running === 0) this.#stream.finish()
   }
 
   /** A response without a command tells the client that this one command failed. */
   async #run({ id, bytes, arrivedAtMs }: Waiting): Promise<void> {
-    const claim = this.#target.answers.claim(this.#remote)
+    const claim = this.#stream.claim()
     this.#running++
     this.#requestBytes += bytes.length
-    const response = await this.#respond(bytes, { remote: this.#remote, arrivedAtMs, bytes: bytes.length, claim })
+    const call = this.#stream
+    const response = await this.#respond(bytes, { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call })
       .catch((error: unknown) => {
         statusOf(this.#env, 'BatchCommands', error)
         return {}
@@ -140,7 +124,7 @@ export class BatchStream {
     const { cmd } = request
     if (cmd === undefined) return {}
     if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
-    const command = this.#target.commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
+    const command = this.#commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
     return { [cmd]: await command(request[cmd], caller) }
   }
 
@@ -164,17 +148,5 @@ export class BatchStream {
       this.#flush()
     })
     this.#goOn()
-  }
-
-  #finish(): void {
-    if (this.#isOver || this.#running > 0) return
-    this.#isOver = true
-    this.#stream.end()
-  }
-
-  #fail(error: { readonly code: status; readonly details: string }): void {
-    if (this.#isOver) return
-    this.#isOver = true
-    this.#stream.emit('error', Object.assign(new Error(error.details), error))
   }
 }

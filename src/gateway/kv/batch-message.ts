@@ -1,5 +1,4 @@
-import { status } from '@grpc/grpc-js'
-import { CallError, decoded } from '../grpc/grpc-server.js'
+import { CallError, decoded, Status } from '../grpc/call.js'
 import { WideReader } from '../grpc/proto-codec.js'
 
 /** Commands in one BatchCommands message. client-go sends at most `max-batch-size`, 128 by default. */
@@ -22,10 +21,10 @@ const tags = { request: 1 << 3 | 2, ids: 2 << 3 | 2, id: 2 << 3 }
 export function commandsOf(message: Uint8Array): readonly UnparsedCommand[] {
   const { requests, ids } = decoded({ decode: split }, message)
   if (requests.length > messageCommandsMax || ids.length > messageCommandsMax) {
-    throw new CallError(status.RESOURCE_EXHAUSTED, `a message has more than ${messageCommandsMax} commands: lower max-batch-size`)
+    throw new CallError(Status.RESOURCE_EXHAUSTED, `a message has more than ${messageCommandsMax} commands: lower max-batch-size`)
   }
   if (requests.length !== ids.length) {
-    throw new CallError(status.INVALID_ARGUMENT, `${ids.length} request_ids for ${requests.length} requests: send one for each`)
+    throw new CallError(Status.INVALID_ARGUMENT, `${ids.length} request_ids for ${requests.length} requests: send one for each`)
   }
   return requests.map((bytes, at) => ({ id: ids[at]!, bytes }))
 }

@@ -1,4 +1,3 @@
-import { status } from '@grpc/grpc-js'
 import type { Env } from '../../common/env.js'
 import { isRegionError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
@@ -12,8 +11,8 @@ import type { PeerInfo, RequestContext, RequestExtras, Requests, Responses, RpcN
 import type { BareKeys } from '../bare-keys.js'
 import { CommandPri } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
-import { CallError } from '../grpc/grpc-server.js'
-import type { Caller } from '../grpc/grpc-server.js'
+import { CallError, Status } from '../grpc/call.js'
+import type { Caller } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { checkTimestamp, finalOut, FutureTimestamp, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
 import type * as errorpb from '../generated/errorpb.js'
@@ -60,7 +59,7 @@ export class StoreCalls {
     const clusterId = context?.clusterId
     const ownCluster = this.#options.clusterId()
     if (clusterId !== undefined && clusterId !== 0n && ownCluster !== 0n && clusterId !== ownCluster) {
-      throw new CallError(status.INVALID_ARGUMENT, `this is cluster ${ownCluster}, not ${clusterId}`)
+      throw new CallError(Status.INVALID_ARGUMENT, `this is cluster ${ownCluster}, not ${clusterId}`)
     }
   }
 
@@ -164,7 +163,7 @@ export function answered<Request, Response, Refusal>(
       }
       if (refusal.kind === 'DeadlineExceeded') return { regionError: lateOut }
       // A client takes a call that broke for what it is: the write may have happened.
-      if (refusal.kind === 'Undetermined') throw new CallError(status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)
+      if (refusal.kind === 'Undetermined') throw new CallError(Status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)
       return refuse(reasonOf(refusal))
     }
   }

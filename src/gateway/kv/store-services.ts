@@ -1,11 +1,11 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { bareCommands } from '../bare-calls.js'
-import { batchBytesMax, BatchStream } from './batch-commands.js'
+import { batchBytesMax, batchCommands } from './batch-commands.js'
+import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
-import { OversizedMessages } from '../grpc/oversized-messages.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
 import { refuse, Refused, regionErrorOut } from './region-errors.js'
@@ -28,12 +28,8 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const all = storeCommands(calls, options)
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
   const commands = bounded(checkedCommands(mapped, calls), requestBytesMax)
-  const server = new GrpcServer(env)
-  const oversized = new OversizedMessages(batchBytesMax)
-  server.allowMessages('/tikvpb.Tikv/BatchCommands', oversized)
-  server.add<TikvService>('tikvpb.Tikv', commands, {
-    BatchCommands: (stream, remote) => { void new BatchStream({ env, commands, answers: server.answers, oversized }, stream, remote) },
-  })
+  const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3 })
+  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands) })
   return server
 }
 
@@ -63,7 +59,7 @@ export function bounded<Commands extends object>(commands: Commands, bytesMax: n
 
 const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
   ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
-  ...rangeDeletes(calls, options.destroyRange),
+  ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls),
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')

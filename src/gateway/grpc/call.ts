@@ -1,0 +1,139 @@
+/** What a gRPC service sees of a call. Nothing here depends on the HTTP/2 implementation. */
+import type { Env } from '../../common/env.js'
+import type { MethodKind, Sent } from './proto-codec.js'
+import type { ResponseClaim } from './response-budget.js'
+
+export const Status = {
+  OK: 0, CANCELLED: 1, UNKNOWN: 2, INVALID_ARGUMENT: 3, DEADLINE_EXCEEDED: 4, NOT_FOUND: 5, ALREADY_EXISTS: 6, PERMISSION_DENIED: 7,
+  RESOURCE_EXHAUSTED: 8, FAILED_PRECONDITION: 9, ABORTED: 10, OUT_OF_RANGE: 11, UNIMPLEMENTED: 12, INTERNAL: 13, UNAVAILABLE: 14,
+  DATA_LOSS: 15, UNAUTHENTICATED: 16,
+} as const
+export type StatusCode = typeof Status[keyof typeof Status]
+
+/** Ends a call with a gRPC status instead of a response. */
+export class CallError extends Error {
+  override readonly name = 'CallError'
+  constructor(readonly code: StatusCode, message: string) { super(message) }
+}
+
+/** The subject of a verified client certificate. */
+export interface TlsIdentity { readonly commonName: string }
+
+export interface CallContext {
+  /** The client's `host:port`. */
+  readonly remote: string
+  /** undefined: the connection has no verified client certificate. */
+  readonly identity: TlsIdentity | undefined
+  /** Monotonic. Infinity: the client set no deadline. */
+  readonly deadlineAtMs: number
+  /** Aborted when the call ends for any reason: completion, cancellation, its deadline or a closed connection. */
+  readonly signal: AbortSignal
+  /** Equals `signal.aborted`, without the cost of creating the signal. */
+  readonly isEnded: boolean
+  /** @param name  in lower case */
+  metadata(name: string): string | undefined
+}
+
+/** The sender of one unary request, or of one command in a batch. */
+export interface Caller {
+  readonly remote: string
+  /** Monotonic ms. */
+  readonly arrivedAtMs: number
+  /** The encoded size of the request. */
+  readonly bytes: number
+  /** Memory for the response. Absent: unlimited. */
+  readonly claim?: ResponseClaim
+  /** The commands of a batch share the context of their stream. Absent for a request from inside the process. */
+  readonly call?: CallContext
+}
+
+export interface ResponseStream<Response> {
+  readonly call: CallContext
+  /**
+   * Queues a response. Await the result for backpressure. It never rejects: once the call has ended, responses are dropped.
+   * @returns resolves when the client has capacity for more, or the call has ended
+   */
+  send(response: Sent<Response>): Promise<void>
+}
+
+/**
+ * The server reads from the client only as fast as this is iterated. Iteration finishes when the client half-closes. It throws a
+ * CallError for a malformed message, and CANCELLED if the call ends first.
+ */
+export interface RequestStream<Request> extends AsyncIterable<Request> { readonly call: CallContext }
+
+export interface BidiStream<Request, Response> extends RequestStream<Request>, ResponseStream<Response> {
+  /** Ends the call before its handler settles. @param error  absent: OK */
+  finish(error?: unknown): void
+}
+
+export interface MessageReceiver {
+  onMessage(message: Buffer): void
+  /** The client has half-closed. */
+  onEnd(): void
+  /** The call has ended, for any reason. Nothing is delivered afterwards. */
+  onClose(): void
+}
+
+/** A call as encoded messages and callbacks, for hot paths. */
+export interface MessageStream extends CallContext {
+  /** Must be called before the handler returns. An exception from `onMessage` or `onEnd` ends the call. */
+  receive(receiver: MessageReceiver): void
+  /** Messages that have already been read from the network may still be delivered while paused. */
+  setPaused(isPaused: boolean): void
+  /** The messages delivered so far no longer count against the request budget. */
+  release(): void
+  /** Reserves memory for one response. */
+  claim(): ResponseClaim
+  /** @param onWritten  called when the message has left; possibly never, if the call ends first */
+  write(message: Uint8Array, onWritten?: () => void): void
+  /** Ends the call after the queued messages. @param error  absent: OK. Anything but a CallError is logged as a bug. */
+  finish(error?: unknown): void
+}
+
+interface MethodTypes { readonly request: unknown; readonly response: unknown; readonly kind: MethodKind }
+type NamesOf<Service, Kind extends MethodKind> =
+  { readonly [Name in keyof Service]: Service[Name] extends { readonly kind: Kind } ? Name : never }[keyof Service]
+
+/** The handlers of a service's unary methods. */
+export type UnaryCalls<Service> = {
+  readonly [Name in NamesOf<Service, 'unary'>]: Service[Name] extends MethodTypes
+    ? (request: Service[Name]['request'], caller: Caller) => Promise<Sent<Service[Name]['response']>> : never
+}
+
+interface StreamHandlers<Request, Response> {
+  readonly unary: never
+  readonly serverStream: (request: Request, stream: ResponseStream<Response>) => Promise<void>
+  readonly clientStream: (stream: RequestStream<Request>) => Promise<Sent<Response>>
+  /** A handler that returns no promise must call `finish`. */
+  readonly bidiStream: (stream: BidiStream<Request, Response>) => Promise<void> | undefined
+}
+
+/** Handles a method of any kind without the codec. */
+export interface EncodedHandler {
+  /** Default: 16 MiB. */
+  readonly messageBytesMax?: number
+  serve(stream: MessageStream): void
+}
+
+/** The handlers of its streaming methods. A call ends when its handler settles: with OK, or with the status of a CallError. */
+export type StreamCalls<Service> = {
+  readonly [Name in NamesOf<Service, Exclude<MethodKind, 'unary'>>]: Service[Name] extends MethodTypes
+    ? StreamHandlers<Service[Name]['request'], Service[Name]['response']>[Service[Name]['kind']] | EncodedHandler : never
+}
+
+/** @throws CallError */
+export function decoded<Message>(codec: { decode(bytes: Uint8Array): Message }, bytes: Uint8Array): Message {
+  try {
+    return codec.decode(bytes)
+  } catch (error) {
+    throw new CallError(Status.INVALID_ARGUMENT, `cannot decode the request: ${(error as Error).message}`)
+  }
+}
+
+/** Any exception but a CallError is a bug: it is logged, and fails only this call. */
+export function statusOf(env: Env, call: string, error: unknown): CallError {
+  if (error instanceof CallError) return error
+  env.log('error', 'gateway.call-failed', { call, reason: error instanceof Error ? error.stack ?? error.message : String(error) })
+  return new CallError(Status.INTERNAL, `a bug: ${error instanceof Error ? error.message : String(error)}`)
+}
