@@ -1,0 +1,49 @@
+import type { Operand } from '../expr/signature.js'
+import { newSelection } from '../expr/vector.js'
+import type { Selection, Vector } from '../expr/vector.js'
+import type { FieldType } from '../types/field-type.js'
+import { grownBatchSize } from './executor.js'
+import type { Executor, Rows } from './executor.js'
+
+export class FilterExecutor implements Executor {
+  readonly schema: readonly FieldType[]
+  readonly #kept = newSelection()
+  #batchSize = 0
+
+  /** @param conditions  integers or reals, where zero and NULL are false */
+  constructor(readonly input: Executor, readonly conditions: readonly Operand[]) { this.schema = input.schema }
+
+  next(rowsWanted: number): Rows | undefined {
+    const rows = this.input.next(this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted))
+    if (rows === undefined) return undefined
+    let { selection } = rows
+    for (const condition of this.conditions) {
+      if (selection.count === 0) break
+      const truth = condition.evaluate(rows.batch, selection)
+      const count = truth.values instanceof Float64Array ? keepNonZero(truth.values, truth.nulls, selection, this.#kept.rows)
+        : keepTrue(truth, selection, this.#kept.rows)
+      selection = { rows: this.#kept.rows, count }
+    }
+    return { batch: rows.batch, selection }
+  }
+}
+
+/** Has no branch on the data, which the processor could not predict. */
+function keepNonZero(values: Float64Array, nulls: Uint8Array, { rows, count }: Selection, kept: Uint16Array): number {
+  let keptCount = 0
+  for (let at = 0; at < count; at++) {
+    const row = rows[at]!
+    kept[keptCount] = row
+    keptCount += +(values[row] !== 0) & (nulls[row]! ^ 1)
+  }
+  return keptCount
+}
+
+function keepTrue({ values, nulls }: Vector<unknown>, { rows, count }: Selection, kept: Uint16Array): number {
+  let keptCount = 0
+  for (let at = 0; at < count; at++) {
+    const row = rows[at]!
+    if (nulls[row] === 0 && values[row] !== 0) kept[keptCount++] = row
+  }
+  return keptCount
+}

@@ -1,0 +1,97 @@
+import protobuf from 'protobufjs/minimal.js'
+import { PlanError } from '../types/errors.js'
+import type { Bytes } from '../types/values.js'
+
+const WireType = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const
+
+/** Walks the fields of one protobuf message. Unlike a generated decoder, it lets the caller limit depth and build the plan in one pass. */
+export class MessageReader {
+  /** The number of the current field. */
+  field = 0
+  #wireType = 0
+  #start = 0
+  #end: number
+
+  private constructor(private readonly reader: protobuf.Reader, private readonly buffer: Buffer, start: number, private readonly limit: number) {
+    this.#end = start
+  }
+
+  /** Runs a decoder over a request. @throws PlanError */
+  static decode<T>(data: Uint8Array, decoder: (message: MessageReader) => T): T {
+    const buffer = Buffer.from(data.buffer, data.byteOffset, data.length)
+    return decoder(new MessageReader(new protobuf.Reader(buffer), buffer, 0, buffer.length))
+  }
+
+  /** Moves to the next field. @returns false at the end of the message */
+  next(): boolean {
+    if (this.#end === this.limit) return false
+    const tagEnd = this.#varintEnd(this.#end, this.limit)
+    const tag = this.#at(this.#end).uint32()
+    this.field = tag >>> 3
+    this.#wireType = tag & 7
+    this.#start = tagEnd
+    switch (this.#wireType) {
+      case WireType.varint: this.#end = this.#varintEnd(tagEnd, this.limit); break
+      case WireType.fixed64: this.#end = tagEnd + 8; break
+      case WireType.fixed32: this.#end = tagEnd + 4; break
+      case WireType.delimited:
+        this.#start = this.#varintEnd(tagEnd, this.limit)
+        this.#end = this.#start + this.#at(tagEnd).uint32()
+        break
+      default: throw this.#malformed()
+    }
+    if (this.#end > this.limit) throw this.#malformed()
+    return true
+  }
+
+  int32(): number { return this.#value(WireType.varint).int32() }
+  bool(): boolean { return this.int32() !== 0 }
+  double(): number { return this.#value(WireType.fixed64).double() }
+
+  /** Exact up to 2^53, which covers ids and flags. A larger limit or size only needs to stay large. */
+  int64(): number { return numberOf(this.#value(WireType.varint).int64(), false) }
+  uint64(): number { return numberOf(this.#value(WireType.varint).uint64(), true) }
+
+  /** Appends one element of a repeated integer field, or all elements if it is packed. */
+  appendInts(list: number[]): void {
+    if (this.#wireType !== WireType.delimited) {
+      list.push(this.int64())
+      return
+    }
+    for (let at = this.#start; at < this.#end;) {
+      const end = this.#varintEnd(at, this.#end)
+      list.push(numberOf(this.#at(at).int64(), false))
+      at = end
+    }
+  }
+
+  bytes(): Bytes {
+    this.#value(WireType.delimited)
+    return this.buffer.toString('latin1', this.#start, this.#end)
+  }
+
+  /** The result stays valid when this reader moves on. */
+  message(): MessageReader {
+    this.#value(WireType.delimited)
+    return new MessageReader(this.reader, this.buffer, this.#start, this.#end)
+  }
+
+  #value(wireType: number): protobuf.Reader {
+    if (this.#wireType !== wireType) throw this.#malformed()
+    return this.#at(this.#start)
+  }
+
+  #at(position: number): protobuf.Reader {
+    this.reader.pos = position
+    return this.reader
+  }
+
+  #varintEnd(start: number, limit: number): number {
+    for (let at = start; at < limit && at < start + 10; at++) if (this.buffer[at]! < 0x80) return at + 1
+    throw this.#malformed()
+  }
+
+  #malformed(): PlanError { return new PlanError(`the request is not a valid tipb message near byte ${this.#start}`) }
+}
+
+const numberOf = ({ low, high }: protobuf.Long, unsigned: boolean): number => (unsigned ? high >>> 0 : high | 0) * 2 ** 32 + (low >>> 0)
