@@ -54,6 +54,7 @@ export class Context {
   hasFlag(flags: number): boolean { return (this.session.flags & flags) !== 0 }
   hasMode(mode: number): boolean { return Math.floor(this.session.sqlMode / mode) % 2 === 1 }
   get isStrict(): boolean { return this.hasMode(SqlMode.strictTransTables) || this.hasMode(SqlMode.strictAllTables) }
+  get toleratesTruncation(): boolean { return this.hasFlag(StatementFlag.ignoreTruncate | StatementFlag.truncateAsWarning) }
 
   warn(code: number, message: string): void {
     if (this.warningCount++ < this.session.warningsMax) this.warnings.push({ code, message })
@@ -66,17 +67,20 @@ export class Context {
     this.warn(code, message)
   }
 
-  /** Reports that a conversion clipped a value to the range of its type. */
-  overflowed(code: number, message: string): void {
-    if (!this.hasFlag(StatementFlag.overflowAsWarning)) throw new SqlError(code, message)
-    this.warn(code, message)
+  /** Reports that a conversion clipped a value to the range of its type. @param warning  if it differs from the error */
+  overflowed(code: number, message: string, warning: Warning = { code, message }): void {
+    if (this.hasFlag(StatementFlag.ignoreTruncate)) return
+    if (!this.hasFlag(StatementFlag.overflowAsWarning | StatementFlag.truncateAsWarning)) throw new SqlError(code, message)
+    this.warn(warning.code, warning.message)
   }
 
   /** @returns the result of a division by zero, if the statement tolerates it */
   dividedByZero(): null {
     if (this.hasFlag(StatementFlag.inInsert | StatementFlag.inUpdateOrDelete)) {
-      if (!this.hasMode(SqlMode.errorForDivisionByZero)) return null
-      if (this.isStrict && !this.hasFlag(StatementFlag.dividedByZeroAsWarning)) throw new SqlError(1365, 'Division by 0')
+      // TiDB sends no sql_mode. It clears the flag exactly when its own mode makes this an error.
+      const hasMode = this.session.sqlMode !== 0
+      if (hasMode && !this.hasMode(SqlMode.errorForDivisionByZero)) return null
+      if ((this.isStrict || !hasMode) && !this.hasFlag(StatementFlag.dividedByZeroAsWarning)) throw new SqlError(1365, 'Division by 0')
     }
     this.warn(1365, 'Division by 0')
     return null
