@@ -1,0 +1,3 @@
+import type { Family } from '../../expr/signature.js'
+
+export const families: readonly Family[] = []
