@@ -1,47 +1,22 @@
-import { relative } from 'node:path'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { faults } from '../../dashboard/api.js'
 import { StoreFaults } from '../../server/store/store-faults.js'
 import { integerOption } from '../arguments.js'
-import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { CommandError, exitCodes } from '../output.js'
 import { PlaygroundControl } from './playground-control.js'
 import type { FaultyStore } from './playground-control.js'
+import { announce, commandLine, defaultPdPort, reportExit } from './playground-output.js'
+import type { NodeRow, PlaygroundOptions, Running } from './playground-output.js'
 import { Child, extraStoreArgs, isOfPd, spawnPlayground } from './playground-processes.js'
 import type { PlaygroundPlan } from './playground-processes.js'
-
-interface PlaygroundOptions {
-  readonly stores: number
-  readonly pd: number
-  readonly dataDir: string
-  readonly pdPort: number
-  readonly inMemory?: true
-  readonly demo?: true
-  readonly set?: readonly string[]
-  readonly json?: true
-}
-
-/** One row of what is printed, for people and machines. */
-interface NodeRow {
-  readonly name: string
-  readonly address: string
-  readonly statusAddress: string
-  /** For clients of TiKV. */
-  readonly grpcAddress: string
-  readonly pid: number
-  readonly storeId?: number
-  readonly dataDir?: string
-}
-
-interface Running {
-  readonly pd: readonly NodeRow[]
-  readonly stores: readonly NodeRow[]
-}
+import { defaultTidbPort, PlaygroundTidb } from './playground-tidb.js'
 
 const help = `
 Examples:
   karst playground                          PD and 3 stores; the data in ./karst-data survives restarts
   karst playground --demo                   add load, a hot spot and a series of faults to watch on the dashboard
+  karst playground --tidb                   add a TiDB server for SQL; the first run builds it with Go
   karst playground --stores 5 --pd 3
   karst playground --in-memory              one process, nothing on disk
   karst playground --pd-port 0 --json       use free ports, print endpoints and pids as one JSON line, and keep running
@@ -51,7 +26,6 @@ command that restarts it. It also prints a command that adds a store. The dashbo
 Ctrl-C stops the nodes that the playground started and keeps the data.
 Exit codes: 0 clean stop, 1 a node failed to start, 2 usage error.`
 
-const defaultPdPort = 2379
 const settleMsMax = 30_000
 const stopMsMax = 30_000
 /** So that a store is used again within the scene that follows its fault, and small regions stay. */
@@ -72,16 +46,19 @@ export function register(program: Command): void {
     .addOption(new Option('--set <key=value>', 'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be '
       + 'repeated')
       .argParser((text: string, before: readonly string[] = []) => [...before, text]))
+    .option('--tidb [path]', 'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go')
+    .option('--tidb-port <port>', 'SQL port of TiDB (a free one if it is taken)', integerOption(0, 65_535), defaultTidbPort)
     .option('--json', 'print endpoints and pids as one JSON line when the cluster is ready')
     .action(async (given: PlaygroundOptions) => {
       const options = given.demo ? { ...given, set: [...demoSettings, ...given.set ?? []] } : given
-      process.exitCode = options.inMemory ? await runInMemory(options) : await runProcesses(options)
+      const tidb = await PlaygroundTidb.prepare(options)
+      process.exitCode = options.inMemory ? await runInMemory(options, tidb) : await runProcesses(options, tidb)
     })
 }
 
 // —— processes
 
-async function runProcesses(options: PlaygroundOptions): Promise<number> {
+async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb): Promise<number> {
   const startedAtMs = performance.now()
   const { dataDir, pd, stores, pdPort, set = [] } = options
   const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set, hasZones: options.demo === true }
@@ -92,10 +69,10 @@ async function runProcesses(options: PlaygroundOptions): Promise<number> {
   for (const member of children.pd) member.serve(control)
   const stopped = onStopSignal(() => {
     stopping.abort()
-    stopChildren(children)
+    void tidb.stop().then(() => { stopChildren(children) })
   }, () => { for (const child of all()) child.kill() })
   const watch = (child: Child): void => {
-    void child.gone.then(end => { if (!stopping.signal.aborted && !child.isKilled) tellOfDeath(child, end) })
+    void child.gone.then(end => { if (!stopping.signal.aborted && !child.isKilled) reportExit(child, end) })
   }
   let running: Running
   try {
@@ -103,8 +80,9 @@ async function runProcesses(options: PlaygroundOptions): Promise<number> {
     const problem = await settle(running, Math.min(stores, 3))
     await takeControl(control, options, { pd: running.pd.map(one => one.address), stores: faulty(children.stores, watch) }, stopping.signal)
     const addStore = commandLine(extraStoreArgs(plan, running.pd.map(one => one.address)))
-    announce(options, running, { startedAtMs, problem, addStore })
+    announce(options, running, { tidb: await tidb.start(running.pd.map(one => one.address)), startedAtMs, problem, addStore })
   } catch (error) {
+    await tidb.stop()
     stopChildren(children)
     await allGone(all())
     throw error
@@ -169,17 +147,6 @@ async function settle(running: Running, replicas: number): Promise<string | unde
   }
 }
 
-function tellOfDeath(child: Child, end: string): void {
-  const { plan, line, errors } = child
-  const who = line?.storeId === undefined ? plan.name : `store ${line.storeId}`
-  const rest = plan.kind === 'store' ? 'The other nodes keep running.' : 'Stores keep serving their regions.'
-  process.stderr.write(`\n${who} (pid ${line?.pid}) exited: ${end}. ${rest}\n${errors.slice(-3).map(text => `  ${text}\n`).join('')}To `
-    + `restart it, run in another shell:\n  ${commandLine(plan.args)}\n`)
-}
-
-const commandLine = (args: readonly string[]): string => [karst(), ...args].map(quoted).join(' ')
-const quoted = (word: string): string => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`
-
 /** Stores first: each of them still has PD while it closes. */
 function stopChildren(children: { readonly pd: readonly Child[]; readonly stores: readonly Child[] }): void {
   for (const store of children.stores) store.stop()
@@ -215,7 +182,7 @@ function onStopSignal(stop: () => void, kill: () => void): Promise<void> {
 
 // —— in memory
 
-async function runInMemory(options: PlaygroundOptions): Promise<number> {
+async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb): Promise<number> {
   const startedAtMs = performance.now()
   const { startCluster } = await import('../../server/cluster.js')
   const { pdPort, stores, pd, set = [] } = options
@@ -239,6 +206,12 @@ async function runInMemory(options: PlaygroundOptions): Promise<number> {
     suffer: fault => { if (fault !== 'pause') inner[at]!.set(fault) },
   }))
   await takeControl(control, options, { pd: cluster.pdAddresses, stores: inMemory }, stopping.signal)
+  const tidbRow = await tidb.start(cluster.pdAddresses).catch(async (error: unknown) => {
+    stopping.abort()
+    await tidb.stop()
+    await cluster.close()
+    throw error
+  })
   const { pid } = process
   announce(options, {
     pd: cluster.pdAddresses.map((address, at) => ({
@@ -247,64 +220,9 @@ async function runInMemory(options: PlaygroundOptions): Promise<number> {
     })),
     stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) =>
       ({ name: `store-${at + 1}`, storeId, address, statusAddress, grpcAddress, pid })),
-  }, { startedAtMs, problem: undefined })
+  }, { startedAtMs, problem: undefined, tidb: tidbRow })
   await onStopSignal(() => { stopping.abort() }, () => {})
+  await tidb.stop()
   await cluster.close()
   return exitCodes.ok
 }
-
-// —— words
-
-interface Outcome {
-  readonly startedAtMs: number
-  readonly problem: string | undefined
-  /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
-  readonly addStore?: string
-}
-
-function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem, addStore }: Outcome): void {
-  const tookMs = Math.round(performance.now() - startedAtMs)
-  const dashboard = `http://${running.pd[0]?.statusAddress}/`
-  const dataDir = options.inMemory ? null : options.dataDir
-  if (options.json) {
-    printJson({
-      ready: problem === undefined, ...(problem !== undefined && { problem }), tookMs, pid: process.pid, dashboard, dataDir, ...running,
-      endpoints: running.pd.map(one => one.address), gateway: { pd: running.pd.map(one => one.grpcAddress) },
-      pids: [...running.pd, ...running.stores].map(one => one.pid),
-    })
-    return
-  }
-  const pdFlag = running.pd[0]?.address === `127.0.0.1:${defaultPdPort}` ? '' : ` --pd ${running.pd.map(one => one.address).join(',')}`
-  const width = Math.max(...[...running.pd, ...running.stores].map(one => one.address.length))
-  const row = (who: string, one: NodeRow): string =>
-    [`  ${who.padEnd(10)} ${one.address.padEnd(width)}`, `pid ${String(one.pid).padEnd(7)}`, `http://${one.statusAddress}/`,
-      ...(dataDir === null ? [] : [one.name])].join('   ')
-  const stores = [...running.stores].sort((left, right) => (left.storeId ?? 0) - (right.storeId ?? 0))
-  const victim = stores[stores.length - 1]
-  printLine([
-    problem === undefined ? `karst is ready (${(tookMs / 1000).toFixed(1)} s)`
-      : `karst is up, but ${problem}; run karst ctl status for details`, '',
-    ...running.pd.map(one => row(running.pd.length === 1 ? 'PD' : `PD ${one.name}`, one)),
-    ...stores.map(one => row(`store ${one.storeId}`, one)), '',
-    `  dashboard  ${dashboard}`,
-    `  for TiKV's clients, PD is at ${running.pd.map(one => one.grpcAddress).join(',')}`,
-    dataDir === null ? '  data       in memory, lost on exit'
-      : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`, '',
-    'Try it, in another shell:', '',
-    `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
-    `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
-    ...(dataDir === null || running.stores.length < 3 ? []
-      : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]), '',
-    ...addStore === undefined ? [] : ['Add a store:', '', `  ${addStore}`, ''],
-    'Ctrl-C stops the playground.',
-  ].join('\n'))
-}
-
-/** How this program was called, for copying. */
-function karst(): string {
-  const called = process.argv[1] ?? 'karst'
-  if (!called.endsWith('.mjs')) return 'karst'
-  const path = relative(process.cwd(), called)
-  return path.startsWith('.') ? path : `./${path}`
-}
-

@@ -1,7 +1,7 @@
 /** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
 export type StartupCode =
   | 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused'
-  | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew'
+  | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb'
 
 export class StartupError extends Error {
   override readonly name = 'StartupError'

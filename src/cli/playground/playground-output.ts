@@ -1,0 +1,98 @@
+import { relative } from 'node:path'
+import { printJson, printLine } from '../output.js'
+import type { Child } from './playground-processes.js'
+import type { PlaygroundTidbOptions, TidbRow } from './playground-tidb.js'
+
+export const defaultPdPort = 2379
+
+export interface PlaygroundOptions extends PlaygroundTidbOptions {
+  readonly stores: number
+  readonly pd: number
+  readonly demo?: true
+  readonly set?: readonly string[]
+}
+
+/** One node, as a line of text and as JSON. */
+export interface NodeRow {
+  readonly name: string
+  readonly address: string
+  readonly statusAddress: string
+  /** The `--grpc-addr` listener. */
+  readonly grpcAddress: string
+  readonly pid: number
+  readonly storeId?: number
+  readonly dataDir?: string
+}
+
+export interface Running {
+  readonly pd: readonly NodeRow[]
+  readonly stores: readonly NodeRow[]
+}
+
+interface Outcome {
+  readonly startedAtMs: number
+  readonly problem: string | undefined
+  /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
+  readonly addStore?: string
+  readonly tidb: TidbRow | undefined
+}
+
+export function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem, addStore, tidb }: Outcome): void {
+  const tookMs = Math.round(performance.now() - startedAtMs)
+  const dashboard = `http://${running.pd[0]?.statusAddress}/`
+  const dataDir = options.inMemory ? null : options.dataDir
+  if (options.json) {
+    printJson({
+      ready: problem === undefined, ...(problem !== undefined && { problem }), tookMs, pid: process.pid, dashboard, dataDir, ...running,
+      endpoints: running.pd.map(one => one.address), gateway: { pd: running.pd.map(one => one.grpcAddress) },
+      pids: [...running.pd, ...running.stores, ...tidb === undefined ? [] : [tidb]].map(one => one.pid), ...(tidb && { tidb }),
+    })
+    return
+  }
+  const pdFlag = running.pd[0]?.address === `127.0.0.1:${defaultPdPort}` ? '' : ` --pd ${running.pd.map(one => one.address).join(',')}`
+  const width = Math.max(...[...running.pd, ...running.stores].map(one => one.address.length))
+  const row = (who: string, one: Pick<TidbRow, 'address' | 'statusAddress' | 'pid'> & { readonly name: string }): string =>
+    [`  ${who.padEnd(10)} ${one.address.padEnd(width)}`, `pid ${String(one.pid).padEnd(7)}`, `http://${one.statusAddress}/`,
+      ...(dataDir === null ? [] : [one.name])].join('   ')
+  const stores = [...running.stores].sort((left, right) => (left.storeId ?? 0) - (right.storeId ?? 0))
+  const victim = stores[stores.length - 1]
+  printLine([
+    problem === undefined ? `karst is ready (${(tookMs / 1000).toFixed(1)} s)`
+      : `karst is up, but ${problem}; run karst ctl status for details`, '',
+    ...running.pd.map(one => row(running.pd.length === 1 ? 'PD' : `PD ${one.name}`, one)),
+    ...stores.map(one => row(`store ${one.storeId}`, one)),
+    ...tidb === undefined ? [] : [row('TiDB', { ...tidb, name: 'tidb' })], '',
+    `  dashboard  ${dashboard}`,
+    `  for TiKV's clients, PD is at ${running.pd.map(one => one.address).join(',')}`
+      + ` (with API V2 and karst's keyspaces: ${running.pd.map(one => one.grpcAddress).join(',')})`,
+    dataDir === null ? '  data       in memory, lost on exit'
+      : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`, '',
+    'Try it, in another shell:', '',
+    ...tidb === undefined ? [] : [`  ${tidb.mysql}`],
+    `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
+    `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
+    ...(dataDir === null || running.stores.length < 3 ? []
+      : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]), '',
+    ...addStore === undefined ? [] : ['Add a store:', '', `  ${addStore}`, ''],
+    'Ctrl-C stops the playground.',
+  ].join('\n'))
+}
+
+/** How this program was called, for copying. */
+function karst(): string {
+  const called = process.argv[1] ?? 'karst'
+  if (!called.endsWith('.mjs')) return 'karst'
+  const path = relative(process.cwd(), called)
+  return path.startsWith('.') ? path : `./${path}`
+}
+
+export function reportExit(child: Child, end: string): void {
+  const { plan, line, errors } = child
+  const who = line?.storeId === undefined ? plan.name : `store ${line.storeId}`
+  const rest = plan.kind === 'store' ? 'The other nodes keep running.' : 'Stores keep serving their regions.'
+  process.stderr.write(`\n${who} (pid ${line?.pid}) exited: ${end}. ${rest}\n${errors.slice(-3).map(text => `  ${text}\n`).join('')}To `
+    + `restart it, run in another shell:\n  ${commandLine(plan.args)}\n`)
+}
+
+export const commandLine = (args: readonly string[]): string => [karst(), ...args].map(quoted).join(' ')
+const quoted = (word: string): string => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`

@@ -1,0 +1,104 @@
+import { spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { accessSync, closeSync, constants, mkdirSync, openSync, readFileSync, statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { loopbackPorts } from '../network/loopback-ports.js'
+import { StartupError } from '../process/startup-error.js'
+
+export interface TidbOptions {
+  /** The path of tidb-server. */
+  readonly program: string
+  /** PD's client addresses. Without them TiDB runs on unistore, its embedded store, in memory. */
+  readonly pd?: readonly string[]
+  /** For TiDB's logs and temporary files. */
+  readonly folder: string
+  /** The preferred SQL port and status port. A port that is taken, or 0, is replaced by a free one. */
+  readonly ports?: readonly [number, number]
+  readonly flags?: readonly string[]
+}
+
+const readyMsMax = 300_000
+const stopMsMax = 20_000
+
+/** @param chosen  a path, or undefined for KARST_TIDB or else the pinned version, which is built on first use */
+export async function tidbProgram(chosen: string | undefined = process.env['KARST_TIDB']): Promise<string> {
+  if (chosen === undefined) return await (await import('#scripts/install/tidb.mjs')).installTidb()
+  try {
+    accessSync(chosen, constants.X_OK)
+    if (!statSync(chosen).isFile()) throw new Error('it is not a file')
+  } catch (error) {
+    throw new StartupError('config', `${chosen} cannot be run as tidb-server: ${(error as Error).message}`)
+  }
+  return resolve(chosen)
+}
+
+/** One tidb-server on loopback. It ends with this process, even if this process is killed. */
+export class TidbProcess {
+  readonly #child: ChildProcess
+  /** Resolves with the signal or the exit code. */
+  readonly exited: Promise<string>
+  #end: string | undefined
+  readonly logFile: string
+
+  private constructor(readonly options: TidbOptions, readonly port: number, readonly statusPort: number) {
+    const folder = resolve(options.folder)
+    mkdirSync(folder, { recursive: true })
+    this.logFile = join(folder, 'tidb.log')
+    const store = options.pd === undefined ? ['--store=unistore', '--path='] : ['--store=tikv', `--path=${options.pd.join(',')}`]
+    const args = [...store, '--host=127.0.0.1', '--status-host=127.0.0.1', `-P=${port}`, `--status=${statusPort}`, '--socket=',
+      `--temp-dir=${folder}`, `--log-file=${this.logFile}`, ...options.flags ?? []]
+    // Start-up errors and panics bypass TiDB's logger.
+    const log = openSync(this.logFile, 'a')
+    // Its own process group keeps Ctrl-C away, so that it is stopped before the stores that it talks to.
+    const env = { ...process.env, TMPDIR: folder }
+    this.#child = spawn(options.program, args, { cwd: folder, env, stdio: ['ignore', log, log], detached: true })
+    closeSync(log)
+    const killAtEndOfInput = 'read -r _; kill -KILL "$0"'
+    const guard = spawn('/bin/sh', ['-c', killAtEndOfInput, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
+    this.exited = new Promise<string>(done => {
+      this.#child.once('error', error => { done(error.message) })
+      this.#child.once('exit', (code, signal) => { done(signal ?? `exit code ${code}`) })
+    }).then(end => {
+      guard.kill('SIGKILL')
+      return this.#end = end
+    })
+  }
+
+  /** Returns at once; see `ready`. */
+  static async spawn(options: TidbOptions): Promise<TidbProcess> {
+    const [port = 0, statusPort = 0] = await loopbackPorts(options.ports ?? [0, 0])
+    return new TidbProcess(options, port, statusPort)
+  }
+
+  get pid(): number | undefined { return this.#child.pid }
+  get mysqlCommand(): string { return `mysql --host 127.0.0.1 --port ${this.port} --user root test` }
+
+  /** Waits until TiDB accepts SQL connections. @throws StartupError with the end of its log */
+  async ready(): Promise<this> {
+    const untilMs = performance.now() + readyMsMax
+    const isHealthy = (): Promise<boolean> => fetch(`http://127.0.0.1:${this.statusPort}/status`, { signal: AbortSignal.timeout(5_000) })
+      .then(async response => await response.arrayBuffer().then(() => response.ok), () => false)
+    while (!await isHealthy()) {
+      const problem = this.#end ?? (performance.now() > untilMs ? `not ready after ${readyMsMax / 1_000} s` : undefined)
+      if (problem !== undefined) {
+        const tail = readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-3).map(line => line.substring(0, 400))
+        throw new StartupError('tidb', `TiDB did not start (${problem}); see ${this.logFile}\n${tail.join('\n')}`)
+      }
+      await sleep(100)
+    }
+    return this
+  }
+
+  async stop(): Promise<void> {
+    const limit = setTimeout(() => { void this.kill() }, stopMsMax)
+    this.#child.kill('SIGTERM')
+    await this.exited
+    clearTimeout(limit)
+  }
+
+  async kill(): Promise<void> {
+    this.#child.kill('SIGKILL')
+    await this.exited
+  }
+}
