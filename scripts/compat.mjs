@@ -156,6 +156,7 @@ function optionsOf(given) {
 }
 
 const [name, ...given] = process.argv.slice(2)
+if (name === 'tidb') process.exit(await (await import('../dist/test/compat/tidb/main.js')).runChecks(given))
 const judge = judges[name]
 if (judge === undefined) {
   fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}`)
