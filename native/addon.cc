@@ -89,6 +89,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitScan(env, exports);
   karst::InitRange(env, exports);
   karst::InitRecords(env, exports);
+  karst::InitCoprocessor(env, exports);
   karst::InitRaftLog(env, exports);
   return exports;
 }

@@ -15,6 +15,7 @@ void InitScan(napi_env env, napi_value exports);
 void ReleaseCancelTokensOf(const EnvState* owner);
 void InitRange(napi_env env, napi_value exports);
 void InitRecords(napi_env env, napi_value exports);
+void InitCoprocessor(napi_env env, napi_value exports);
 void InitRaftLog(napi_env env, napi_value exports);
 
 }  // namespace karst

@@ -31,6 +31,9 @@ export interface Addon {
   engineReadLater(engine: number, snapshot: number, cf: number, kind: number, firstBytes: number, secondBytes: number,
     count: number, flags: number, rowsMax: number, bytesMax: number, tailBytes: number, hiddenMax: number): number
   recordsRead(engine: number, snapshot: number, requestBytes: number, tier: number): number
+  scanColumns(engine: number, snapshot: number, read: Uint8Array, columns: Uint8Array, ranges: Uint8Array, previous: Uint8Array,
+    rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array): Uint8Array
+  lowerThreadPriority(steps: number): void
   engineReadCancel(engine: number, read: number): void
   engineCalls(engine: number): number[]
   engineSnapshot(engine: number): number

@@ -1,0 +1,195 @@
+#include "range_scan.h"
+
+#include <algorithm>
+
+namespace karst::coprocessor {
+namespace {
+
+/** A scan steps over this many versions of a key, and seeks past the rest. */
+constexpr int kVersionStepsMax = 8;
+
+Slice WithoutTs(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
+std::string AboveVersions(const Slice& engineKey) { return engineKey.ToString().append(kTimestampBytes + 1, '\xff'); }
+
+}  // namespace
+
+bool RangeList::Parse(const Slice& packed) {
+  if (packed.size() < 4) return false;
+  packed_ = packed;
+  count_ = Load<uint32_t>(packed.data());
+  return count_ > 0 && 4 * (2 * count_ + 2) <= packed.size();
+}
+
+Slice RangeList::Bound(size_t at) const {
+  const size_t end = std::min<size_t>(Load<uint32_t>(packed_.data() + 4 * (at + 2)), packed_.size());
+  const size_t start = std::min<size_t>(Load<uint32_t>(packed_.data() + 4 * (at + 1)), end);
+  return {packed_.data() + start, end - start};
+}
+
+RangeScan::RangeScan(RecordSource& source, const ReadRequest& request, const RangeList& ranges, RowDecoder& decoder, ColumnWriter& out)
+    : source_(source), request_(request), ranges_(ranges), decoder_(decoder), out_(out), isReverse_(request.Has(ReadRequest::kReverse)),
+      low_(ranges.start(0).ToString()), high_(ranges.end(ranges.size() - 1).ToString()), reader_(source, request),
+      writes_(source, kFamilyWrite, low_, high_) {}
+
+std::string RangeScan::PositionBefore(const Slice& engineKey) const { return isReverse_ ? AboveVersions(engineKey) : engineKey.ToString(); }
+std::string RangeScan::PositionAfter(const Slice& engineKey) const { return isReverse_ ? engineKey.ToString() : AboveVersions(engineKey); }
+
+RangeScan::Status RangeScan::Run(size_t rowsMax, Position* position) {
+  position_ = position;
+  rowsMax_ = rowsMax;
+  for (; position->rangesDone < ranges_.size(); position->rangesDone++, position->key.clear()) {
+    if (steps_ >= request_.keysMax || source_.isOver()) return kMore;
+    const size_t range = isReverse_ ? ranges_.size() - 1 - position->rangesDone : position->rangesDone;
+    const Slice near = isReverse_ ? ranges_.end(range) : ranges_.start(range);
+    const Slice far = isReverse_ ? ranges_.start(range) : ranges_.end(range);
+    if (const auto status = ScanRange(position->key.empty() ? near : Slice(position->key), far)) return *status;
+  }
+  return kDone;
+}
+
+std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const Slice& to) {
+  SeekTo(from);
+  if (position_->locks == Position::kUnknown || (position_->locks == Position::kNext && IsBefore(position_->nextLock, from))) FindLock(from);
+  while (!source_.isOver()) {
+    // After a long run of tombstones the iterator pauses on one. That key is read like any other, and counts as a whole batch of work.
+    const bool isPaused = !writes_.stoppedAt().empty();
+    bool hasVersions = isPaused || writes_.valid();
+    const Slice written = !hasVersions ? Slice() : WithoutTs(isPaused ? Slice(writes_.stoppedAt()) : writes_.key());
+    hasVersions = hasVersions && IsBefore(written, to);
+    bool mayBeLocked = position_->locks == Position::kNext && IsBefore(position_->nextLock, to);
+    if (!hasVersions && !mayBeLocked) return std::nullopt;
+    if (hasVersions && mayBeLocked) {
+      const int order = written.compare(position_->nextLock) * (isReverse_ ? -1 : 1);
+      hasVersions = order <= 0;
+      mayBeLocked = order >= 0;
+    }
+    if (hasVersions) key_.assign(written.data(), written.size());
+    else key_ = position_->nextLock;
+    const bool isFull = out_.rows() == rowsMax_ || steps_ >= request_.keysMax;
+    steps_ += isPaused && hasVersions ? request_.keysMax : 1;
+    if (const auto status = isFull ? kMore : ReadKey(hasVersions, mayBeLocked)) {
+      position_->key = PositionBefore(key_);
+      return status;
+    }
+    if (mayBeLocked) FindLock(PositionAfter(key_));
+  }
+  return kMore;
+}
+
+/** Neighbouring ranges, as in an index look-up, often need no seek. */
+void RangeScan::SeekTo(const Slice& from) {
+  if (isPositioned_) {
+    const bool isPaused = !writes_.stoppedAt().empty();
+    if (!isPaused && !writes_.valid()) return;
+    if (!IsBefore(isPaused ? Slice(writes_.stoppedAt()) : writes_.key(), from)) return;
+  }
+  isPositioned_ = true;
+  steps_ += 2;
+  if (isReverse_) writes_.SeekBelow(from);
+  else writes_.Seek(from);
+}
+
+/** Finds the next key that may be locked. Every commit leaves a tombstone in CF lock, so iterating it is the last resort. */
+void RangeScan::FindLock(const Slice& from) {
+  const std::string near = from.ToString();
+  const std::string& low = isReverse_ ? low_ : near;
+  const std::string& high = isReverse_ ? near : high_;
+  std::vector<std::string> keys;
+  if (low < high && (locks_ || source_.FindLocks(low, high, isReverse_, 1, &keys) == LiveLocks::Answer::kUnknown)) {
+    if (!locks_) locks_.emplace(source_, kFamilyLock, low_, high_);
+    locks_->ForgetHidden();
+    if (isReverse_) locks_->SeekBelow(from);
+    else locks_->Seek(from);
+    keys.clear();
+    if (locks_->valid()) keys.push_back(locks_->key().ToString());
+    else if (!locks_->stoppedAt().empty()) keys.push_back(locks_->stoppedAt());
+  }
+  position_->locks = keys.empty() ? Position::kNone : Position::kNext;
+  position_->nextLock = keys.empty() ? std::string() : std::move(keys.front());
+}
+
+std::optional<RangeScan::Status> RangeScan::ReadKey(bool hasVersions, bool mayBeLocked) {
+  KeyReader::Met met = KeyReader::Met::kPass;
+  if (mayBeLocked && source_.Get(kFamilyLock, key_, &lock_)) {
+    hasMetNewer_ = true;
+    std::string storedKey;
+    if (!DecodeKey(key_, &storedKey)) return Stop(kCorrupt, "the key is not a transactional key");
+    met = reader_.Meet(storedKey, lock_);
+    if (met == KeyReader::Met::kBlocks) return Stop(kLocked, lock_);
+  }
+  KeyReader::Found found = KeyReader::kNothing;
+  if (met == KeyReader::Met::kCommitted) {
+    found = reader_.ReadLock(key_, lock_);
+    value_ = reader_.value();
+  } else if (hasVersions && (writes_.stoppedAt().empty() || IsVersionOf(writes_, key_))) {
+    if (writes_.key().size() <= kTimestampBytes) return Stop(kCorrupt, "the key is not a transactional key");
+    found = isReverse_ ? ReadBackward() : ReadForward();
+  }
+  if (found == KeyReader::kNewer) return Stop(kNewer, Slice(reader_.commitTs(), kTimestampBytes));
+  if (found == KeyReader::kValue) {
+    if (!decoder_.Decode(key_, value_, out_)) return Stop(kCorrupt, decoder_.problem());
+    if (out_.isOverflowing()) return Stop(kHeapTooSmall, Slice());
+    out_.EndRow();
+    processedBytes_ += key_.size() + value_.size();
+    // Long values take time even if few of their columns are copied.
+    steps_ += static_cast<uint32_t>(value_.size() >> 9);
+  }
+  if (hasVersions) SkipVersions();
+  return std::nullopt;
+}
+
+/** The rows before an obstacle are delivered first: a LIMIT may be satisfied without reaching it. */
+std::optional<RangeScan::Status> RangeScan::Stop(Status status, const Slice& reason) {
+  if (out_.rows() > 0) return kMore;
+  stopReason_ = reason.ToString();
+  return status;
+}
+
+/** The common case: the visible version is a Put that holds its value. */
+bool RangeScan::TakeShortValue(const Slice& record) {
+  WriteRecord write;
+  if (!write.Parse(record) || write.type() != WriteRecord::kPut || !write.hasShortValue() || write.gcFence() != nullptr) return false;
+  reader_.totalVersions++;
+  value_ = write.shortValue();
+  return true;
+}
+
+KeyReader::Found RangeScan::ReadForward() {
+  if (IsNewer(VersionTs(writes_), request_.ts)) hasMetNewer_ = true;
+  else if (TakeShortValue(writes_.value())) return KeyReader::kValue;
+  const KeyReader::Found found = reader_.ReadVersions(writes_, key_);
+  value_ = reader_.value();
+  return found;
+}
+
+/** Versions arrive oldest first, so the visible one is only known once the iterator has left it. */
+KeyReader::Found RangeScan::ReadBackward() {
+  int steps = 0;
+  do {
+    if (steps++ == kVersionStepsMax || IsNewer(VersionTs(writes_), request_.ts)) {
+      record_.clear();
+      break;
+    }
+    const Slice record = writes_.value();
+    record_.assign(record.data(), record.size());
+    writes_.Previous();
+  } while (IsVersionOf(writes_, key_));
+  if (TakeShortValue(record_)) return KeyReader::kValue;
+  if (!versions_) versions_.emplace(source_);
+  steps_ += 2;
+  versions_->Seek(key_ + std::string(kTsMax, kTimestampBytes));
+  if (IsVersionOf(*versions_, key_) && IsNewer(VersionTs(*versions_), request_.ts)) hasMetNewer_ = true;
+  const KeyReader::Found found = reader_.ReadVersions(*versions_, key_);
+  value_ = reader_.value();
+  return found;
+}
+
+void RangeScan::SkipVersions() {
+  for (int steps = 0; IsVersionOf(writes_, key_); steps++) {
+    if (steps < kVersionStepsMax) isReverse_ ? writes_.Previous() : writes_.Next();
+    else if (isReverse_) writes_.SeekBelow(key_);
+    else writes_.Seek(AboveVersions(key_));
+  }
+}
+
+}  // namespace karst::coprocessor

@@ -1,0 +1,101 @@
+// One batch of an MVCC scan over many ranges. Nothing but a `Position` is kept between batches, so an idle scan holds no iterator.
+#pragma once
+#include <optional>
+
+#include "../mvcc/mvcc_reader.h"
+#include "row_decoder.h"
+
+namespace karst::coprocessor {
+
+/** Sorted, disjoint, non-empty ranges of engine keys (LAYOUT.md). */
+class RangeList {
+ public:
+  /** @returns false if the offsets are truncated */
+  bool Parse(const Slice& packed);
+  size_t size() const { return count_; }
+  Slice start(size_t range) const { return Bound(2 * range); }
+  Slice end(size_t range) const { return Bound(2 * range + 1); }
+
+ private:
+  Slice Bound(size_t at) const;
+  Slice packed_;
+  size_t count_ = 0;
+};
+
+struct Position {
+  enum Locks : uint32_t { kUnknown, kNext, kNone };
+  /** Ranges that are finished, counted in scan order. */
+  uint32_t rangesDone = 0;
+  /** The rest of the current range starts here, or in reverse ends here. Empty: the whole range remains. */
+  std::string key;
+  Locks locks = kUnknown;
+  /** With `kNext`: no key before this one, in scan order, is locked. */
+  std::string nextLock;
+};
+
+class RangeScan {
+ public:
+  /** All but the first two describe `stopKey`, and are only reported by a batch without rows. */
+  enum Status : uint32_t { kMore, kDone, kLocked, kNewer, kCorrupt, kHeapTooSmall };
+
+  RangeScan(RecordSource& source, const ReadRequest& request, const RangeList& ranges, RowDecoder& decoder, ColumnWriter& out);
+
+  /** Reads up to `rowsMax` rows, and advances `position`. The result is void if the source has failed. */
+  Status Run(size_t rowsMax, Position* position);
+
+  const std::string& stopKey() const { return key_; }
+  /** The lock record, the newer commit ts, or the decoder's message. */
+  const std::string& stopReason() const { return stopReason_; }
+  /** A lock or a version above the read's timestamp was seen, so a later read may return other rows. */
+  bool hasMetNewer() const { return hasMetNewer_; }
+  uint32_t steps() const { return steps_; }
+  uint32_t totalVersions() const { return reader_.totalVersions; }
+  uint64_t processedBytes() const { return processedBytes_; }
+
+ private:
+  /** Each returns a status if the batch ends. */
+  std::optional<Status> ScanRange(const Slice& from, const Slice& to);
+  std::optional<Status> ReadKey(bool hasVersions, bool mayBeLocked);
+  std::optional<Status> Stop(Status status, const Slice& reason);
+
+  void SeekTo(const Slice& from);
+  void FindLock(const Slice& from);
+  KeyReader::Found ReadForward();
+  KeyReader::Found ReadBackward();
+  bool TakeShortValue(const Slice& record);
+  void SkipVersions();
+  /** Whether a scan reaches `key` before it reaches the position `bound`. */
+  bool IsBefore(const Slice& key, const Slice& bound) const { return isReverse_ ? key.compare(bound) >= 0 : key.compare(bound) < 0; }
+  std::string PositionBefore(const Slice& engineKey) const;
+  std::string PositionAfter(const Slice& engineKey) const;
+
+  RecordSource& source_;
+  const ReadRequest& request_;
+  const RangeList& ranges_;
+  RowDecoder& decoder_;
+  ColumnWriter& out_;
+  const bool isReverse_;
+  /** From the start of the first range to the end of the last. */
+  const std::string low_;
+  const std::string high_;
+  KeyReader reader_;
+  /** On the first version, in scan order, of the next key. */
+  Rows writes_;
+  bool isPositioned_ = false;
+  /** For the versions of one key, in a reverse scan. */
+  std::optional<Rows> versions_;
+  std::optional<Rows> locks_;
+
+  Position* position_ = nullptr;
+  size_t rowsMax_ = 0;
+  std::string key_;
+  Slice value_;
+  std::string record_;
+  rocksdb::PinnableSlice lock_;
+  std::string stopReason_;
+  bool hasMetNewer_ = false;
+  uint32_t steps_ = 0;
+  uint64_t processedBytes_ = 0;
+};
+
+}  // namespace karst::coprocessor
