@@ -43,6 +43,8 @@ RangeScan::Status RangeScan::Run(size_t rowsMax, Position* position) {
     const Slice near = isReverse_ ? ranges_.end(range) : ranges_.start(range);
     const Slice far = isReverse_ ? ranges_.start(range) : ranges_.end(range);
     if (const auto status = ScanRange(position->key.empty() ? near : Slice(position->key), far)) return *status;
+    const auto rows = static_cast<uint32_t>(out_.rows());
+    rangeEnds_.append(reinterpret_cast<const char*>(&rows), sizeof rows);
   }
   return kDone;
 }

@@ -48,6 +48,8 @@ class RangeScan {
   const std::string& stopReason() const { return stopReason_; }
   /** A lock or a version above the read's timestamp was seen, so a later read may return other rows. */
   bool hasMetNewer() const { return hasMetNewer_; }
+  /** For each range that this batch finished, the batch's row count at its end, as u32. */
+  const std::string& rangeEnds() const { return rangeEnds_; }
   uint32_t steps() const { return steps_; }
   uint32_t totalVersions() const { return reader_.totalVersions; }
   uint64_t processedBytes() const { return processedBytes_; }
@@ -93,6 +95,7 @@ class RangeScan {
   std::string record_;
   rocksdb::PinnableSlice lock_;
   std::string stopReason_;
+  std::string rangeEnds_;
   bool hasMetNewer_ = false;
   uint32_t steps_ = 0;
   uint64_t processedBytes_ = 0;

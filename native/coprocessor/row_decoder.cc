@@ -7,7 +7,7 @@ namespace {
 
 constexpr size_t kListHeaderBytes = 8;
 constexpr size_t kColumnEntryBytes = 20;
-constexpr size_t kKeyColumnsMax = 4096;
+constexpr size_t kKeyColumnsMax = 8192;
 
 /** `t`, the table id, and `_r` or `_i`. */
 constexpr size_t kTablePrefixBytes = 11;

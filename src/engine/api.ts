@@ -107,7 +107,12 @@ export interface RecordReader {
 /** `tailBytes` of a whole value. */
 export const wholeValue = 0x7fff_ffff
 
+/** How another thread of the process finds a snapshot: the engine's folder, and the snapshot's number. */
+export interface SharedSnapshot { readonly path: string; readonly id: number }
+
 export interface EngineSnapshot extends EngineReader {
+  /** Undefined if only this thread can read the engine. */
+  readonly shared?: SharedSnapshot | undefined
   /** Idempotent. A later read fails an assertion. Asynchronous reads that have already started still complete. */
   release(): void
 }

@@ -33,6 +33,7 @@ export interface Addon {
   recordsRead(engine: number, snapshot: number, requestBytes: number, tier: number): number
   scanColumns(engine: number, snapshot: number, read: Uint8Array, columns: Uint8Array, ranges: Uint8Array, previous: Uint8Array,
     rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array): Uint8Array
+  decodeColumns(columns: Uint8Array, rows: Uint8Array, rowsMax: number, blocks: Uint8Array, heap: Uint8Array): Uint8Array
   lowerThreadPriority(steps: number): void
   engineReadCancel(engine: number, read: number): void
   engineCalls(engine: number): number[]

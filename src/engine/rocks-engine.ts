@@ -7,7 +7,7 @@ import type { PackedKeys } from '../common/packed-keys.js'
 import { Cf, cfNames, wholeValue } from './api.js'
 import type {
   Engine, EngineCalls, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, RecordReader, ScanOptions,
-  ScanPage, StagedRows, ValuesPage, VersionGarbage,
+  ScanPage, SharedSnapshot, StagedRows, ValuesPage, VersionGarbage,
 } from './api.js'
 import { addon, storageError } from './native.js'
 import { RocksReads } from './rocks-reads.js'
@@ -46,6 +46,7 @@ export function openRocksEngine(options: RocksEngineOptions): RocksEngine {
 /** Engine on RocksDB through the addon. See engine/api.ts for the contract. */
 export class RocksEngine implements Engine {
   readonly #handle: number
+  readonly path: string
   /** What this thread reads, now and at snapshots. */
   readonly reads: RocksReads
   readonly records: RecordReader
@@ -62,6 +63,7 @@ export class RocksEngine implements Engine {
   #horizon = tsZero
 
   constructor(options: RocksEngineOptions) {
+    this.path = options.path
     this.#onError = options.onError
     try {
       this.#handle = addon.engineOpen(options.path, options.memtableBytes ?? 32 << 20,
@@ -360,6 +362,7 @@ export class RocksSnapshot implements EngineSnapshot {
   }
 
   get records(): RecordReader { return this.#reads.recordsAt(this.id) }
+  get shared(): SharedSnapshot { return { path: this.engine.path, id: this.id } }
 
   release(): void {
     if (this.#released) return

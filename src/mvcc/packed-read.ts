@@ -151,7 +151,7 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
   for (let left = readU32(answer, 8); left > 0; left--) {
     const keyEnd = position + 8 + readU32(answer, position)
     const end = keyEnd + readU32(answer, position + 4)
-    errors.push(errorOf(at, answer.subarray(position + 8, keyEnd), answer.subarray(keyEnd, end)))
+    errors.push(blockedRead(at, answer.subarray(position + 8, keyEnd), answer.subarray(keyEnd, end)))
     position = end
   }
   return {
@@ -167,7 +167,7 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
 }
 
 /** @param why  the lock that is in the way, or the commit ts of something newer */
-function errorOf(at: ReadAt, key: Uint8Array, why: Uint8Array): KeyError {
+export function blockedRead(at: ReadAt, key: Uint8Array, why: Uint8Array): KeyError {
   if (why.length === tsBytes) return newerThanRead({ ts: at.ts, key, primary: emptyBytes, startTs: tsZero, commitTs: readTs(why, 0) })
   const met = new Reader(at).meets(key, decodeLock(why))
   assert(typeof met === 'object', 'native code and visibility.ts agree on a lock')

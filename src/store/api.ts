@@ -9,7 +9,7 @@ import type { RequestTrace } from '../common/request-trace.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/traffic.js'
-import type { Cf, Engine, EngineReader, PendingRead, RaftLog, ReadDone, Row } from '../engine/api.js'
+import type { Cf, Engine, EngineReader, PendingRead, RaftLog, ReadDone, Row, SharedSnapshot } from '../engine/api.js'
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
 import type {
@@ -259,6 +259,8 @@ export interface Pin extends EngineReader {
   readonly region: Region
   /** The pin includes all entries of the region up to this index, and possibly later ones. */
   readonly visibleIndex: LogIndex
+  /** For reading on another thread. Check `RegionView.ended` after such a read. */
+  readonly shared?: SharedSnapshot | undefined
   /** Restarts the pin's timeout. */
   renew(forMs?: number): void
   /** Idempotent. */

@@ -25,6 +25,7 @@ import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { prewrite } from './actions/prewrite.js'
 import { resolveLock, resolvedLocks } from './actions/resolve-lock.js'
 import { txnHeartBeat } from './actions/txn-heart-beat.js'
+import type { RangeReads } from './api.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
@@ -66,7 +67,7 @@ export interface TxnPorts {
 }
 
 /** Everything about transactions in a store. */
-export interface Txns {
+export interface Txns extends RangeReads {
   readonly handlers: RpcHandlers
   /** Up to there the replica here answers reads without asking anybody; 0: it does not. */
   safeTs(region: Region): Ts
@@ -84,6 +85,7 @@ export function openTxns(ports: TxnPorts): Txns {
   return {
     handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
     isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
+    openRanges: (read, outcomes) => { service.read(read.at, outcomes.refused, () => { service.readsOf(read).openRanges(read, outcomes) }) },
     metrics: () => ({
       ...service.rounds.metrics(), ...service.hub.metrics(), txn_lock_waiters: service.waits.count,
       txn_oldest_blocker_seconds: service.rounds.secondsSince(service.waits.oldestHolder ?? tsZero),
@@ -206,7 +208,7 @@ class TxnService {
 
   read(at: ReadAt, refuse: Refuse, then: () => void): void { this.inTime(latestOf(at), refuse, then) }
 
-  readsOf({ context: { extras } }: { readonly context: RequestContext }): Pick<TxnReads, 'get' | 'scan'> {
+  readsOf({ context: { extras } }: { readonly context: RequestContext }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
     return extras === undefined || extras.readMode === 'leader' ? this.reads : this.#replicaReads
   }
 

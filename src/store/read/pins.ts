@@ -7,7 +7,7 @@ import type { Region } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type {
-  Cf, Engine, EngineSnapshot, Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, ValuesPage,
+  Cf, Engine, EngineSnapshot, Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, SharedSnapshot, ValuesPage,
 } from '../../engine/api.js'
 import { PinEndedError } from '../api.js'
 import type { Pin, PinWish } from '../api.js'
@@ -165,6 +165,7 @@ class PinnedState implements Pin {
 
   get region(): Region { return this.#facts.region }
   get visibleIndex(): LogIndex { return this.#facts.visibleIndex }
+  get shared(): SharedSnapshot | undefined { return this.#state.shared }
   get range(): Range { return this.#facts.range }
   get readTs(): Ts | undefined { return this.#facts.readTs }
 

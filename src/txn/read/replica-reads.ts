@@ -1,5 +1,5 @@
 import { equalBytes } from '../../common/bytes.js'
-import { rangeOfKeys, singleKey } from '../../common/key-range.js'
+import { rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
 import { limits } from '../../common/limits.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { endWithin } from '../../common/region.js'
@@ -10,6 +10,7 @@ import { getRead } from '../../mvcc/read.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { LeaderQueries, ReadEnds, ReplicaRead } from './leader-queries.js'
 import { checkBounds, checkKeys, checkRows } from '../limits.js'
 import { serveRows } from './records.js'
@@ -103,5 +104,13 @@ export class ReplicaReads {
       answer: (view, seenAt) => { serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
     })
     if (!isServed) this.#reads.scan(request, respond)
+  }
+
+  /** The leader checks its memory locks from the start of the first range to the end of the last. */
+  openRanges(request: RangeRead, outcomes: RangeReadOutcomes): void {
+    const { context, at, ranges } = request
+    const read = { at: ofReplica(at), keys: ranges.length === 0 ? [] : [ranges[0]!.start, ranges.at(-1)!.end], isRange: ranges.length > 0 }
+    const { refused, blocked, seen: answer } = outcomes
+    if (!this.#serve(context, { range: wholeRegion, read, refused, blocked, answer })) this.#reads.openRanges(request, outcomes)
   }
 }

@@ -24,6 +24,7 @@ import { Reader } from '../../mvcc/visibility.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { isAhead } from '../actions/key-errors.js'
+import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { ReplicaRead } from './leader-queries.js'
 import { checkBounds, checkKeys, checkRows, locksPageMax, scanBytesMax, scanKeysMax, versionsMax } from '../limits.js'
 import { readRecords, serveRows } from './records.js'
@@ -86,6 +87,24 @@ export class TxnReads {
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
       if (blocked.length > 0) return respond(ok({ ...nothingRead, errors: blocked, resume: isReverse ? end : start }))
       serveRows(viewed.value, packedRows(scanRead(request, at, end)), respond)
+    })
+  }
+
+  /** Admits a read that the caller carries out itself. */
+  openRanges({ context, at, ranges }: RangeRead, { refused, blocked, seen }: RangeReadOutcomes): void {
+    this.#store.read(context, wholeRegion, viewed => {
+      if (!viewed.ok) return refused(viewed)
+      const tooOld = this.tooOld(at)
+      if (tooOld !== undefined) return refused(tooOld)
+      const errors = this.#arrive(at, reader => {
+        for (const { start, end } of ranges) {
+          const error = this.#concurrency.blockingIn(reader, start, end)
+          if (error !== undefined) return error
+        }
+        return []
+      })
+      if (errors.length > 0) blocked(errors)
+      else seen(viewed.value, at)
     })
   }
 

@@ -1,0 +1,78 @@
+import type { ServerError } from '../common/errors.js'
+import type { EngineRange, KeyCodec } from '../common/key-codec.js'
+import type { KeyError } from '../common/key-error.js'
+import type { Result } from '../common/result.js'
+import type { ReadAt } from '../mvcc/read.js'
+import type { RequestContext } from '../wire/messages.js'
+
+/** An encoded plan. Only a worker decodes it (pool/programs.ts). */
+export interface Program {
+  readonly format: 'tipb'
+  /** The kind of request, in the format's own numbering. */
+  readonly type: number
+  readonly bytes: Uint8Array
+}
+
+export interface CoprocessorRequest {
+  readonly context: RequestContext
+  readonly at: ReadAt
+  readonly codec: KeyCodec
+  /** They must lie in the region. Ranges that are out of order or overlap are read as their union, without paging. */
+  readonly ranges: readonly EngineRange[]
+  readonly program: Program
+  /** If positive, the response may end after about this many rows. */
+  readonly pagingSize: number
+  /** The `dataVersion` of a response to the same request that the client has cached. */
+  readonly cachedVersion: number | undefined
+  /** Monotonic. */
+  readonly deadlineAtMs: number
+}
+
+/** The rows that a response does not cover: those from the engine position `key` on, or in a descending scan those below it. */
+export interface Resume { readonly key: Uint8Array; readonly descending: boolean }
+
+export interface ExecutionDetails {
+  readonly waitMs: number
+  readonly processMs: number
+  /** The visible rows that were read, their bytes, and the versions that were examined to find them. */
+  readonly rows: number
+  readonly bytes: number
+  readonly versions: number
+}
+
+export interface CoprocessorData {
+  readonly kind: 'data'
+  readonly data: Uint8Array
+  readonly resume: Resume | undefined
+  /** Set if every later read gets the same response for as long as the region has this version. */
+  readonly dataVersion: number | undefined
+  readonly details: ExecutionDetails
+}
+
+export type CoprocessorResponse =
+  | CoprocessorData
+  | { readonly kind: 'blocked'; readonly error: KeyError }
+  | { readonly kind: 'cacheHit'; readonly dataVersion: number }
+
+export type CoprocessorResult = Result<CoprocessorResponse, ServerError>
+
+export interface Coprocessor {
+  /**
+   * @param done  runs once, possibly before this call returns
+   * @returns a function that cancels the request, which then fails with DeadlineExceeded
+   */
+  run(request: CoprocessorRequest, done: (result: CoprocessorResult) => void): () => void
+}
+
+export interface CoprocessorSettings {
+  /** Threads for long tasks. 0: one per core, up to 8. */
+  readonly workers: number
+  /** Tasks that may be queued or running. */
+  readonly tasksMax: number
+  readonly taskMemoryBytesMax: number
+}
+
+export const defaultCoprocessorSettings: CoprocessorSettings = { workers: 0, tasksMax: 1_024, taskMemoryBytesMax: 256 << 20 }
+
+/** Key ranges in one request. TiDB sends at most 25,000. */
+export const rangesMax = 100_000

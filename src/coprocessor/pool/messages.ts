@@ -1,0 +1,63 @@
+/** What passes between the store's thread and a worker. It is all plain data. */
+import type { MessagePort } from 'node:worker_threads'
+import type { StorageError } from '../../common/errors.js'
+import type { KeyLayout } from '../../common/key-codec.js'
+import type { KeyError } from '../../common/key-error.js'
+import type { SharedSnapshot } from '../../engine/api.js'
+import type { ReadAt } from '../../mvcc/read.js'
+import type { Program, Resume } from '../api.js'
+import type { ScanStatistics } from '../scan/row-source.js'
+
+/** A worker interleaves up to this many tasks. Each has a slot, which is a byte of `WorkerData.flags`: 1 cancels the task. */
+export const slotsPerWorker = 16
+/** The byte of `WorkerData.flags` that holds 1 + the slot of the task that is executing, or 0. */
+export const runningFlag = slotsPerWorker
+
+export type LaneName = 'short' | 'long'
+
+export interface WorkerData {
+  readonly lane: LaneName
+  /** Shared memory. */
+  readonly flags: Uint8Array
+}
+
+/** Each byte array owns its buffer, because a view would be cloned with all of it. */
+export interface TaskSpec {
+  readonly program: Program
+  readonly at: ReadAt
+  readonly layout: KeyLayout
+  /** From `packRanges`. */
+  readonly ranges: Uint8Array
+  /** Undefined for the in-memory engine. */
+  readonly snapshot: SharedSnapshot | undefined
+  readonly pagingSize: number
+  readonly memoryBytesMax: number
+}
+
+export interface TaskMessage {
+  readonly spec: TaskSpec
+  readonly slot: number
+  /** Without a snapshot: the worker sends a `PageRequest` here, and receives a `RowPage`. */
+  readonly pages: MessagePort | undefined
+}
+
+export interface TaskData {
+  readonly kind: 'data'
+  readonly data: Uint8Array
+  readonly resume: Resume | undefined
+  readonly isCacheable: boolean
+  readonly statistics: ScanStatistics
+  readonly processMs: number
+}
+
+export type TaskOutcome =
+  | TaskData
+  | { readonly kind: 'blocked'; readonly error: KeyError }
+  /** The plan is invalid, or it failed on a corrupt row or at the memory limit. */
+  | { readonly kind: 'invalid' | 'failed'; readonly reason: string }
+  | { readonly kind: 'storageError'; readonly code: StorageError['code']; readonly reason: string }
+  /** A bug, or the death of the worker. */
+  | { readonly kind: 'exception'; readonly reason: string; readonly stack: string }
+  | { readonly kind: 'cancelled' }
+  /** The task has used up the short lane's budget. */
+  | { readonly kind: 'tooLong' }

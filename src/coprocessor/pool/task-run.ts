@@ -1,0 +1,125 @@
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { StorageError } from '../../common/errors.js'
+import type { Scan } from '../plan/scan.js'
+import type { Task, TaskResult } from '../plan/task.js'
+import type { BatchMemoryPool } from '../scan/batch-memory.js'
+import { isDescending } from '../scan/column-list.js'
+import { PageReader } from '../scan/page-reader.js'
+import type { RowPage } from '../scan/row-pages.js'
+import { BlockedError, ScanSource } from '../scan/row-source.js'
+import type { BatchReader } from '../scan/row-source.js'
+import { SnapshotReader } from '../scan/snapshot-reader.js'
+import type { Context } from '../types/context.js'
+import { DecodeError, MemoryLimitError, PlanError } from '../types/errors.js'
+import { runningFlag } from './messages.js'
+import type { TaskMessage, TaskOutcome, WorkerData } from './messages.js'
+import { programs } from './programs.js'
+
+const sliceMs = 4
+/** The short lane's budget. The steps normally decide; the time catches expensive expressions and slow disks. */
+const shortStepsMax = 4_096
+const shortMsMax = 25
+
+/** What the tasks of one worker share. */
+export interface WorkerState extends WorkerData {
+  readonly memory: BatchMemoryPool
+  /** This thread's handle of the engine in a folder. */
+  readonly engineAt: (path: string) => number
+}
+
+class Interrupted extends Error {
+  constructor(readonly kind: 'cancelled' | 'tooLong') { super(kind) }
+}
+
+/** One task inside a worker. */
+export class TaskRun {
+  /** The duration of its finished slices. */
+  processMs = 0
+  readonly #message: TaskMessage
+  readonly #worker: WorkerState
+  readonly #task: Task
+  #source: ScanSource | undefined
+  #sliceStartMs = 0
+
+  constructor(message: TaskMessage, worker: WorkerState) {
+    const { program, memoryBytesMax, pagingSize } = message.spec
+    this.#message = message
+    this.#worker = worker
+    this.#task = programs[program.format](program.type, program.bytes, {
+      openSource: (scan, context) => this.#open(scan, context), host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
+      nowMs: () => performance.now(), memoryBytesMax, pagingSize,
+    })
+  }
+
+  get isCancelled(): boolean { return Atomics.load(this.#worker.flags, this.#message.slot) !== 0 }
+  /** The next slice has to wait for this. */
+  get pending(): Promise<void> | undefined { return this.#source?.reader.pending }
+
+  /** @returns undefined if the task needs another slice */
+  runSlice(): TaskOutcome | undefined {
+    Atomics.store(this.#worker.flags, runningFlag, this.#message.slot + 1)
+    this.#sliceStartMs = performance.now()
+    try {
+      if (this.isCancelled) return { kind: 'cancelled' }
+      do {
+        const step = this.#task.next()
+        if (step.done === true) return this.#finished(step.value)
+      } while (this.pending === undefined && this.#sliceMs < sliceMs)
+      return undefined
+    } catch (thrown) {
+      return outcomeOf(thrown)
+    } finally {
+      this.processMs += this.#sliceMs
+      Atomics.store(this.#worker.flags, runningFlag, 0)
+    }
+  }
+
+  close(): void { this.#source?.close() }
+
+  get #sliceMs(): number { return performance.now() - this.#sliceStartMs }
+
+  readonly #checkpoint = (): void => {
+    if (this.isCancelled) throw new Interrupted('cancelled')
+    if (this.#worker.lane !== 'short') return
+    const hasReadMuch = this.#source !== undefined && this.#source.statistics.steps >= shortStepsMax && this.#source.reader.resume !== undefined
+    if (hasReadMuch || this.processMs + this.#sliceMs > shortMsMax) throw new Interrupted('tooLong')
+  }
+
+  #open(scan: Scan, context: Context): ScanSource {
+    return this.#source = new ScanSource(scan, context, this.#message.spec.layout, this.#readerOf(isDescending(scan)), this.#worker.memory)
+  }
+
+  #readerOf(descending: boolean): BatchReader {
+    const { spec: { snapshot, at, ranges }, slot, pages } = this.#message
+    if (snapshot !== undefined) {
+      const cancelled = this.#worker.flags.subarray(slot, slot + 1)
+      return new SnapshotReader({ engine: this.#worker.engineAt(snapshot.path), snapshot: snapshot.id, at, ranges, descending, cancelled })
+    }
+    return new PageReader(ranges, descending, async request => {
+      pages!.postMessage(request)
+      return (await once(pages!, 'message'))[0] as RowPage
+    })
+  }
+
+  #finished({ data, isComplete, isCacheable }: TaskResult): TaskOutcome {
+    const source = this.#source
+    const key = isComplete ? undefined : source?.reader.resume
+    const statistics = source?.statistics ?? { rows: 0, bytes: 0, versions: 0, steps: 0, hasMetNewer: false }
+    return {
+      kind: 'data', data, resume: key && { key: new Uint8Array(key), descending: isDescending(source!.scan) }, statistics,
+      // Pages do not report newer versions.
+      isCacheable: isCacheable && !statistics.hasMetNewer && this.#message.spec.snapshot !== undefined,
+      processMs: this.processMs + this.#sliceMs,
+    }
+  }
+}
+
+function outcomeOf(thrown: unknown): TaskOutcome {
+  if (thrown instanceof Interrupted) return { kind: thrown.kind }
+  if (thrown instanceof BlockedError) return { kind: 'blocked', error: thrown.keyError }
+  if (thrown instanceof PlanError) return { kind: 'invalid', reason: thrown.message }
+  if (thrown instanceof DecodeError || thrown instanceof MemoryLimitError) return { kind: 'failed', reason: thrown.message }
+  if (thrown instanceof StorageError) return { kind: 'storageError', code: thrown.code, reason: thrown.message }
+  return { kind: 'exception', reason: String(thrown), stack: (thrown instanceof Error ? thrown.stack : undefined) ?? '' }
+}

@@ -1,0 +1,185 @@
+import type { Env, Timer } from '../../common/env.js'
+import type { LaneName, TaskOutcome } from './messages.js'
+import { PoolWorker } from './pool-worker.js'
+import type { WorkerTask } from './pool-worker.js'
+
+/** The plans and key ranges of all tasks together. */
+const taskBytesMax = 128 << 20
+/** An idle worker is stopped after one to two such periods, which frees its heap. */
+const idleMs = 60_000
+/** A worker that is still executing a task this long after its cancellation is replaced. */
+const stuckMs = 5_000
+/** A task fails when this many workers have died while it waited in them. */
+const crashesMax = 3
+
+export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'cancelled' }>
+
+export interface PoolTask extends WorkerTask {
+  /** Runs in a later turn, unless the task is cancelled or the pool is closed first. */
+  readonly done: (outcome: PoolOutcome) => void
+}
+
+interface Job extends PoolTask {
+  lane: Lane
+  worker: PoolWorker<Job> | undefined
+  crashes: number
+  watchdog: Timer | undefined
+}
+
+interface Lane {
+  readonly name: LaneName
+  readonly workersMax: number
+  /** Another worker is started when each has this many tasks. */
+  readonly busyLoad: number
+  readonly workers: Set<PoolWorker<Job>>
+  readonly queue: Set<Job>
+}
+
+const bytesOf = ({ spec }: PoolTask): number => spec.program.bytes.length + spec.ranges.length
+
+/**
+ * Runs tasks on worker threads, which start on first use. Every task begins in the short lane, at normal priority. One that exceeds the
+ * lane's budget starts again in the long lane, whose threads have a low priority.
+ */
+export class WorkerPool {
+  readonly #env: Env
+  readonly #tasksMax: number
+  readonly #short: Lane
+  readonly #long: Lane
+  /** The tasks whose outcome is still wanted. */
+  readonly #jobs = new Set<Job>()
+  readonly #stopping = new Set<Promise<void>>()
+  readonly #usedLately = new Set<PoolWorker<Job>>()
+  #idleTimer: Timer | undefined
+  #bytes = 0
+  #crashes = 0
+  #longTasks = 0
+
+  constructor(env: Env, workersMax: number, tasksMax: number) {
+    this.#env = env
+    this.#tasksMax = tasksMax
+    this.#short = { name: 'short', workersMax: Math.ceil(workersMax / 4), busyLoad: 8, workers: new Set(), queue: new Set() }
+    this.#long = { name: 'long', workersMax, busyLoad: 1, workers: new Set(), queue: new Set() }
+  }
+
+  /** @returns a function that cancels the task; undefined if the pool is full */
+  submit(task: PoolTask): (() => void) | undefined {
+    if (this.#jobs.size >= this.#tasksMax || (this.#jobs.size > 0 && this.#bytes + bytesOf(task) > taskBytesMax)) return undefined
+    const job: Job = { ...task, lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined }
+    this.#jobs.add(job)
+    this.#bytes += bytesOf(job)
+    this.#enqueue(job, this.#short)
+    return () => { this.#cancel(job) }
+  }
+
+  /** Drops all tasks. Resolves when no worker is attached to the engine. */
+  async close(): Promise<void> {
+    this.#idleTimer?.cancel()
+    for (const job of this.#jobs) this.#forget(job)
+    for (const lane of [this.#short, this.#long]) for (const worker of lane.workers) this.#retire(lane, worker)
+    await Promise.all(this.#stopping)
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    const figures: Record<string, number> = {
+      coprocessor_long_tasks_total: this.#longTasks, coprocessor_worker_crashes_total: this.#crashes,
+    }
+    for (const { name, workers, queue } of [this.#short, this.#long]) {
+      figures[`coprocessor_workers{lane="${name}"}`] = workers.size
+      figures[`coprocessor_tasks{lane="${name}"}`] = [...workers].reduce((tasks, { load }) => tasks + load, queue.size)
+    }
+    return figures
+  }
+
+  #enqueue(job: Job, lane: Lane): void {
+    job.lane = lane
+    job.worker = undefined
+    lane.queue.add(job)
+    this.#dispatch(lane)
+  }
+
+  #dispatch(lane: Lane): void {
+    for (const job of lane.queue) {
+      let worker: PoolWorker<Job> | undefined
+      for (const other of lane.workers) if (worker === undefined || other.load < worker.load) worker = other
+      if (worker === undefined || (worker.load >= lane.busyLoad && lane.workers.size < lane.workersMax)) worker = this.#start(lane)
+      if (worker.isFull) return
+      lane.queue.delete(job)
+      job.worker = worker
+      this.#usedLately.add(worker)
+      worker.run(job)
+    }
+  }
+
+  #start(lane: Lane): PoolWorker<Job> {
+    const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, {
+      finished: (job, outcome) => { this.#finished(job, outcome) },
+      crashed: (error, jobs, running) => {
+        this.#retire(lane, worker)
+        this.#crashed(error, jobs, running)
+        this.#dispatch(lane)
+      },
+    })
+    lane.workers.add(worker)
+    this.#idleTimer ??= this.#env.setTimer(idleMs, this.#stopIdle, true)
+    return worker
+  }
+
+  #finished(job: Job, outcome: TaskOutcome): void {
+    job.watchdog?.cancel()
+    this.#dispatch(job.lane)
+    if (!this.#jobs.has(job) || outcome.kind === 'cancelled') return
+    if (outcome.kind === 'tooLong') {
+      this.#longTasks++
+      this.#enqueue(job, this.#long)
+    } else {
+      this.#forget(job)
+      job.done(outcome)
+    }
+  }
+
+  /** Tasks only read, so those that merely shared the worker can run again. */
+  #crashed(error: unknown, jobs: readonly Job[], running: Job | undefined): void {
+    this.#crashes++
+    this.#env.log('warn', 'coprocessor.worker-crashed', { tasks: jobs.length, error: String(error) })
+    for (const job of jobs.filter(one => this.#jobs.has(one))) {
+      if (job !== running && ++job.crashes < crashesMax) {
+        this.#enqueue(job, job.lane)
+      } else {
+        this.#forget(job)
+        job.done({ kind: 'failed', reason: `the coprocessor worker crashed while it had this request: ${String(error)}` })
+      }
+    }
+  }
+
+  #cancel(job: Job): void {
+    if (!this.#jobs.has(job)) return
+    this.#forget(job)
+    const { worker } = job
+    if (worker === undefined) return
+    worker.cancel(job)
+    job.watchdog = this.#env.setTimer(stuckMs, () => {
+      if (worker.running === job) worker.kill(new Error(`a task was still running ${stuckMs} ms after its cancellation`))
+    }, true)
+  }
+
+  #forget(job: Job): void {
+    this.#jobs.delete(job)
+    job.lane.queue.delete(job)
+    this.#bytes -= bytesOf(job)
+  }
+
+  #retire(lane: Lane, worker: PoolWorker<Job>): void {
+    lane.workers.delete(worker)
+    const stopped: Promise<void> = worker.stop().then(() => { this.#stopping.delete(stopped) })
+    this.#stopping.add(stopped)
+  }
+
+  readonly #stopIdle = (): void => {
+    for (const lane of [this.#short, this.#long]) {
+      for (const worker of lane.workers) if (worker.load === 0 && !this.#usedLately.has(worker)) this.#retire(lane, worker)
+    }
+    this.#usedLately.clear()
+    this.#idleTimer = this.#short.workers.size + this.#long.workers.size === 0 ? undefined : this.#env.setTimer(idleMs, this.#stopIdle, true)
+  }
+}

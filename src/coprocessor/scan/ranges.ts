@@ -1,0 +1,57 @@
+import { compareBytes } from '../../common/bytes.js'
+import type { EngineRange, KeyCodec } from '../../common/key-codec.js'
+import type { Region } from '../../common/region.js'
+import { readU32, writeU32 } from '../../common/u32.js'
+
+const isEmpty = ({ start, end }: EngineRange): boolean => compareBytes(start, end) >= 0
+
+/** Drops empty ranges, sorts the others, and merges those that overlap. `wasOrdered`: only the first step changed anything. */
+export function normalizeRanges(given: readonly EngineRange[]): { readonly ranges: readonly EngineRange[]; readonly wasOrdered: boolean } {
+  const ranges = given.filter(range => !isEmpty(range))
+  if (ranges.every(({ start }, at) => at === 0 || compareBytes(ranges[at - 1]!.end, start) <= 0)) return { ranges, wasOrdered: true }
+  const merged: EngineRange[] = []
+  for (const range of ranges.sort((left, right) => compareBytes(left.start, right.start))) {
+    const last = merged.at(-1)
+    if (last === undefined || compareBytes(last.end, range.start) <= 0) merged.push(range)
+    else if (compareBytes(last.end, range.end) < 0) merged[merged.length - 1] = { start: last.start, end: range.end }
+  }
+  return { ranges: merged, wasOrdered: false }
+}
+
+/** Whether the region holds every key of the normalized ranges. */
+export function areInRegion(ranges: readonly EngineRange[], { startKey, endKey }: Region, codec: KeyCodec): boolean {
+  if (ranges.length === 0) return true
+  if (compareBytes(ranges[0]!.start, startKey) < 0) return false
+  const { end } = ranges.at(-1)!
+  if (endKey.length === 0 || compareBytes(end, endKey) <= 0) return true
+  // A boundary that is not a key of the layout reaches the client rounded up. No key lies in between.
+  const rounded = codec.clientBound(endKey)
+  return compareBytes(endKey, codec.space.start) > 0 && rounded.length > 0 && compareBytes(end, codec.toEngine(rounded)) <= 0
+}
+
+/** The range list of native/LAYOUT.md, in a buffer of its own. */
+export function packRanges(ranges: readonly EngineRange[]): Uint8Array {
+  let at = 4 * (2 * ranges.length + 2)
+  const packed = new Uint8Array(ranges.reduce((bytes, { start, end }) => bytes + start.length + end.length, at))
+  writeU32(packed, 0, ranges.length)
+  writeU32(packed, 4, at)
+  let offsetAt = 8
+  const append = (bound: Uint8Array): void => {
+    packed.set(bound, at)
+    at += bound.length
+    writeU32(packed, offsetAt, at)
+    offsetAt += 4
+  }
+  for (const { start, end } of ranges) {
+    append(start)
+    append(end)
+  }
+  return packed
+}
+
+export const rangeCountOf = (packed: Uint8Array): number => readU32(packed, 0)
+
+export function rangeAt(packed: Uint8Array, index: number): EngineRange {
+  const bound = (at: number): Uint8Array => packed.subarray(readU32(packed, 4 * (at + 1)), readU32(packed, 4 * (at + 2)))
+  return { start: bound(2 * index), end: bound(2 * index + 1) }
+}

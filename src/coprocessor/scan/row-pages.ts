@@ -1,0 +1,63 @@
+/** Only the store's own thread can read the in-memory engine. It reads the visible rows a page at a time, and a worker decodes them. */
+import type { EngineRange } from '../../common/key-codec.js'
+import type { KeyError } from '../../common/key-error.js'
+import { PackedRows } from '../../common/rows.js'
+import type { ReadAt, ReadRow } from '../../mvcc/read.js'
+import { scanKeys } from '../../mvcc/reader.js'
+import type { RecordSource } from '../../mvcc/source.js'
+
+export interface PagePosition {
+  /** Ranges that are finished, counted in scan order. */
+  readonly rangesDone: number
+  /** Where the rest of the current range starts, or in a descending scan ends. Undefined: the whole range is left. */
+  readonly key: Uint8Array | undefined
+}
+
+export interface PageRequest { readonly from: PagePosition; readonly descending: boolean; readonly rowsMax: number }
+
+export interface RowPage {
+  /** Packed rows with stored keys. */
+  readonly rows: Uint8Array
+  /** The index of each row's range. */
+  readonly rowRanges: readonly number[]
+  readonly next: PagePosition
+  /** The scan is blocked after these rows. */
+  readonly blocked: KeyError | undefined
+}
+
+const pageBytesMax = 1 << 20
+/** Bounds the time for which one page blocks the event loop. */
+const pageKeysMax = 1_024
+const pageRangesMax = 256
+
+export function readPage(source: RecordSource, at: ReadAt, ranges: readonly EngineRange[], request: PageRequest): RowPage {
+  const { from, descending } = request
+  const rows: ReadRow[] = []
+  const rowRanges: number[] = []
+  let { rangesDone, key } = from
+  let blocked: KeyError | undefined
+  let bytes = 0
+  const rangesEnd = Math.min(ranges.length, rangesDone + pageRangesMax)
+  while (rangesDone < rangesEnd && rows.length < request.rowsMax && bytes < pageBytesMax) {
+    const index = descending ? ranges.length - 1 - rangesDone : rangesDone
+    const range = { ...ranges[index]!, ...(key !== undefined && { [descending ? 'end' : 'start']: key }) }
+    const found = scanKeys(source, {
+      ...at, ...range, kind: 'scan', isReverse: descending, rowsMax: request.rowsMax - rows.length, bytesMax: pageBytesMax - bytes,
+      keysMax: pageKeysMax, keysOnly: false, sampleStep: 0,
+    })
+    blocked = found.error
+    for (const row of found.rows) {
+      blocked = row.error
+      if (blocked !== undefined) break
+      rows.push(row)
+      rowRanges.push(index)
+      bytes += row.bytes
+    }
+    if (blocked !== undefined) break
+    key = found.resume
+    if (key !== undefined) break
+    rangesDone++
+  }
+  // Copies, because sending a view to another thread would clone its whole buffer.
+  return { rows: new Uint8Array(PackedRows.of(rows).bytes), rowRanges, next: { rangesDone, key: key && new Uint8Array(key) }, blocked }
+}

@@ -1,0 +1,79 @@
+import { emptyBytes } from '../../common/bytes.js'
+import { decodeBytes } from '../../common/memcomparable.js'
+import { readU32 } from '../../common/u32.js'
+import { addon, storageError } from '../../engine/native.js'
+import { blockedRead, packedRows } from '../../mvcc/packed-read.js'
+import type { ReadAt } from '../../mvcc/read.js'
+import type { BatchMemory } from './batch-memory.js'
+import { rangeAt, rangeCountOf } from './ranges.js'
+import { BlockedError } from './row-source.js'
+import type { BatchReader } from './row-source.js'
+import { BatchStatus, BatchSummary } from './summary.js'
+
+/** The work of one native call, visible rows or not: about a millisecond. */
+const stepsPerBatch = 4_096
+
+export interface SnapshotRead {
+  /** This thread's handle of the engine. */
+  readonly engine: number
+  readonly snapshot: number
+  readonly at: ReadAt
+  /** From `packRanges`. */
+  readonly ranges: Uint8Array
+  readonly descending: boolean
+  /** One byte, which another thread may set to 1. */
+  readonly cancelled: Uint8Array
+}
+
+/** Scans a RocksDB snapshot in native code. */
+export class SnapshotReader implements BatchReader {
+  readonly rangeCounts: number[]
+  resume: Uint8Array | undefined
+  readonly #read: SnapshotRead
+  readonly #request: Uint8Array
+  #previous: Uint8Array = emptyBytes
+  #rangesDone = 0
+
+  constructor(read: SnapshotRead) {
+    const { ts, isolation, resolvedLocks, committedLocks, isReplicaRead } = read.at
+    this.#read = read
+    this.#request = packedRows({
+      ts, isolation, resolvedLocks, committedLocks, isReplicaRead, needCommitTs: false, kind: 'scan', start: emptyBytes, end: emptyBytes,
+      isReverse: read.descending, rowsMax: 1, bytesMax: 0, keysMax: stepsPerBatch, keysOnly: false, sampleStep: 0,
+    }).request()
+    this.rangeCounts = new Array<number>(rangeCountOf(read.ranges)).fill(0)
+    this.resume = this.#rangeStart()
+  }
+
+  read(columns: Uint8Array, rowsMax: number, { blocks, heap }: BatchMemory): BatchSummary {
+    const { engine, snapshot, at, ranges, cancelled } = this.#read
+    try {
+      this.#previous = addon.scanColumns(engine, snapshot, this.#request, columns, ranges, this.#previous, rowsMax, blocks, heap, cancelled)
+    } catch (error) {
+      throw storageError(error)
+    }
+    const summary = new BatchSummary(this.#previous)
+    if (summary.status === BatchStatus.locked || summary.status === BatchStatus.newer) {
+      throw new BlockedError(blockedRead(at, decodeBytes(summary.stopKey)?.plain ?? summary.stopKey, summary.stopReason))
+    }
+    this.#advance(summary)
+    return summary
+  }
+
+  #advance({ rows, rangeEnds, position }: BatchSummary): void {
+    let counted = 0
+    for (let at = 0; at < rangeEnds.length; at += 4, this.#rangesDone++) {
+      this.rangeCounts[this.#range]! += readU32(rangeEnds, at) - counted
+      counted = readU32(rangeEnds, at)
+    }
+    if (rows > counted) this.rangeCounts[this.#range]! += rows - counted
+    this.resume = position.length > 0 ? position : this.#rangeStart()
+  }
+
+  get #range(): number { return this.#read.descending ? this.rangeCounts.length - 1 - this.#rangesDone : this.#rangesDone }
+
+  #rangeStart(): Uint8Array | undefined {
+    if (this.#rangesDone === this.rangeCounts.length) return undefined
+    return rangeAt(this.#read.ranges, this.#range)[this.#read.descending ? 'end' : 'start']
+  }
+}
