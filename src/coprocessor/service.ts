@@ -1,4 +1,3 @@
-import { availableParallelism } from 'node:os'
 import { emptyBytes } from '../common/bytes.js'
 import { failed, reportException } from '../common/containment.js'
 import type { Env } from '../common/env.js'
@@ -26,7 +25,6 @@ export interface CoprocessorOptions {
   readonly reads: () => RangeReads | undefined
 }
 
-const defaultWorkersMax = 8
 const busy = (reason: string): CoprocessorResult => err({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 const late = err<ServerError>({ kind: 'DeadlineExceeded' })
 const stopping = busy('the store is starting or stopping')
@@ -52,9 +50,8 @@ export class CoprocessorService implements Coprocessor {
   #isClosed = false
 
   constructor(options: CoprocessorOptions) {
-    const { workers, tasksMax } = options.settings
     this.#options = options
-    this.#pool = new WorkerPool(options.env, workers || Math.min(availableParallelism(), defaultWorkersMax), tasksMax)
+    this.#pool = new WorkerPool(options.env, options.settings)
   }
 
   run(request: CoprocessorRequest, done: (result: CoprocessorResult) => void): () => void {
@@ -163,8 +160,7 @@ export class CoprocessorService implements Coprocessor {
   #dataOf({ startMs }: Running, { data, resume, isCacheable, statistics, processMs }: TaskData, pin: Pin): CoprocessorResult {
     const { rows, bytes, versions } = statistics
     const waitMs = Math.max(0, this.#options.env.clock.monotonicMs() - startMs - processMs)
-    return ok({
-      kind: 'data', data, resume, dataVersion: isCacheable ? pin.visibleIndex : undefined, details: { waitMs, processMs, rows, bytes, versions },
-    })
+    const dataVersion = isCacheable ? pin.visibleIndex : undefined
+    return ok({ kind: 'data', data, resume, dataVersion, details: { waitMs, processMs, rows, bytes, versions } })
   }
 }

@@ -82,7 +82,8 @@ export class TaskRun {
   readonly #checkpoint = (): void => {
     if (this.isCancelled) throw new Interrupted('cancelled')
     if (this.#worker.lane !== 'short') return
-    const hasReadMuch = this.#source !== undefined && this.#source.statistics.steps >= shortStepsMax && this.#source.reader.resume !== undefined
+    const source = this.#source
+    const hasReadMuch = source !== undefined && source.statistics.steps >= shortStepsMax && source.reader.resume !== undefined
     if (hasReadMuch || this.processMs + this.#sliceMs > shortMsMax) throw new Interrupted('tooLong')
   }
 

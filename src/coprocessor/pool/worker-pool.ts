@@ -1,8 +1,11 @@
+import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
+import type { CoprocessorSettings } from '../api.js'
 import type { LaneName, TaskOutcome } from './messages.js'
 import { PoolWorker } from './pool-worker.js'
 import type { WorkerTask } from './pool-worker.js'
 
+const defaultWorkersMax = 8
 /** The plans and key ranges of all tasks together. */
 const taskBytesMax = 128 << 20
 /** An idle worker is stopped after one to two such periods, which frees its heap. */
@@ -55,7 +58,8 @@ export class WorkerPool {
   #crashes = 0
   #longTasks = 0
 
-  constructor(env: Env, workersMax: number, tasksMax: number) {
+  constructor(env: Env, { workers, tasksMax }: CoprocessorSettings) {
+    const workersMax = workers || Math.min(availableParallelism(), defaultWorkersMax)
     this.#env = env
     this.#tasksMax = tasksMax
     this.#short = { name: 'short', workersMax: Math.ceil(workersMax / 4), busyLoad: 8, workers: new Set(), queue: new Set() }
@@ -180,6 +184,7 @@ export class WorkerPool {
       for (const worker of lane.workers) if (worker.load === 0 && !this.#usedLately.has(worker)) this.#retire(lane, worker)
     }
     this.#usedLately.clear()
-    this.#idleTimer = this.#short.workers.size + this.#long.workers.size === 0 ? undefined : this.#env.setTimer(idleMs, this.#stopIdle, true)
+    const hasWorkers = this.#short.workers.size + this.#long.workers.size > 0
+    this.#idleTimer = hasWorkers ? this.#env.setTimer(idleMs, this.#stopIdle, true) : undefined
   }
 }

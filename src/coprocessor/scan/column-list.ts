@@ -63,7 +63,8 @@ function placesOf(scan: Scan): Place[] {
 export function encodeColumnList(scan: Scan, { prefix, isEncoded }: KeyLayout): Uint8Array {
   const places = placesOf(scan)
   const columns = columnsOf(scan)
-  const list = Buffer.allocUnsafe(columns.reduce((bytes, { defaultValue }) => bytes + entryBytes + defaultValue.length, headerBytes)).fill(0)
+  const listBytes = columns.reduce((bytes, { defaultValue }) => bytes + entryBytes + defaultValue.length, headerBytes)
+  const list = Buffer.allocUnsafe(listBytes).fill(0)
   list.set([modes[scan.kind], prefix.length, isEncoded ? 1 : 0])
   let at = list.writeUInt32LE(columns.length, 4)
   for (const [index, { id, type, defaultValue }] of columns.entries()) {

@@ -56,7 +56,8 @@ export class ScanSource implements RowSource {
 
   /** @throws PlanError */
   constructor(
-    readonly scan: Scan, readonly context: Context, readonly layout: KeyLayout, readonly reader: BatchReader, readonly pool: BatchMemoryPool,
+    readonly scan: Scan, readonly context: Context, readonly layout: KeyLayout, readonly reader: BatchReader,
+    readonly pool: BatchMemoryPool,
   ) {
     this.#columns = encodeColumnList(scan, layout)
     this.#memory = pool.take(columnsOf(scan).length)

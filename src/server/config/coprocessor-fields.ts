@@ -1,0 +1,27 @@
+import { defaultCoprocessorSettings as initial } from '../../coprocessor/api.js'
+import type { CoprocessorSettings } from '../../coprocessor/api.js'
+import { sizes } from './common-fields.js'
+import type { Field } from './fields.js'
+import type { ConfigValues } from './load.js'
+
+export const coprocessorFields: readonly Field[] = [
+  {
+    key: 'coprocessor.workers', kind: 'integer', default: initial.workers, min: 0, max: 64,
+    doc: 'Low-priority threads for long push-down requests. Short requests get a quarter as many more, at least one. Threads start on '
+      + 'first use. 0: one per core, up to 8.',
+  },
+  {
+    // Each task holds one of the store's 4,096 engine snapshots.
+    key: 'coprocessor.max-tasks', kind: 'integer', default: initial.tasksMax, min: 1, max: 2_048,
+    doc: 'Maximum push-down requests that are queued or running. Above it, they get ServerIsBusy.',
+  },
+  {
+    key: 'coprocessor.task-memory-limit', kind: 'size', default: initial.taskMemoryBytesMax, min: 4 * sizes.mib, max: sizes.gib,
+    doc: 'Memory for the state and the response of one push-down request. At the limit, a paged request ends its page and any other fails.',
+  },
+]
+
+export const coprocessorSettings = (values: ConfigValues): CoprocessorSettings => ({
+  workers: values.number('coprocessor.workers'), tasksMax: values.number('coprocessor.max-tasks'),
+  taskMemoryBytesMax: values.number('coprocessor.task-memory-limit'),
+})
