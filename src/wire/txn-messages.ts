@@ -51,7 +51,7 @@ export interface SafeTsChange {
 export interface LockQueue {
   readonly key: Uint8Array
   readonly waiting: number
-  readonly waiters: readonly { readonly txn: Ts; readonly waitedMs: number }[]
+  readonly waiters: readonly { readonly txn: Ts; readonly waitedMs: number; readonly waitForTxn?: Ts | undefined }[]
 }
 
 export interface TxnRequests {

@@ -81,6 +81,7 @@ const handlers = recorder<RpcHandlers>({}, (name, [request, respond]) => {
   const rows = PackedRows.of([{ key: txnKey('a'), value: txnKey('value') }])
   const answer = {
     rows, errors: [], commitTs: name === 'KvGet' ? [] : 0n, keysRead: 1, values: name === 'KvInspect' ? noRows : [none], writes: noRows,
+    queues: [], statistics: { processedVersions: 1, processedVersionsSize: 1, totalVersions: 1 },
     locks: [], locked: [], blocked: [], index: 1, regions: [], peers: [{ region: regionAt(none), term: 9 }],
   }
   ;(respond as (result: unknown) => void)(ok(answer))
@@ -202,6 +203,7 @@ t.test('a request field has an effect or is listed as harmless, and a harmless o
     for (const { name, resolvedRequestType } of methodsArray) {
       // Its request is a query plan, which a recording store cannot run.
       if (name === 'Coprocessor') continue
+      if (resolvedRequestType!.name === 'UnsupportedRequest' || ['cdcpb.ChangeData', 'backup.Backup'].includes(service)) continue
       // Only API V1 encodes raw and transactional split keys differently.
       const [address, apiVersion] = service !== 'tikvpb.Tikv' ? [pd, 2] : name === 'SplitRegion' ? [storeV1, 0] : [storeV2, 2]
       const outcome = async (request: Message): Promise<string> =>

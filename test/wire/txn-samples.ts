@@ -111,6 +111,8 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
   TellSafeTs: [{ doubted: [7, 8] }, { doubted: [] }],
   KvReadIndex: [{ index: 7, blocked: [{ at: 1, errors: keyErrors }] }, { index: 0, blocked: [] }],
   ReportWaits: [{ deadlocks: [{ at: 1, chain: [wait, wait] }, { at: 3, chain: [] }] }, { deadlocks: [] }],
-  ListLockWaits: [{ queues: [{ key, waiting: 12, waiters: [{ txn: startTs, waitedMs: 1_500.5 }, { txn: commitTs, waitedMs: 0 }] }] }, { queues: [] }],
+  ListLockWaits: [{ queues: [{ key, waiting: 12, waiters: [
+    { txn: startTs, waitedMs: 1_500.5, waitForTxn: commitTs }, { txn: commitTs, waitedMs: 0, waitForTxn: undefined },
+  ] }] }, { queues: [] }],
   KvInspect: [{ lock: key, writes: rows, values: noRows, more: true }, { lock: undefined, writes: noRows, values: noRows, more: false }],
 }

@@ -95,6 +95,7 @@ export interface WaitForEntry {
   readonly waitForTxn: bigint
   readonly keyHash: bigint
   readonly key: Uint8Array
+  readonly waitTime: bigint
 }
 
 export interface Deadlock {
@@ -179,6 +180,7 @@ export interface GetResponse {
   readonly value: Uint8Array
   readonly notFound: boolean
   readonly commitTs: bigint
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface BatchGetRequest {
@@ -192,6 +194,7 @@ export interface BatchGetResponse {
   readonly regionError: errorpb.Error | undefined
   readonly pairs: readonly KvPair[]
   readonly error: KeyError | undefined
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface ScanRequest {
@@ -253,6 +256,7 @@ export interface PrewriteResponse {
   readonly errors: readonly KeyError[]
   readonly minCommitTs: bigint
   readonly onePcCommitTs: bigint
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface FlushRequest {
@@ -286,6 +290,7 @@ export interface CommitResponse {
   readonly regionError: errorpb.Error | undefined
   readonly error: KeyError | undefined
   readonly commitVersion: bigint
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface BatchRollbackRequest {
@@ -343,6 +348,7 @@ export interface PessimisticLockResponse {
   readonly values: readonly Uint8Array[]
   readonly notFounds: readonly boolean[]
   readonly results: readonly PessimisticLockKeyResult[]
+  readonly execDetailsV2: ExecDetailsV2 | undefined
 }
 
 export interface PessimisticRollbackRequest {
@@ -757,4 +763,14 @@ export interface ScanDetailV2 {
   readonly processedVersions: bigint
   readonly totalVersions: bigint
   readonly processedVersionsSize: bigint
+}
+
+export interface GetLockWaitInfoRequest {
+  readonly context: Context | undefined
+}
+
+export interface GetLockWaitInfoResponse {
+  readonly regionError: errorpb.Error | undefined
+  readonly error: string
+  readonly entries: readonly WaitForEntry[]
 }

@@ -1,5 +1,6 @@
 // Written by scripts/generate-protos.mjs.
 import type * as coprocessor from './coprocessor.js'
+import type * as errorpb from './errorpb.js'
 import type * as kvrpcpb from './kvrpcpb.js'
 
 export interface TikvService {
@@ -40,7 +41,13 @@ export interface TikvService {
   ReadIndex: { readonly request: kvrpcpb.ReadIndexRequest; readonly response: kvrpcpb.ReadIndexResponse; readonly kind: 'unary' }
   GetHealthFeedback: { readonly request: kvrpcpb.GetHealthFeedbackRequest; readonly response: kvrpcpb.GetHealthFeedbackResponse; readonly kind: 'unary' }
   GetStoreSafeTS: { readonly request: kvrpcpb.StoreSafeTSRequest; readonly response: kvrpcpb.StoreSafeTSResponse; readonly kind: 'unary' }
+  GetLockWaitInfo: { readonly request: kvrpcpb.GetLockWaitInfoRequest; readonly response: kvrpcpb.GetLockWaitInfoResponse; readonly kind: 'unary' }
   BatchCommands: { readonly request: BatchCommandsRequest; readonly response: BatchCommandsResponse; readonly kind: 'bidiStream' }
+  KvImport: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
+  KvGC: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
+  KvFlashbackToVersion: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
+  KvPrepareFlashbackToVersion: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
+  MvccGetByStartTs: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
 }
 
 export interface BatchCommandsRequest {
@@ -55,7 +62,7 @@ export interface BatchCommandsResponse {
 }
 
 export interface BatchedRequest {
-  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Empty' | undefined
+  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Import' | 'GC' | 'FlashbackToVersion' | 'PrepareFlashbackToVersion' | 'Empty' | undefined
   readonly Get: kvrpcpb.GetRequest | undefined
   readonly Scan: kvrpcpb.ScanRequest | undefined
   readonly Prewrite: kvrpcpb.PrewriteRequest | undefined
@@ -85,11 +92,15 @@ export interface BatchedRequest {
   readonly BufferBatchGet: kvrpcpb.BufferBatchGetRequest | undefined
   readonly GetHealthFeedback: kvrpcpb.GetHealthFeedbackRequest | undefined
   readonly BroadcastTxnStatus: kvrpcpb.BroadcastTxnStatusRequest | undefined
+  readonly Import: UnsupportedRequest | undefined
+  readonly GC: UnsupportedRequest | undefined
+  readonly FlashbackToVersion: UnsupportedRequest | undefined
+  readonly PrepareFlashbackToVersion: UnsupportedRequest | undefined
   readonly Empty: EmptyRequest | undefined
 }
 
 export interface BatchedResponse {
-  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Empty' | undefined
+  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Import' | 'GC' | 'FlashbackToVersion' | 'PrepareFlashbackToVersion' | 'Empty' | undefined
   readonly Get: kvrpcpb.GetResponse | undefined
   readonly Scan: kvrpcpb.ScanResponse | undefined
   readonly Prewrite: kvrpcpb.PrewriteResponse | undefined
@@ -119,7 +130,19 @@ export interface BatchedResponse {
   readonly BufferBatchGet: kvrpcpb.BufferBatchGetResponse | undefined
   readonly GetHealthFeedback: kvrpcpb.GetHealthFeedbackResponse | undefined
   readonly BroadcastTxnStatus: kvrpcpb.BroadcastTxnStatusResponse | undefined
+  readonly Import: UnsupportedResponse | undefined
+  readonly GC: UnsupportedResponse | undefined
+  readonly FlashbackToVersion: UnsupportedResponse | undefined
+  readonly PrepareFlashbackToVersion: UnsupportedResponse | undefined
   readonly Empty: EmptyResponse | undefined
+}
+
+export interface UnsupportedRequest {
+
+}
+
+export interface UnsupportedResponse {
+  readonly regionError: errorpb.Error | undefined
 }
 
 export interface EmptyRequest {

@@ -1,16 +1,17 @@
 import { createServer } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
-import { clearInterval, setInterval } from 'node:timers'
 import type { TLSSocket } from 'node:tls'
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
 import { ServingStatus } from '../generated/grpc.js'
 import type { HealthService } from '../generated/grpc.js'
 import { CallError, Status } from './call.js'
-import type { EncodedHandler, MessageStream, StreamCalls, TlsIdentity, UnaryCalls } from './call.js'
+import type { EncodedHandler, StreamCalls, TlsIdentity, UnaryCalls } from './call.js'
+import { forwardedHostHeader, Forwarder } from './forwarder.js'
 import { Http2Call } from './http2-call.js'
 import type { CallConnection } from './http2-call.js'
+import { disconnect, keepAlive } from './keep-alive.js'
 import type { RequestBudgets } from './message-reader.js'
 import { methodsOf } from './proto-codec.js'
 import type { Method } from './proto-codec.js'
@@ -25,8 +26,6 @@ export type { Caller, StreamCalls, UnaryCalls } from './call.js'
 const windowBytes = 1 << 20
 /** Per connection, as in TiKV. */
 const streamsMax = 1_024
-/** A connection is pinged after one silent interval, and closed after this many. */
-const silentIntervalsMax = 3
 
 export interface GrpcServerOptions {
   readonly responses?: ResponseBudget
@@ -34,8 +33,8 @@ export interface GrpcServerOptions {
   /** For messages above 16 MiB. */
   readonly oversizedBytesMax?: number
   readonly keepAliveMs?: number
-  /** Sees each call before its handler. @returns true: it has taken over the call */
-  readonly intercept?: (call: MessageStream) => boolean
+  /** The addresses to which calls may be forwarded. Absent: the forwarding header is ignored. */
+  readonly forwardTo?: (() => Promise<readonly string[]>) | undefined
 }
 
 /** A gRPC server on node:http2. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
@@ -43,7 +42,8 @@ export class GrpcServer {
   readonly responses: ResponseBudget
   readonly requests: RequestBudgets
   readonly #env: Env
-  readonly #options: GrpcServerOptions
+  readonly #keepAliveMs: number
+  readonly #forwarder: Forwarder | undefined
   // The budgets limit memory. Node's own limit would reset streams while a large response is queued.
   readonly #http2 = createServer({
     maxSessionMemory: Number.MAX_SAFE_INTEGER, settings: { initialWindowSize: windowBytes, maxConcurrentStreams: streamsMax },
@@ -56,7 +56,8 @@ export class GrpcServer {
   constructor(env: Env, options: GrpcServerOptions = {}) {
     const { responses = new ResponseBudget(env), requestBytesMax = 512 << 20, oversizedBytesMax = 0 } = options
     this.#env = env
-    this.#options = options
+    this.#keepAliveMs = options.keepAliveMs ?? 10_000
+    this.#forwarder = options.forwardTo && new Forwarder(env, options.forwardTo, this.#keepAliveMs)
     this.responses = responses
     this.requests = { usual: new RequestBudget(env.clock, requestBytesMax), oversized: new RequestBudget(env.clock, oversizedBytesMax) }
     this.add<HealthService>('grpc.health.v1.Health', {
@@ -89,31 +90,16 @@ export class GrpcServer {
 
   #open(session: ServerHttp2Session, socket: Socket): void {
     const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
-    const responses = this.responses.open(remote, () => { destroy(session, socket) })
+    const responses = this.responses.open(remote, () => { disconnect(session, socket) })
     const connection = { env: this.#env, remote, identity: identityOf(socket), requests: this.requests, responses }
-    const keepAlive = this.#keepAlive(session, socket, remote)
+    keepAlive(session, socket, this.#keepAliveMs, () => { this.#env.log('info', 'gateway.ping-timeout', { remote }) })
     this.#sessions.add(session)
     session.on('stream', (stream, headers) => { this.#serve(connection, stream, headers) })
     session.once('connect', () => { if (!session.destroyed) session.setLocalWindowSize(windowBytes) })
     session.once('close', () => {
-      clearInterval(keepAlive)
       responses.close()
       this.#sessions.delete(session)
     })
-  }
-
-  /** Counts intervals, not time, so that a stall of this process does not close healthy connections. */
-  #keepAlive(session: ServerHttp2Session, socket: Socket, remote: string): NodeJS.Timeout {
-    let bytesRead = 0
-    let silentIntervals = 0
-    return setInterval(() => {
-      silentIntervals = socket.bytesRead === bytesRead ? silentIntervals + 1 : 0
-      bytesRead = socket.bytesRead
-      if (silentIntervals === 1 && !session.destroyed) session.ping(() => {})
-      if (silentIntervals !== silentIntervalsMax) return
-      this.#env.log('info', 'gateway.ping-timeout', { remote })
-      destroy(session, socket)
-    }, this.#options.keepAliveMs ?? 10_000).unref()
   }
 
   #serve(connection: CallConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
@@ -121,12 +107,13 @@ export class GrpcServer {
     if (headers['content-type']?.startsWith('application/grpc') !== true) {
       return stream.on('error', () => {}).respond({ ':status': 415 }, { endStream: true })
     }
+    if (this.#forwarder !== undefined && (headers[forwardedHostHeader] ?? '') !== '') return void this.#forwarder.forward(stream, headers)
     const path = headers[':path'] ?? ''
     const handler = this.#handlers.get(path)
     const call = new Http2Call(connection, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
     try {
       if (handler === undefined) throw new CallError(Status.UNIMPLEMENTED, `karst does not implement the method ${path}`)
-      if (this.#options.intercept?.(call) !== true) handler.serve(call)
+      handler.serve(call)
     } catch (error) {
       call.finish(error)
     }
@@ -134,14 +121,9 @@ export class GrpcServer {
 
   close(): void {
     this.#isClosed = true
+    this.#forwarder?.close()
     for (const session of this.#sessions) session.destroy()
   }
-}
-
-/** A session alone would wait for its socket to drain. */
-function destroy(session: ServerHttp2Session, socket: Socket): void {
-  session.destroy()
-  socket.destroy()
 }
 
 function identityOf(socket: Socket | TLSSocket): TlsIdentity | undefined {

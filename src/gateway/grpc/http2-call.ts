@@ -36,6 +36,15 @@ function timeoutMsOf(header: string | undefined): number {
   return unit === undefined ? Infinity : Number(count) * timeoutUnitMs[unit]!
 }
 
+/** Sends the status after what has been written, and discards further input: a stream closes only once that is consumed. */
+export function endStream(stream: ServerHttp2Stream, status: CallError | OutgoingHttpHeaders): void {
+  stream.resume()
+  if (stream.destroyed || stream.closed || stream.writableEnded) return
+  const trailers = status instanceof CallError ? trailersOf(status) : status
+  if (stream.headersSent) stream.once('wantTrailers', () => { stream.sendTrailers(trailers) }).end()
+  else stream.respond({ ...responseHeaders, ...trailers }, { endStream: true })
+}
+
 /** One gRPC call on a stream of node:http2. */
 export class Http2Call implements MessageStream {
   readonly deadlineAtMs: number
@@ -112,11 +121,9 @@ export class Http2Call implements MessageStream {
     else this.#stream.resume()
   }
 
-  get #isWritable(): boolean { return !this.isEnded && !this.#stream.destroyed && !this.#stream.closed }
-
   write(message: Uint8Array, onWritten?: () => void): void {
-    if (!this.#isWritable) return
     const stream = this.#stream
+    if (this.isEnded || stream.destroyed || stream.closed) return
     const { length } = message
     if (!stream.headersSent) stream.respond(responseHeaders, respondOptions)
     const isCopied = length <= copiedBytesMax
@@ -141,12 +148,7 @@ export class Http2Call implements MessageStream {
   }
 
   finish(error?: unknown): void {
-    const stream = this.#stream
-    const trailers = error === undefined ? okTrailers : trailersOf(statusOf(this.#connection.env, this.metadata(':path') ?? '', error))
-    if (this.#isWritable) {
-      if (stream.headersSent) stream.once('wantTrailers', () => { stream.sendTrailers(trailers) }).end()
-      else stream.respond({ ...responseHeaders, ...trailers }, { endStream: true })
-    }
+    endStream(this.#stream, error === undefined ? okTrailers : statusOf(this.#connection.env, this.metadata(':path') ?? '', error))
     this.#end()
   }
 
@@ -155,7 +157,6 @@ export class Http2Call implements MessageStream {
     this.isEnded = true
     this.#timer?.cancel()
     this.#reader.close()
-    // A stream closes only after its remaining input has been consumed.
     this.#stream.resume()
     this.#receiver?.onClose()
     this.#abort?.abort()

@@ -86,9 +86,13 @@ function codec<Message>(type: protobuf.Type): Codec<Message> {
 /** @param name  with its package, such as `kvrpcpb.GetRequest` */
 export const codecOf = <Message>(name: string): Codec<Message> => codec(root.lookupType(name))
 
-/** The name of the field that a message starts with, without parsing the rest. undefined: empty, or an unknown field. */
+/** The name of the field that a message starts with, without parsing the rest. undefined: none, or an unknown one. */
 export function firstFieldOf(name: string, bytes: Uint8Array): string | undefined {
-  return bytes.length === 0 ? undefined : root.lookupType(name).fieldsById[new WideReader(bytes).uint32() >>> 3]?.name
+  try {
+    return root.lookupType(name).fieldsById[new WideReader(bytes).uint32() >>> 3]?.name
+  } catch {
+    return undefined
+  }
 }
 
 export function methodsOf(service: string): readonly Method[] {

@@ -4,10 +4,11 @@ import { commandsOf } from './batch-message.js'
 import type { UnparsedCommand } from './batch-message.js'
 import type { BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
-import { decoded, statusOf } from '../grpc/call.js'
+import { decoded, Status, statusOf } from '../grpc/call.js'
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
+import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
 
@@ -22,6 +23,8 @@ const names = {
   RawGet: 'RawGet', RawBatchGet: 'RawBatchGet', RawPut: 'RawPut', RawBatchPut: 'RawBatchPut',
   RawDelete: 'RawDelete', RawBatchDelete: 'RawBatchDelete', RawScan: 'RawScan', RawDeleteRange: 'RawDeleteRange',
   RawBatchScan: 'RawBatchScan', Coprocessor: 'Coprocessor',
+  Import: 'KvImport', GC: 'KvGC', FlashbackToVersion: 'KvFlashbackToVersion',
+  PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion',
 } as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
 
 const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
@@ -98,20 +101,23 @@ class BatchStream implements MessageReceiver {
     if (this.#isHalfClosed && this.#running === 0) this.#stream.finish()
   }
 
-  /** A response without a command tells the client that this one command failed. */
   async #run({ id, bytes, arrivedAtMs }: Waiting): Promise<void> {
     const claim = this.#stream.claim()
     this.#running++
     this.#requestBytes += bytes.length
     const call = this.#stream
     const response = await this.#respond(bytes, { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call })
-      .catch((error: unknown) => {
-        statusOf(this.#env, 'BatchCommands', error)
-        return {}
-      })
+      .catch((error: unknown) => this.#failure(bytes, error))
     this.#requestBytes -= bytes.length
     this.#answer({ id, response, claim })
     this.#goOn()
+  }
+
+  /** An invalid command gets a final error. Otherwise the response is empty, which clients treat as a failed RPC of unknown outcome. */
+  #failure(bytes: Uint8Array, error: unknown): Sent<BatchedResponse> {
+    const { code, message } = statusOf(this.#env, 'BatchCommands', error)
+    const cmd = code === Status.INVALID_ARGUMENT ? firstFieldOf('tikvpb.BatchedRequest', bytes) : undefined
+    return cmd === undefined ? {} : { [cmd]: inRegionError(`${cmd}: ${message}`) }
   }
 
   async #respond(bytes: Uint8Array, caller: Caller): Promise<Sent<BatchedResponse>> {

@@ -2,6 +2,7 @@ import { APIVersion, ChecksumAlgorithm } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
 import { refuse, Refused } from './region-errors.js'
+import { wrongApiVersion } from './txn-keys.js'
 import { answered, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
@@ -42,7 +43,7 @@ function checkApiVersion(context: kvrpcpb.Context | undefined, needsKeyspace: bo
   if (version < APIVersion.V1 || version > APIVersion.V2) refuse(`api_version ${version} is not supported: use V1 or V2`)
   if (context !== undefined && context.keyspaceIdentity.length > 0) refuse('keyspace_identity (API V3) is not supported: use API V1 or V2')
   if (needsKeyspace && version !== APIVersion.V2) {
-    refuse('this cluster has keyspaces: for raw keys, connect with API version V2 (keyspace DEFAULT)')
+    refuse(wrongApiVersion)
   }
 }
 

@@ -5,6 +5,7 @@ import type { KeyError } from '../../common/key-error.js'
 import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { err } from '../../common/result.js'
+import type { ReadStatistics } from '../../mvcc/read.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
 import { noExtras } from '../../wire/context.js'
 import type { PeerInfo, RequestContext, RequestExtras, Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
@@ -121,6 +122,18 @@ export class StoreCalls {
     const handler = this.#options.handlers[name] as RpcHandler<N> | undefined
     if (handler === undefined) return Promise.resolve(err<ServerError>({ kind: 'Unimplemented', what: name }))
     return new Promise(resolve => { handler(request, resolve, rpc) })
+  }
+
+  /** For TiDB's EXPLAIN ANALYZE and slow log. All time since the request arrived counts as processing. */
+  execDetails({ arrivedAtMs }: Caller, statistics?: ReadStatistics): Sent<kvrpcpb.ExecDetailsV2> {
+    const ns = BigInt(Math.round((this.#nowMs - arrivedAtMs) * 1e6))
+    return {
+      timeDetailV2: { processWallTimeNs: ns, totalRpcWallTimeNs: ns },
+      scanDetailV2: statistics && {
+        processedVersions: BigInt(statistics.processedVersions), processedVersionsSize: BigInt(statistics.processedVersionsSize),
+        totalVersions: BigInt(statistics.totalVersions),
+      },
+    }
   }
 
   /** Between two pages: does the client still wait? @throws Refused */

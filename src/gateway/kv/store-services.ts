@@ -6,6 +6,8 @@ import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { withLargeBatches } from './large-batches.js'
+import { lockWaitCommands } from './lock-waits.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
 import { refuse, Refused, regionErrorOut } from './region-errors.js'
@@ -18,18 +20,25 @@ import { boundOf } from './txn-keys.js'
 import { readCommands } from './txn-reading.js'
 import { statusCommands } from './txn-status.js'
 import { writeCommands } from './txn-writing.js'
+import { addUnsupportedServices, unsupportedCommands } from './unsupported.js'
 
-export interface StoreGrpcOptions extends StoreCallsOptions { readonly destroyRange: DestroyRange }
+export interface StoreGrpcOptions extends StoreCallsOptions {
+  readonly destroyRange: DestroyRange
+  /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
+  readonly storeAddresses?: () => Promise<readonly string[]>
+}
 
 /** A store as TiKV's clients know it. */
 export function storeServices(options: StoreGrpcOptions): GrpcServer {
-  const { env } = options
+  const { env, storeAddresses = () => Promise.resolve([]) } = options
   const calls = new StoreCalls(options)
-  const all = storeCommands(calls, options)
+  const whole = storeCommands(calls, options)
+  const all = { ...whole, ...withLargeBatches(whole) }
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
-  const commands = bounded(checkedCommands(mapped, calls), requestBytesMax)
-  const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3 })
+  const commands = bounded(checkedCommands({ ...mapped, ...lockWaitCommands(calls) }, calls), requestBytesMax)
+  const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses })
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands) })
+  addUnsupportedServices(server)
   return server
 }
 
@@ -59,7 +68,7 @@ export function bounded<Commands extends object>(commands: Commands, bytesMax: n
 
 const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
   ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
-  ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls),
+  ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls), ...lockWaitCommands(calls), ...unsupportedCommands,
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')

@@ -11,6 +11,9 @@ const prefixBytes = 4
 /** TiDB's meta data and tables: the only keys that clients without keyspaces may have beside those of others. */
 const oldPrefixes: readonly number[] = [0x6d, 0x74]
 
+export const wrongApiVersion = 'this port serves API V2: connect with API version V2 (keyspace DEFAULT), or use the PD client port, '
+  + 'which serves API V1 unless the cluster was created with storage.api-version = 2'
+
 /** A rollback writes each key up to three times, and has to fit one Raft entry. */
 const batchBytesMax = limits.entryBytesMax / 8
 
@@ -22,7 +25,7 @@ export function checkTxnKeys(context: kvrpcpb.Context | undefined, keys: readonl
     if (isNew ? first === txnMode && key.length >= prefixBytes : oldPrefixes.includes(first)) continue
     throw new Refused({
       kind: 'InvalidArgument', reason: isNew ? 'a transactional key must start with `x` and a keyspace of 3 bytes'
-        : 'this cluster has keyspaces: connect with API version V2 (keyspace DEFAULT); without it keys start with `m` or `t`',
+        : `${wrongApiVersion}. Here, keys without a keyspace must start with \`m\` or \`t\``,
     })
   }
 }

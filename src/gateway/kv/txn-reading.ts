@@ -40,11 +40,12 @@ export const readCommands = (calls: StoreCalls): Reads => ({
   KvGet: answered(inKeyError, async ({ context, key, version, needCommitTs }, caller) => {
     checkTxnKeys(context, [key])
     const request = { context: calls.contextOf(context), at: readAt(context, version, needCommitTs), keys: [key] }
-    const { rows, commitTs, errors: [error] } = await calls.ask('KvGet', request, caller)
+    const { rows, commitTs, errors: [error], statistics } = await calls.ask('KvGet', request, caller)
     if (error !== undefined) return { error: keyErrorOut(error) }
     checkAnswerBytes(rows.bytes.length, caller)
     const [row] = rows.unpack()
-    return row === undefined ? { notFound: true } : { value: row.value, commitTs: commitTs[0] }
+    const execDetailsV2 = calls.execDetails(caller, statistics)
+    return row === undefined ? { notFound: true, execDetailsV2 } : { value: row.value, commitTs: commitTs[0], execDetailsV2 }
   }),
   KvBatchGet: answered(inPairs, (request, caller) => batchGet(calls, request, caller)),
   KvScan: answered(inPairs, (request, caller) => scan(calls, request, caller)),
@@ -104,11 +105,15 @@ async function batchGet(calls: StoreCalls, request: kvrpcpb.BatchGetRequest, cal
   const context = calls.contextOf(request.context)
   const at = readAt(request.context, request.version, request.needCommitTs)
   const pairs: Pair[] = []
+  const read = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 }
   let bytes = 0
   for (let from = 0; from < request.keys.length;) {
     calls.checkTime(context, caller)
     const keys = request.keys.slice(from, from + limits.batchKeysMax)
-    const { rows, commitTs, errors, keysRead } = await calls.ask('KvGet', { context, at, keys }, caller)
+    const { rows, commitTs, errors, keysRead, statistics } = await calls.ask('KvGet', { context, at, keys }, caller)
+    read.processedVersions += statistics.processedVersions
+    read.processedVersionsSize += statistics.processedVersionsSize
+    read.totalVersions += statistics.totalVersions
     const found = rows.unpack()
     let [row, error] = [0, 0]
     for (const key of keys.slice(0, keysRead)) {
@@ -120,7 +125,7 @@ async function batchGet(calls: StoreCalls, request: kvrpcpb.BatchGetRequest, cal
     checkAnswerBytes(bytes += rows.bytes.length + errorBytes(errors), caller)
     from += Math.max(1, keysRead)
   }
-  return { pairs }
+  return { pairs, execDetailsV2: calls.execDetails(caller, read) }
 }
 
 /** A lock in the leader's memory lasts until its write is applied. A scan retries this often, at this interval. */

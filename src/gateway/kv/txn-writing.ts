@@ -1,11 +1,13 @@
 import type { Ts } from '../../common/ids.js'
+import { KeyCodec } from '../../common/key-codec.js'
 import type { Assertion } from '../../common/key-error.js'
 import type { Mutation } from '../../mvcc/commands.js'
-import { LockResult, Op } from '../generated/kvrpcpb.js'
+import { APIVersion, LockResult, Op } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut } from './key-errors.js'
+import { lockErrorsOut } from './lock-waits.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
@@ -57,12 +59,15 @@ async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, cal
     assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel), generation: 0n,
     txnSource: context?.txnSource ?? 0n,
   }, caller)
-  return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
+  return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs, execDetailsV2: calls.execDetails(caller) }
 }
 
 /** A wait is cut short, so that the client can look after the lock in between. */
 const waitMsMax = 1_000
 const waitMsOf = (asked: bigint): number => asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
+
+/** For removing the prefix, which has the same length in all keyspaces. */
+const anyKeyspace = KeyCodec.keyspace(0)
 
 async function lock(
   calls: StoreCalls, request: kvrpcpb.PessimisticLockRequest, caller: Caller,
@@ -80,10 +85,13 @@ async function lock(
   }, caller)
   if (errors.length > 0) {
     const isFailed = allowLockWithConflict && errors[0]?.kind === 'Locked'
-    return { errors: errors.map(keyErrorOut), ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }) }
+    const codec = calls.bareKeys !== undefined ? KeyCodec.v1 : context?.apiVersion === APIVersion.V2 ? anyKeyspace : KeyCodec.unprefixed
+    return { errors: await lockErrorsOut(codec, errors), ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }) }
   }
+  const execDetailsV2 = calls.execDetails(caller)
   if (allowLockWithConflict) {
     return {
+      execDetailsV2,
       results: locked.map(({ value, exists, lockedWithConflictTs }) => ({
         type: lockedWithConflictTs === 0n ? LockResult.LockResultNormal : LockResult.LockResultLockedWithConflict,
         value, existence: exists, lockedWithConflictTs,
@@ -91,6 +99,7 @@ async function lock(
     }
   }
   return {
+    execDetailsV2,
     ...(returnValues && { values: locked.map(({ value }) => value ?? new Uint8Array()) }),
     ...((returnValues || checkExistence) && { notFounds: locked.map(({ exists }) => !exists) }),
   }
@@ -111,7 +120,7 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts, commitTs: commitVersion as Ts }
     const { errors: [error] } = await calls.ask('KvCommit', request, caller)
-    return error === undefined ? { commitVersion } : { error: keyErrorOut(error) }
+    return error === undefined ? { commitVersion, execDetailsV2: calls.execDetails(caller) } : { error: keyErrorOut(error) }
   }),
   KvBatchRollback: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
     checkTxnKeys(context, keys)

@@ -110,7 +110,8 @@ export class LockWaits {
     const waitedMs = (waiter: Waiter): number => nowMs - this.#inRegions.get(waiter.regionId)!.get(waiter)!.sinceMs
     return [...this.#queues.values()].sort((left, right) => right.length - left.length).slice(0, queuesMax).map(queue => ({
       key: queue[0]!.lock.key, waiting: queue.length,
-      waiters: queue.slice(0, waitersMax).map(waiter => ({ txn: waiter.startTs, waitedMs: waitedMs(waiter) })),
+      waiters: queue.slice(0, waitersMax)
+        .map(waiter => ({ txn: waiter.startTs, waitedMs: waitedMs(waiter), waitForTxn: waiter.lock.lockVersion })),
     }))
   }
 

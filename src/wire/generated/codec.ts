@@ -3368,6 +3368,8 @@ export function writeLockWaiter(w: FrameWriter, v: LockQueue['waiters'][number])
   const t = w.table(layouts.lockWaiterLayout)
   w.setBig(t + 4, v.txn)
   w.setF64(t + 12, v.waitedMs)
+  if (v.waitForTxn === undefined) w.absent(t, 8)
+  else w.setBig(t + 20, v.waitForTxn)
   return t
 }
 
@@ -3376,6 +3378,7 @@ export function readLockWaiter(r: BodyReader, t: number): LockQueue['waiters'][n
   return {
     txn: r.fieldBig(t, vt, 4) as never,
     waitedMs: r.fieldF64(t, vt, 6),
+    waitForTxn: r.fieldBigOrNone(t, vt, 8) as never,
   }
 }
 

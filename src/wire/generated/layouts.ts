@@ -1835,10 +1835,11 @@ export const listLockWaitsRequestLayout: Layout = {
 }
 
 export const lockWaiterLayout: Layout = {
-  name: 'LockWaiter', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  name: 'LockWaiter', isResponse: false, tableBytes: 28, vtable: [10, 28, 4, 12, 20],
   fields: [
     { path: 'txn', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitedMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'waitForTxn', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

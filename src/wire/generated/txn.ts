@@ -4939,8 +4939,13 @@ waitedMs():number {
   return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
 }
 
+waitForTxn():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startLockWaiter(builder:flatbuffers.Builder) {
-  builder.startObject(2);
+  builder.startObject(3);
 }
 
 static addTxn(builder:flatbuffers.Builder, txn:bigint) {
@@ -4951,15 +4956,21 @@ static addWaitedMs(builder:flatbuffers.Builder, waitedMs:number) {
   builder.addFieldFloat64(1, waitedMs, 0.0);
 }
 
+static addWaitForTxn(builder:flatbuffers.Builder, waitForTxn:bigint) {
+  builder.addFieldInt64(2, waitForTxn, BigInt(0));
+}
+
 static endLockWaiter(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createLockWaiter(builder:flatbuffers.Builder, txn:bigint, waitedMs:number):flatbuffers.Offset {
+static createLockWaiter(builder:flatbuffers.Builder, txn:bigint, waitedMs:number, waitForTxn:bigint|null):flatbuffers.Offset {
   LockWaiter.startLockWaiter(builder);
   LockWaiter.addTxn(builder, txn);
   LockWaiter.addWaitedMs(builder, waitedMs);
+  if (waitForTxn !== null)
+    LockWaiter.addWaitForTxn(builder, waitForTxn);
   return LockWaiter.endLockWaiter(builder);
 }
 

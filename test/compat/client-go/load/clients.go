@@ -6,14 +6,38 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/txnkv"
 	etcd "go.etcd.io/etcd/client/v3"
 )
 
 var errMissing = errors.New("a key is missing")
 
-func openKarst(address string) attempt {
-	client, err := txnkv.NewClient([]string{address}, txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace("DEFAULT"))
+func openRaw(p plan) attempt {
+	options := []rawkv.ClientOpt{rawkv.WithAPIVersion(kvrpcpb.APIVersion_V2), rawkv.WithKeyspace("DEFAULT")}
+	if p.IsV1 {
+		options = nil
+	}
+	client, err := rawkv.NewClientWithOpts(context.Background(), []string{p.Address}, options...)
+	must(err)
+	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
+		if op.Does == "write" {
+			return true, client.Put(ctx, []byte(op.Keys[0]), value())
+		}
+		found, err := client.Get(ctx, []byte(op.Keys[0]))
+		if err == nil && found == nil {
+			err = errMissing
+		}
+		return true, err
+	}
+}
+
+func openKarst(p plan) attempt {
+	options := []txnkv.ClientOpt{txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace("DEFAULT")}
+	if p.IsV1 {
+		options = nil
+	}
+	client, err := txnkv.NewClient([]string{p.Address}, options...)
 	must(err)
 	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
 		txn, err := client.Begin()
@@ -25,6 +49,10 @@ func openKarst(address string) attempt {
 		keys := make([][]byte, len(op.Keys))
 		for at, key := range op.Keys {
 			keys[at] = []byte(key)
+		}
+		if op.Does == "point" {
+			_, err := txn.Get(ctx, keys[0])
+			return true, err
 		}
 		if op.Does != "write" {
 			found, err := txn.BatchGet(ctx, keys)
@@ -46,8 +74,8 @@ func openKarst(address string) attempt {
 }
 
 // As bench/etcd-target.ts: read, then write if nothing that was read has changed since.
-func openEtcd(address string) attempt {
-	client, err := etcd.NewFromURL(address)
+func openEtcd(p plan) attempt {
+	client, err := etcd.NewFromURL(p.Address)
 	must(err)
 	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
 		var gets, puts []etcd.Op

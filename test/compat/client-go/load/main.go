@@ -30,6 +30,8 @@ type plan struct {
 	System, Address, Latencies string
 	Seconds                    float64
 	InFlight, ValueBytes       int
+	// IsRaw: each operation gets or puts its first key. IsV1: API V1 instead of the keyspace DEFAULT.
+	IsRaw, IsV1 bool
 	// Taken in turn, and from the beginning again.
 	Operations []operation
 }
@@ -114,8 +116,10 @@ func main() {
 	open := openKarst
 	if p.System == "etcd" {
 		open = openEtcd
+	} else if p.IsRaw {
+		open = openRaw
 	}
-	total, latencies := measure(p, open(p.Address))
+	total, latencies := measure(p, open(p))
 	// Secondary keys are still being committed: the next run would meet their locks.
 	time.Sleep(300 * time.Millisecond)
 	must(os.WriteFile(p.Latencies, latencies, 0o600))

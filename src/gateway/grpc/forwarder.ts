@@ -1,0 +1,102 @@
+import { connect, constants } from 'node:http2'
+import type { ClientHttp2Session, IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+import { connect as connectTcp } from 'node:net'
+import type { Env } from '../../common/env.js'
+import { CallError, Status } from './call.js'
+import { endStream } from './http2-call.js'
+import { keepAlive } from './keep-alive.js'
+
+/** A client that cannot reach a store sends the call to another one, with the first one's address in this header. */
+export const forwardedHostHeader = 'tikv-forwarded-host'
+
+/** A forwarded call holds no more memory than its two flow-control windows. */
+const callsMax = 512
+/** The stores are looked up at most this often. */
+const lookUpMs = 1_000
+/** A known address is used at once, and checked again in the background after this long. */
+const knownMs = 10_000
+
+/** Relays calls to other stores, byte for byte. It connects only to addresses that stores have registered with PD. */
+export class Forwarder {
+  readonly #env: Env
+  readonly #lookUp: () => Promise<readonly string[]>
+  readonly #keepAliveMs: number
+  readonly #sessions = new Map<string, ClientHttp2Session>()
+  #addresses: ReadonlySet<string> = new Set()
+  #latest = { atMs: -Infinity, done: Promise.resolve() }
+  #calls = 0
+
+  constructor(env: Env, lookUp: () => Promise<readonly string[]>, keepAliveMs: number) {
+    this.#env = env
+    this.#lookUp = lookUp
+    this.#keepAliveMs = keepAliveMs
+  }
+
+  /** Never rejects. */
+  async forward(stream: ServerHttp2Stream, { [forwardedHostHeader]: host, ...headers }: IncomingHttpHeaders): Promise<void> {
+    this.#calls++
+    stream.on('error', () => {}).once('close', () => { this.#calls-- })
+    const address = String(host)
+    try {
+      if (this.#calls > callsMax) {
+        throw new CallError(Status.RESOURCE_EXHAUSTED, `this store already forwards ${callsMax} calls: try again later`)
+      }
+      if (!await this.#isStore(address)) {
+        throw new CallError(Status.PERMISSION_DENIED,
+          `${forwardedHostHeader} "${address}" is not a store of this cluster: use an address that PD returns`)
+      }
+      if (!stream.destroyed && !stream.closed) relay(stream, headers, this.#sessionTo(address), address)
+    } catch (error) {
+      endStream(stream, error instanceof CallError ? error : unavailable(address, error))
+    }
+  }
+
+  async #isStore(address: string): Promise<boolean> {
+    const isKnown = this.#addresses.has(address)
+    const nowMs = this.#env.clock.monotonicMs()
+    if (nowMs - this.#latest.atMs >= (isKnown ? knownMs : lookUpMs)) {
+      this.#latest = { atMs: nowMs, done: this.#lookUp().then(addresses => { this.#addresses = new Set(addresses) }) }
+      // While PD is unavailable, the known stores stay valid.
+      this.#latest.done.catch(() => {})
+    }
+    if (!isKnown) await this.#latest.done
+    return this.#addresses.has(address)
+  }
+
+  #sessionTo(address: string): ClientHttp2Session {
+    const known = this.#sessions.get(address)
+    if (known !== undefined && !known.closed && !known.destroyed) return known
+    const colon = address.lastIndexOf(':')
+    const socket = connectTcp({ host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) })
+    const session = connect(`http://${address}`, { createConnection: () => socket, maxSessionMemory: Number.MAX_SAFE_INTEGER })
+    // Its streams report the error.
+    session.on('error', () => {}).once('close', () => { if (this.#sessions.get(address) === session) this.#sessions.delete(address) })
+    keepAlive(session, socket, this.#keepAliveMs, () => { this.#env.log('info', 'gateway.ping-timeout', { remote: address }) })
+    this.#sessions.set(address, session)
+    return session
+  }
+
+  close(): void { for (const session of this.#sessions.values()) session.destroy() }
+}
+
+const unavailable = (address: string, cause: unknown): CallError =>
+  new CallError(Status.UNAVAILABLE, `cannot forward to ${address}: ${cause instanceof Error ? cause.message : 'the connection was closed'}`)
+
+function relay(client: ServerHttp2Stream, headers: IncomingHttpHeaders, session: ClientHttp2Session, address: string): void {
+  const store = session.request({ ...headers, ':authority': address, ':scheme': 'http' })
+  let trailers: OutgoingHttpHeaders | undefined
+  let failure: unknown
+  const end = (): void => {
+    client.unpipe(store)
+    endStream(client, trailers ?? unavailable(address, failure))
+  }
+  store.on('response', (response, flags) => {
+    if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) trailers = response
+    else if (!client.destroyed && !client.closed) client.respond(response, { waitForTrailers: true })
+  })
+  store.on('trailers', (received: IncomingHttpHeaders) => { trailers = received }).on('error', error => { failure = error })
+  store.once('end', end).once('close', end).pipe(client, { end: false })
+  client.pipe(store)
+  const cancel = (): void => { store.destroy() }
+  client.once('aborted', cancel).once('close', cancel)
+}

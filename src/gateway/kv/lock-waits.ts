@@ -1,0 +1,46 @@
+import type { KeyError } from '../../common/key-error.js'
+import type { KeyCodec } from '../../common/key-codec.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import type { TikvService } from '../generated/tikvpb.js'
+import type { UnaryCalls } from '../grpc/call.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { txnCodecOf } from '../request-codec.js'
+import { keyErrorOut } from './key-errors.js'
+import { answered, checkAnswerBytes, inText } from './store-calls.js'
+import type { StoreCalls } from './store-calls.js'
+
+/** The store applies its own limits. */
+const everything = { queuesMax: 2 ** 31, waitersMax: 2 ** 31 }
+
+/** client-go compares the hash with those of its caller's keys, which have no keyspace prefix. The library is loaded on first use. */
+async function keyHasher(codec: KeyCodec): Promise<(storedKey: Uint8Array) => bigint> {
+  const { fingerprint64 } = await import('farmhash-modern')
+  return storedKey => fingerprint64(codec.toLogical(storedKey))
+}
+
+/** The errors of a pessimistic lock request. A client retries a deadlock by itself if `deadlock_key_hash` is a key of that request. */
+export async function lockErrorsOut(codec: KeyCodec, errors: readonly KeyError[]): Promise<readonly Sent<kvrpcpb.KeyError>[]> {
+  const sent = errors.map(keyErrorOut)
+  if (sent.every(({ deadlock }) => deadlock === undefined)) return sent
+  const hashOf = await keyHasher(codec)
+  return sent.map(error => error.deadlock === undefined ? error : {
+    deadlock: {
+      ...error.deadlock, deadlockKeyHash: error.deadlock.deadlockKey && hashOf(error.deadlock.deadlockKey),
+      waitChain: error.deadlock.waitChain?.map(entry => ({ ...entry, keyHash: entry.key && hashOf(entry.key) })),
+    },
+  })
+}
+
+export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'GetLockWaitInfo'> => ({
+  GetLockWaitInfo: answered(inText, async ({ context }, caller) => {
+    const codec = txnCodecOf(calls.bareKeys, context)
+    const hashOf = await keyHasher(codec)
+    const { queues } = await calls.ask('ListLockWaits', everything, caller)
+    const entries = queues.filter(({ key }) => codec.contains(key)).flatMap(({ key: stored, waiters }) => {
+      const [key, keyHash] = [codec.toClient(stored), hashOf(stored)]
+      return waiters.map(({ txn, waitForTxn, waitedMs }) => ({ txn, waitForTxn, key, keyHash, waitTime: BigInt(Math.round(waitedMs)) }))
+    })
+    checkAnswerBytes(entries.reduce((bytes, { key }) => bytes + key.length, 0), caller)
+    return { entries }
+  }),
+})

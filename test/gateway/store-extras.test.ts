@@ -1,0 +1,128 @@
+/** What TiDB and client-rust need of a store beyond reads and writes, in both API versions. */
+import t from 'tap'
+import { limits } from '../../src/common/limits.js'
+import type { BackupResponse } from '../../src/gateway/generated/backup.js'
+import type { ChangeDataEvent } from '../../src/gateway/generated/cdcpb.js'
+import { Op } from '../../src/gateway/generated/kvrpcpb.js'
+import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gateway/generated/tikvpb.js'
+import { Status } from '../../src/gateway/grpc/call.js'
+import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { rounds } from '../long.js'
+import { seededRandom } from '../raft/random.js'
+import { GrpcCluster } from './grpc-cluster.js'
+import { framed, RawGrpc, until } from './raw-grpc.js'
+
+/** farm.Fingerprint64 of github.com/dgryski/go-farm, which client-go uses. */
+const fingerprints = { a: 12917804110809363939n, b: 11795596070477164822n }
+const batchPath = '/tikvpb.Tikv/BatchCommands'
+const batches = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest')
+
+for (const api of [1, 2] as const) {
+  await t.test(`API V${api}`, async t => {
+    const faults: unknown[] = []
+    const grpc = await GrpcCluster.start(api, { log: (_node, level, ...line) => { if (level === 'error') faults.push(line) } })
+    t.teardown(() => grpc.close())
+    const { tikv } = grpc
+    const key = (name: string): Buffer => grpc.key('txn', name)
+    const context = await grpc.contextOf('txn', key('a'))
+    const lock = (names: readonly string[], ts: bigint, more = {}) => tikv.call('KvPessimisticLock', {
+      context, mutations: names.map(name => ({ op: Op.PessimisticLock, key: key(name) })), primaryLock: key(names[0]!), startVersion: ts,
+      forUpdateTs: ts, lockTtl: 600_000n, ...more,
+    })
+
+    await t.test('lock waits are listed, and a deadlock carries the hash of the key that the victim holds', async t => {
+      const [first, second] = [await grpc.timestamp(), await grpc.timestamp()]
+      await Promise.all([lock(['a'], first), lock(['b'], second)])
+      const waiting = until(async () => (await lock(['b'], first)).errors.length === 0)
+      let entries: unknown[] = []
+      await until(async () => (entries = [...(await tikv.call('GetLockWaitInfo', { context })).entries]).length > 0)
+      t.match(entries, [{ txn: first, waitForTxn: second, key: key('b'), keyHash: fingerprints.b }])
+      if (api === 2) t.same((await tikv.call('GetLockWaitInfo', { context: { ...context, keyspaceId: 1 } })).entries, [], 'another keyspace')
+      await until(async () => {
+        const deadlock = (await lock(['a'], second)).errors[0]?.deadlock
+        return deadlock !== undefined && t.match(deadlock, {
+          deadlockKey: key('b'), deadlockKeyHash: fingerprints.b, waitChain: [{ keyHash: fingerprints.b }, { keyHash: fingerprints.a }],
+        })
+      })
+      await tikv.call('KVPessimisticRollback', { context, keys: [key('b')], startVersion: second, forUpdateTs: second })
+      await waiting
+    })
+
+    await t.test('reads and writes report execution details', async t => {
+      const [startVersion, keys] = [await grpc.timestamp(), [key('d1'), key('d2')]]
+      const mutations = keys.map(one => ({ key: one, value: one }))
+      const prewrite = await tikv.call('KvPrewrite', { context, mutations, primaryLock: keys[0]!, startVersion })
+      const version = await grpc.timestamp()
+      const commit = await tikv.call('KvCommit', { context, keys, startVersion, commitVersion: version })
+      const reads = [await tikv.call('KvGet', { context, key: keys[0]!, version }), await tikv.call('KvBatchGet', { context, keys, version })]
+      t.same(reads.map(read => read.execDetailsV2?.scanDetailV2?.processedVersions), [1n, 2n])
+      t.ok([prewrite, commit, ...reads].every(({ execDetailsV2 }) => execDetailsV2!.timeDetailV2!.totalRpcWallTimeNs > 0n))
+    })
+
+    await t.test('a request may have more keys than the store takes at a time', async t => {
+      const names = Array.from({ length: limits.batchKeysMax + 3 }, (_, at) => `k${String(at).padStart(5, '0')}`)
+      const raw = { context: await grpc.contextOf('raw', grpc.key('raw', 'k')), keys: names.map(name => grpc.key('raw', `raw${name}`)) }
+      t.same(await tikv.call('RawBatchPut', { ...raw, pairs: raw.keys.map(one => ({ key: one, value: one })) }), {})
+      t.equal((await tikv.call('RawBatchGet', raw)).pairs.length, names.length)
+      t.same(await tikv.call('RawBatchDelete', raw), {})
+      t.equal((await tikv.call('RawBatchGet', raw)).pairs.length, 0)
+
+      const startVersion = await grpc.timestamp()
+      const locked = await lock(names, startVersion, { checkExistence: true })
+      t.same([locked.errors, locked.notFounds.length], [[], names.length])
+      t.ok((await lock(names.slice(-1), await grpc.timestamp(), { waitTimeout: -1n })).errors[0]?.locked, 'the last key is locked')
+      const keys = names.map(key)
+      const prewrite = (some: readonly Buffer[]) => tikv.call('KvPrewrite', {
+        context, mutations: some.map(one => ({ key: one })), pessimisticActions: some.map(() => 1), primaryLock: keys[0]!, startVersion,
+        forUpdateTs: startVersion,
+      })
+      for (const some of [keys.slice(0, 9_000), keys.slice(9_000)]) t.same((await prewrite(some)).errors, [])
+      t.equal((await tikv.call('KvCheckSecondaryLocks', { context, keys, startVersion })).locks.length, names.length)
+      const partly = await tikv.call('KvCheckSecondaryLocks', { context, keys: [...keys, key('never')], startVersion })
+      t.same([partly.locks.length, partly.commitTs, partly.error], [0, 0n, undefined], 'a missing lock in the last part means rolled back')
+    })
+
+    const client = new RawGrpc(t, grpc.cluster.stores[0]!.grpcAddress)
+    const batch = async (bytes: Uint8Array): Promise<BatchCommandsResponse['responses']> => (await client.call(batchPath, framed(bytes)))
+      .messages.flatMap(message => codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(message).responses)
+
+    await t.test('what is not supported gets a final error with its name', async t => {
+      const final = (name: string): object => ({ regionError: { message: new RegExp(`${name} is not supported`), raftEntryTooLarge: Object } })
+      for (const cmd of ['Import', 'GC', 'FlashbackToVersion', 'PrepareFlashbackToVersion'] as const) {
+        t.match(await batch(batches.encode({ requests: [{ [cmd]: {} }], requestIds: [1n] })), [{ [cmd]: final(cmd) }])
+        t.match(await tikv.call(`Kv${cmd}`, {}), final(cmd))
+      }
+      const foreign = await batch(batches.encode({ requests: [{ Get: { context: { clusterId: 1n } } }], requestIds: [1n] }))
+      t.match(foreign, [{ Get: { regionError: { message: /this is cluster/, raftEntryTooLarge: Object } } }])
+      t.match(await batch(Buffer.from('0a040a0212ff1001', 'hex')), [{ Get: { regionError: { message: /cannot decode/ } } }])
+      const [feed] = (await client.call('/cdcpb.ChangeData/EventFeed', framed(Buffer.of(0x10, 9)))).messages
+      t.match(codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent').decode(feed!).events, [{ regionId: 9n, error: { compatibility: Object } }])
+      const [backup] = (await client.call('/backup.Backup/backup', framed(Buffer.alloc(0)))).messages
+      t.match(codecOf<BackupResponse>('backup.BackupResponse').decode(backup!).error?.msg, /does not support BR/)
+    })
+
+    await t.test('damaged protobuf gets a response or a typed status, and the store keeps serving', async t => {
+      const random = seededRandom(api)
+      const below = (bound: number): number => random.below(bound)
+      const fields = {
+        context, key: key('f'), keys: [key('f')], startKey: key('f'), endKey: key('g'), limit: 3, version: 5n, startVersion: 5n,
+        mutations: [{ key: key('f') }], primaryLock: key('f'), pairs: [{ key: key('f') }], waitTimeout: -1n,
+        requests: [{ Get: { context, key: key('f') } }, { RawPut: { context, key: key('f') } }], requestIds: [1n, 1n << 60n],
+      }
+      const codes = new Set<number>()
+      const methods = methodsOf('tikvpb.Tikv').filter(({ name }) => !/Split|Destroy/.test(name))
+      for (let round = 0; round < rounds(6, 300); round++) {
+        await Promise.all(methods.map(async ({ path, request }) => {
+          const bytes = [...request.encode(fields as Sent<unknown>)]
+          const noise = [[], [below(256)], [0xff, 0xff, 0xff, 0xff, 0x0f], Array<number>(11).fill(0x80), Array<number>(9_000).fill(0x7b)]
+          bytes.splice(below(bytes.length), below(3), ...noise[below(noise.length)]!)
+          codes.add((await client.call(path, framed(Buffer.from(bytes)))).code)
+        }))
+      }
+      t.same([...codes].sort(), [Status.OK, Status.INVALID_ARGUMENT])
+      t.same(faults, [])
+      t.same((await tikv.call('KvGet', { context, key: key('d1'), version: await grpc.timestamp() })).value, key('d1'))
+    })
+  })
+}
