@@ -4,6 +4,7 @@ import type { TikvService } from './generated/tikvpb.js'
 import type { BareApi, BareKeys } from './bare-keys.js'
 import type { Caller, UnaryCalls } from './grpc/grpc-server.js'
 import type { Sent } from './grpc/proto-codec.js'
+import { useV2Advice } from './key-view.js'
 import { closedRanges } from './kv/raw-commands.js'
 import { inRegionError } from './kv/store-calls.js'
 import type * as errorpb from './generated/errorpb.js'
@@ -85,7 +86,7 @@ const timed: ReadonlySet<string> = new Set(['RawPut', 'RawBatchPut', 'RawCompare
 
 function refusalOf(name: string, request: Message, api: BareApi): string | undefined {
   const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
-  if (context?.apiVersion === APIVersion.V2) return 'this cluster has API version 1: connect without a keyspace'
+  if (context?.apiVersion === APIVersion.V2) return `this port serves API version 1: ${useV2Advice}`
   if (api === '1ttl') return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
   const isTimed = name === 'RawGetKeyTTL' || (timed.has(name) && [ttl ?? 0n, ...ttls ?? []].some(one => one !== 0n))
   return isTimed ? 'TTL is not enabled in this cluster (storage.enable-ttl)' : undefined

@@ -48,8 +48,10 @@ export interface ClusterStore {
   readonly storeId: number
   readonly address: string
   readonly statusAddress: string
-  /** The address for TiKV's clients if `server.grpc-addr` is set, otherwise ''. */
+  /** The extra gRPC address if `server.grpc-addr` is set, otherwise ''. */
   readonly grpcAddress: string
+  /** The gRPC address that PD's client port gives to TiKV's clients; '' while the store is down. */
+  readonly standardGrpcAddress: string
   readonly isUp: boolean
 }
 
@@ -62,10 +64,11 @@ export interface ClientSettings {
 
 /** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */
 export interface Cluster {
+  /** For karst's clients and for TiKV's. */
   readonly pdAddresses: readonly string[]
   /** The HTTP address of each PD member. The dashboard is at `/`. */
   readonly pdStatusAddresses: readonly string[]
-  /** The addresses for TiKV's clients if `grpc-addr` is set, otherwise ''. */
+  /** The extra gRPC addresses if `grpc-addr` is set, otherwise ''. */
   readonly pdGrpcAddresses: readonly string[]
   readonly stores: readonly ClusterStore[]
   /** Opens a new client, which is closed with the cluster. */
@@ -127,10 +130,11 @@ class LocalCluster implements Cluster {
   async start(): Promise<void> {
     const { stores = 3, timeoutMs = startMsMax, ports = {} } = this.#options
     await this.#startMembers()
-    const storePorts = await loopbackPorts(wish(ports.stores, stores))
+    const storePorts = await loopbackPorts([...wish(ports.stores, stores), ...wish(undefined, stores)])
     for (let at = 0; at < stores; at++) {
       this.#stores.push(new StoreSlot(`store-${at + 1}`, {
         'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,
+        'server.standard-grpc-addr': `127.0.0.1:${storePorts[stores + at] ?? 0}`,
         'pd.register-after': String(at), 'pd.serve-after': String(stores),
         ...this.#options.storeConfig,
       }, this.#folder(`store-${at + 1}`), this.#secret, this.#options.playground?.faults[at]))
@@ -243,6 +247,7 @@ class StoreSlot implements ClusterStore {
   get address(): string { return this.#node?.address ?? this.#last.address }
   get statusAddress(): string { return this.#node?.statusAddress ?? this.#last.statusAddress }
   get grpcAddress(): string { return this.#node?.grpcAddress ?? '' }
+  get standardGrpcAddress(): string { return this.#node?.standardGrpcAddress ?? '' }
 
   async start(log: LogSink, onFatal: OnFatal): Promise<void> {
     if (this.#node !== undefined) return

@@ -1,5 +1,5 @@
 import { ByteSlab } from '../common/byte-slab.js'
-import type { Env, Listener, LogFields, Timer } from '../common/env.js'
+import type { Env, Listener, LogFields, Network, Timer } from '../common/env.js'
 import { FrameDecoder } from '../wire/codec.js'
 import { features } from '../wire/features.js'
 import { frameErrorKinds } from '../wire/frame.js'
@@ -23,6 +23,8 @@ export interface RpcServerOptions {
   readonly env: Env
   /** `host:port`; port 0 takes a free one. */
   readonly address: string
+  /** Default: the network of `env`. */
+  readonly network?: Pick<Network, 'listen'> | undefined
   /** Asked for every connection: the cluster id may become known later. */
   readonly hello: () => Hello
   /** Stores and members of PD that connect must know it. */
@@ -46,7 +48,7 @@ export interface RpcServer {
 /** Rejects when the address is taken or malformed. */
 export async function listenRpc(options: RpcServerOptions): Promise<RpcServer> {
   const server = new Server(options)
-  await server.listen(options.address)
+  await server.listen(options.network ?? options.env.network, options.address)
   return server
 }
 
@@ -107,8 +109,8 @@ class Server implements RpcServer {
 
   get address(): string { return this.#listener?.address ?? '' }
 
-  async listen(address: string): Promise<void> {
-    this.#listener = await this.#env.network.listen(address, connection => {
+  async listen(network: Pick<Network, 'listen'>, address: string): Promise<void> {
+    this.#listener = await network.listen(address, connection => {
       this.#counters.add('transport_connections_accepted_total')
       const accepted = new ServerConnection(this.#parts, connection)
       this.#connections.add(accepted)

@@ -67,12 +67,12 @@ export class WsListener implements Listener {
   listen(): Promise<boolean> {
     return new Promise(resolve => {
       this.#http.once('error', () => resolve(false))
-      this.#http.listen({ host: this.#place.host, port: this.#place.port, exclusive: true }, () => {
-        this.#beat = setInterval(() => { for (const socket of this.#sockets) socket.beat() }, pingMs).unref()
-        resolve(true)
-      })
+      this.#http.listen({ host: this.#place.host, port: this.#place.port, exclusive: true }, () => resolve(true))
     })
   }
+
+  /** Instead of `listen`: takes a connection from a listener that serves several protocols, with the whole upgrade request unread. */
+  accept(socket: Socket): void { this.#http.emit('connection', socket) }
 
   metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
 
@@ -109,6 +109,7 @@ export class WsListener implements Listener {
 
   #onOpen(ws: WebSocket, tcp: Socket, { address, isLocal, freeSlot }: Upgraded): void {
     this.#accepted++
+    this.#beat ??= setInterval(() => { for (const one of this.#sockets) one.beat() }, pingMs).unref()
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, address, `${address}#${this.#accepted}`)
     accepted.isLocal = isLocal

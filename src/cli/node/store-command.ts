@@ -63,7 +63,8 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
       if (options.json) {
         printJson({
           ready: true, role: 'store', pid: process.pid, storeId: node.storeId, clusterId: node.clusterId, address: node.address,
-          statusAddress: node.statusAddress, grpcAddress: node.grpcAddress, dataDir: settings.dataDir,
+          statusAddress: node.statusAddress, grpcAddress: node.grpcAddress, standardGrpcAddress: node.standardGrpcAddress,
+          dataDir: settings.dataDir,
         })
       }
     },

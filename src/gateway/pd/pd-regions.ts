@@ -4,7 +4,8 @@ import { compareBytes } from '../../common/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute, StoreMeta } from '../../wire/messages.js'
-import { apiLabel, grpcAddressLabel } from '../store-labels.js'
+import { addressOn, tikvVersion } from '../key-view.js'
+import type { Port } from '../key-view.js'
 import { NodeState, StoreState } from '../generated/metapb.js'
 import type * as metapb from '../generated/metapb.js'
 import type * as pdpb from '../generated/pdpb.js'
@@ -19,31 +20,28 @@ import { peerOut, regionOut } from '../regions.js'
 type Queries = Pick<UnaryCalls<PDService>,
   'GetStore' | 'GetAllStores' | 'GetRegion' | 'GetPrevRegion' | 'GetRegionByID' | 'ScanRegions' | 'BatchScanRegions'>
 
-/** The version whose behaviour a client finds. */
-const tikvVersion = '8.5.0'
-
 const states: Readonly<Record<StoreMeta['state'], readonly [state: number, node: number]>> = {
   up: [StoreState.Up, NodeState.Serving], offline: [StoreState.Offline, NodeState.Removing],
   tombstone: [StoreState.Tombstone, NodeState.Removed], other: [StoreState.Offline, NodeState.Removing],
 }
 
-/** A store without a door keeps its own address: nobody is sent to another one by mistake. */
-function storeOut({ storeId, address, statusAddress, labels, state, startedAtWallMs }: StoreMeta): Sent<metapb.Store> {
+function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
+  const { storeId, statusAddress, labels, state, startedAtWallMs } = store
   const [storeState, nodeState] = states[state]
   return {
-    id: BigInt(storeId), address: labels[grpcAddressLabel] ?? address, statusAddress, state: storeState, nodeState, version: tikvVersion,
-    labels: Object.entries(labels).filter(([key]) => key !== grpcAddressLabel && key !== apiLabel).map(([key, value]) => ({ key, value })),
+    id: BigInt(storeId), address: addressOn(port, store), statusAddress, state: storeState, nodeState, version: tikvVersion,
+    labels: Object.entries(labels).filter(([key]) => !key.startsWith('karst-')).map(([key, value]) => ({ key, value })),
     startTimestamp: BigInt(Math.floor(startedAtWallMs / 1_000)),
   }
 }
 
 /** That a store is still being filled is known to the schedulers alone. */
-async function storesOut(pd: PdClient): Promise<readonly Sent<metapb.Store>[]> {
+async function storesOut(pd: PdClient, port: Port): Promise<readonly Sent<metapb.Store>[]> {
   const [stores, scheduling] = await Promise.all([pd.getStores(), pd.getScheduling().catch((error: unknown) => {
     ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
   })])
   const preparing = new Set(scheduling?.stores.filter(({ state }) => state === 'preparing').map(({ storeId }) => storeId))
-  return stores.map(store => ({ ...storeOut(store), ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }) }))
+  return stores.map(store => ({ ...storeOut(store, port), ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }) }))
 }
 
 const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({ region: regionOut(region), leader: leader && peerOut(leader) })
@@ -54,15 +52,15 @@ const scannedOut = (route: RegionRoute): Sent<pdpb.Region> => ({ ...routeOut(rou
 const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetRegionResponse> =>
   ({ header, ...(route && routeOut(route)) })
 
-export const regionQueries = (pd: PdClient): Queries => ({
+export const regionQueries = (pd: PdClient, port: Port): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
-    const store = (await storesOut(pd)).find(one => one.id === storeId)
+    const store = (await storesOut(pd, port)).find(one => one.id === storeId)
     // Clients look for these words to learn that a store is gone for good.
     if (store === undefined) throw new CallError(status.UNKNOWN, `invalid store ID ${storeId}, not found`)
     return { header, store }
   }),
   GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) =>
-    ({ header, stores: (await storesOut(pd)).filter(({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone) })),
+    ({ header, stores: (await storesOut(pd, port)).filter(({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone) })),
   GetRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await pd.getRegion(regionKey))),
   GetPrevRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await previousRegion(pd, regionKey))),
   GetRegionByID: pdCall(pd, async ({ regionId }, header) =>

@@ -1,5 +1,4 @@
 import type { KarstClient } from '../../client/client.js'
-import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcChannel } from '../../transport/api.js'
@@ -12,9 +11,9 @@ import { ServiceMode } from '../generated/pdpb.js'
 import type * as pdpb from '../generated/pdpb.js'
 import type { PDService } from '../generated/pdpb.js'
 import { barePdCalls } from '../bare-calls.js'
-import { BareKeys } from '../bare-keys.js'
-import type { BareApi } from '../bare-keys.js'
-import { apiLabel } from '../store-labels.js'
+import type { BareKeys } from '../bare-keys.js'
+import { bareKeysOf, useV2Advice, viewOf } from '../key-view.js'
+import type { Port } from '../key-view.js'
 import { etcdCalls } from '../etcd/etcd-calls.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
@@ -35,39 +34,27 @@ export interface PdGrpcOptions {
   readonly client: KarstClient
   /** To a store, by its own protocol. */
   readonly channel: (address: string) => RpcChannel
-  /** Of the member whose door this is. */
+  /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
+  readonly port?: Port
+  /** This member, and its URL for the port. */
   readonly name: string
   readonly memberId: () => number
   readonly url: () => string
+  /** The members' URLs for the port, by name. Default: their client URLs. */
+  readonly memberUrls?: () => Promise<ReadonlyMap<string, string>>
 }
 
-export interface PdGateway {
-  readonly server: GrpcServer
-  readonly announce: () => void
-  /** Of all members that have told of a door, by name. Never rejects. */
-  readonly urls: () => Promise<ReadonlyMap<string, string>>
-}
-
-/** Where doors are told of is looked up no more often than this, and for no longer. */
-const lookMs = 5_000
-const lookTimeoutMs = 1_000
-/** While a door is missing: a client that has heard of one member alone has nobody to turn to when that one dies. */
-const lookSoonMs = 250
 const defaultKeyspace = { id: 0, name: 'DEFAULT', state: KeyspaceState.ENABLED }
 
-/**
- * PD as TiKV's clients know it. Any member's door answers everything: what only the leader may answer it asks the leader, as
- * every client of karst does.
- */
-export function pdServices(options: PdGrpcOptions): PdGateway {
-  const { env, client: { pd, raw } } = options
+/** PD as TiKV's clients know it. Every member serves everything, and calls the leader where needed, as any client of karst does. */
+export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServer } {
+  const { env, client: { pd, raw }, port = 'extra' } = options
   const kept = new MetadataStore(raw)
-  const api = new ClusterApi(pd)
-  const members = new GrpcMembers(options, kept)
+  const api = new PortKeys(pd, port)
   const server = new GrpcServer(env)
   server.add<PDService>('pdpb.PD', {
-    ...memberCalls(options, members), ...safePointCalls(pd), ...externalTsCalls(pd, kept), ...scatterCalls(env, pd),
-    ...barePdCalls(regionCalls(options), () => api.keys()),
+    ...memberCalls(options), ...safePointCalls(pd), ...externalTsCalls(pd, kept), ...scatterCalls(env, pd),
+    ...barePdCalls(regionCalls(options, port), () => api.keys()),
   }, {
     Tso: stream => { void serveTso(env, pd, stream) },
   })
@@ -79,7 +66,7 @@ export function pdServices(options: PdGrpcOptions): PdGateway {
       const hasKeyspaces = await api.keys() === undefined
       if (hasKeyspaces && name === defaultKeyspace.name) return { header, keyspace: defaultKeyspace }
       const reason = hasKeyspaces ? `keyspace does not exist: "${name}"; there is ${defaultKeyspace.name}`
-        : 'this cluster has API version 1, and no keyspaces: connect without one'
+        : `this port serves API version 1, which has no keyspaces: ${useV2Advice}`
       return { header: refusedHeader(pd.clusterId, 'ENTRY_NOT_FOUND', reason) }
     }),
     GetAllKeyspaces: pdCall(pd, async ({ startId, namespace, startKeyspaceIdentity }, header) => {
@@ -90,19 +77,19 @@ export function pdServices(options: PdGrpcOptions): PdGateway {
   server.add<KVService>('etcdserverpb.KV', etcdCalls(pd, kept), {})
   server.add<ClusterService>('etcdserverpb.Cluster', {
     MemberList: async () => {
-      const { all } = await members.now().catch((error: unknown) => { throw callErrorOf(error) })
+      const { all } = await membersNow(options).catch((error: unknown) => { throw callErrorOf(error) })
       const etcd = all.map(({ memberId, name, peerUrls, clientUrls }): Sent<etcdserverpb.Member> =>
         ({ ID: memberId, name, peerURLs: peerUrls, clientURLs: clientUrls }))
       return { header: { clusterId: pd.clusterId, memberId: BigInt(options.memberId()), revision: 1n, raftTerm: 1n }, members: etcd }
     },
   }, {})
-  return { server, announce: () => { void members.announce() }, urls: () => members.urls() }
+  return { server }
 }
 
 type Splits = Pick<UnaryCalls<PDService>, 'SplitRegions' | 'SplitAndScatterRegions'>
 
-const regionCalls = (options: PdGrpcOptions): ReturnType<typeof regionQueries> & Splits => ({
-  ...regionQueries(options.client.pd),
+const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regionQueries> & Splits => ({
+  ...regionQueries(options.client.pd, port),
   SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => ({ header, ...await splitRegions(options, splitKeys) })),
   SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys, group }, header) => {
     const { finishedPercentage, regionsId = [] } = await splitRegions(options, splitKeys)
@@ -111,31 +98,33 @@ const regionCalls = (options: PdGrpcOptions): ReturnType<typeof regionQueries> &
   }),
 })
 
-/** What its stores say; a cluster keeps it for ever. */
-class ClusterApi {
+/** The key view of a port. It is final once the cluster has a store. */
+class PortKeys {
   readonly #pd: PdClient
-  #keys: { readonly found: BareKeys | undefined } | undefined
+  readonly #port: Port
+  #final: { readonly keys: BareKeys | undefined } | undefined
 
-  constructor(pd: PdClient) { this.#pd = pd }
+  constructor(pd: PdClient, port: Port) {
+    this.#pd = pd
+    this.#port = port
+  }
 
-  /** undefined: keys have their keyspaces in front */
+  /** undefined: the V2 view */
   async keys(): Promise<BareKeys | undefined> {
-    if (this.#keys === undefined) {
-      const [store] = await this.#pd.getStores()
-      // Before there is a store there is no region either.
-      if (store === undefined) return undefined
-      const api = store.labels[apiLabel]
-      this.#keys = { found: api === undefined ? undefined : new BareKeys(api as BareApi) }
-    }
-    return this.#keys.found
+    if (this.#final !== undefined) return this.#final.keys
+    const stores = await this.#pd.getStores()
+    // Before there is a store there is no region either.
+    if (stores.length === 0) return undefined
+    this.#final = { keys: bareKeysOf(viewOf(this.#port, stores)) }
+    return this.#final.keys
   }
 }
 
 type Members = 'GetMembers' | 'GetClusterInfo' | 'IsBootstrapped' | 'GetClusterConfig'
 
-const memberCalls = ({ client: { pd } }: PdGrpcOptions, members: GrpcMembers): Pick<UnaryCalls<PDService>, Members> => ({
+const memberCalls = (options: PdGrpcOptions, { pd } = options.client): Pick<UnaryCalls<PDService>, Members> => ({
   GetMembers: pdCall(pd, async (_request, header) => {
-    const { all, leader } = await members.now()
+    const { all, leader } = await membersNow(options)
     return { header, members: all, leader, etcdLeader: leader }
   }),
   GetClusterInfo: pdCall(pd, (_request, header) => Promise.resolve({ header, serviceModes: [ServiceMode.PD_SVC_MODE] })),
@@ -148,55 +137,13 @@ interface MembersNow {
   readonly leader: Sent<pdpb.Member>
 }
 
-/** The members of PD under the addresses of their doors. */
-class GrpcMembers {
-  readonly #options: PdGrpcOptions
-  readonly #kept: MetadataStore
-  #doors: ReadonlyMap<string, string> = new Map()
-  #knowsAll = false
-  #lookedAtMs = Number.NEGATIVE_INFINITY
-
-  constructor(options: PdGrpcOptions, kept: MetadataStore) {
-    this.#options = options
-    this.#kept = kept
-  }
-
-  async urls(): Promise<ReadonlyMap<string, string>> {
-    await this.#look()
-    return new Map([...this.#doors, [this.#options.name, this.#options.url()]])
-  }
-
-  /** A member that has told of no door is left out; this one always answers. */
-  async now(): Promise<MembersNow> {
-    const { client: { pd }, name: ownName, memberId: ownId, url } = this.#options
-    const [members, doors] = await Promise.all([pd.getMembers(), this.urls()])
-    const own = { name: ownName, memberId: BigInt(ownId()), clientUrls: [url()], peerUrls: [url()] }
-    const all = members.flatMap(({ name, memberId, peerUrls, isLeader }) => {
-      const door = doors.get(name)
-      return door === undefined ? [] : [{ name, memberId: BigInt(memberId), clientUrls: [door], peerUrls, isLeader }]
-    })
-    this.#knowsAll = all.length === members.length
-    return { all: all.length === 0 ? [own] : all, leader: all.find(member => member.isLeader) ?? own }
-  }
-
-  /** Whoever asks another member shall hear of this door. Again, until a store has taken it down. */
-  async announce(): Promise<void> {
-    const { env, name, url } = this.#options
-    await this.#look()
-    if (this.#doors.get(name) !== url()) env.setTimer(lookSoonMs, () => { void this.announce() })
-  }
-
-  /** Before the first store is there nobody can tell of doors, and this one is all that there is. */
-  async #look(): Promise<void> {
-    const { env, name, url } = this.#options
-    if (env.clock.monotonicMs() - this.#lookedAtMs < (this.#knowsAll ? lookMs : lookSoonMs)) return
-    this.#lookedAtMs = env.clock.monotonicMs()
-    const looked = async (): Promise<void> => {
-      const doors = new Map(await this.#kept.doors())
-      if (doors.get(name) !== url()) await this.#kept.announce(name, url())
-      this.#doors = doors.set(name, url())
-    }
-    const late = new Promise<void>(resolve => { env.setTimer(lookTimeoutMs, resolve) })
-    await Promise.race([looked().catch((error: unknown) => { ignore(error, 'asked again in a while') }), late])
-  }
+/** A member without a URL for the port is left out. This one can always stand in for the leader. */
+async function membersNow({ client: { pd }, name: ownName, memberId: ownId, url, memberUrls }: PdGrpcOptions): Promise<MembersNow> {
+  const [members, urls] = await Promise.all([pd.getMembers(), memberUrls?.()])
+  const own = { name: ownName, memberId: BigInt(ownId()), clientUrls: [url()], peerUrls: [url()] }
+  const all = members.flatMap(({ name, memberId, peerUrls, clientUrls: standard, isLeader }) => {
+    const clientUrls = urls === undefined ? standard : urls.has(name) ? [urls.get(name)!] : []
+    return clientUrls.length === 0 ? [] : [{ name, memberId: BigInt(memberId), clientUrls, peerUrls, isLeader }]
+  })
+  return { all: all.length === 0 ? [own] : all, leader: all.find(member => member.isLeader) ?? own }
 }

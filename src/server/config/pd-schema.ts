@@ -7,6 +7,7 @@ import { logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { isAddress, withoutScheme } from './fields.js'
 import type { Field, Rule, Schema } from './fields.js'
+import { parseNetwork } from '../network/host-list.js'
 import type { ConfigValues } from './load.js'
 import { scheduleFields, scheduleSettings } from './schedule-schema.js'
 
@@ -18,7 +19,7 @@ const memberFields: readonly Field[] = [
   { key: 'name', kind: 'text', default: 'pd', flag: 'name', doc: 'Name of this member, as listed in initial-cluster.' },
   {
     key: 'client-urls', kind: 'urls', default: ['http://127.0.0.1:2379'], flag: 'client-urls',
-    doc: 'URLs to listen on for clients and stores. Port 0 picks a free port.',
+    doc: 'URLs to listen on for stores and clients: karst\'s protocol, TiKV\'s gRPC and PD\'s HTTP API. Port 0 picks a free port.',
   },
   {
     key: 'advertise-client-urls', kind: 'urls', default: [], flag: 'advertise-client-urls',
@@ -38,8 +39,14 @@ const memberFields: readonly Field[] = [
     doc: 'File with a random token that gives other machines access to the dashboard (Authorization: Bearer). Empty: loopback only.',
   },
   {
+    key: 'security.tidb-hosts', kind: 'list', default: [], flag: 'tidb-hosts',
+    doc: 'IP addresses and networks, such as 10.0.0.0/24, from which TiDB may change placement rules, region labels, operators and '
+      + 'schedulers over HTTP. They cannot change stores or PD members. Set it on every member. Empty: loopback only.',
+  },
+  {
     key: 'grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
-    doc: 'Address of the gRPC server for TiKV clients. It has no authentication. Port 0 picks a free port. Empty: disabled.',
+    doc: 'Address of an extra gRPC server, which directs TiKV clients to the stores\' server.grpc-addr. It has no authentication. '
+      + 'Port 0 picks a free port. Empty: disabled.',
   },
   {
     key: 'initial-cluster', kind: 'text', default: '', flag: 'initial-cluster',
@@ -147,6 +154,13 @@ const rules: readonly Rule[] = [
         : `client-urls ${any} is a wildcard address; set advertise-client-urls to an address that others can reach`
     },
   },
+  {
+    keys: ['security.tidb-hosts'],
+    check: values => {
+      const wrong = values.list('security.tidb-hosts').find(text => parseNetwork(text) === undefined)
+      return wrong === undefined ? undefined : `security.tidb-hosts has "${wrong}": use an IP address, or a network such as 10.0.0.0/24`
+    },
+  },
   { keys: ['client-urls'], check: values => values.list('client-urls').length === 0 ? 'client-urls must not be empty' : undefined },
   { keys: ['peer-urls'], check: values => values.list('peer-urls').length === 0 ? 'peer-urls must not be empty' : undefined },
   { keys: ['data-dir'], check: values => values.text('data-dir') === '' ? 'data-dir must not be empty' : undefined },
@@ -210,7 +224,7 @@ export interface PdSettings {
   readonly peerUrls: readonly string[]
   readonly join: readonly string[]
   readonly statusAddress: string
-  /** '': no door for clients of TiKV. */
+  /** '': no extra gRPC listener. */
   readonly grpcAddress: string
   readonly initialCluster: string
   readonly dataDir: string
@@ -218,6 +232,7 @@ export interface PdSettings {
   readonly clusterSecretFile: string
   /** '': no token. */
   readonly statusTokenFile: string
+  readonly tidbHosts: readonly string[]
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
   readonly config: Partial<PdConfig>
@@ -230,6 +245,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
     peerUrls: values.list('peer-urls'), join: values.list('join'), statusAddress: values.text('status-addr'),
     grpcAddress: values.text('grpc-addr'), initialCluster: values.text('initial-cluster'), dataDir: values.text('data-dir'),
     clusterSecretFile: values.text('security.cluster-secret-file'), statusTokenFile: values.text('security.status-token-file'),
+    tidbHosts: values.list('security.tidb-hosts'),
     connections: connectionSettings(values, ''), budgets: budgetSettings(values, ''),
     config: {
       ...scheduleSettings(values),

@@ -1,4 +1,5 @@
 import type { BareApi } from '../../gateway/bare-keys.js'
+import type { KeyView } from '../../gateway/key-view.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
 import type { ListenerLimits } from '../../transport/admission.js'
@@ -38,7 +39,21 @@ const serverFields: readonly Field[] = [
   },
   {
     key: 'server.grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
-    doc: 'Address of the gRPC server for TiKV clients. It has no authentication. Port 0 picks a free port. Empty: disabled.',
+    doc: 'Address of an extra gRPC server for TiKV clients, with the keys of storage.api-version. It has no authentication. Port 0 picks '
+      + 'a free port. Empty: disabled.',
+  },
+  {
+    key: 'server.enable-standard-grpc', kind: 'boolean', default: true,
+    doc: 'Serve the TiKV clients that connect to PD\'s client port. The listener has no authentication.',
+  },
+  {
+    key: 'server.standard-grpc-addr', kind: 'address', default: '', flag: 'standard-grpc-addr',
+    doc: 'Address to listen on for those clients. Empty: server.addr with its port plus 1000, or a free port if that one is taken.',
+  },
+  {
+    key: 'server.advertise-standard-grpc-addr', kind: 'address', default: '', flag: 'advertise-standard-grpc-addr',
+    doc: 'Address that PD gives to those clients. Empty: the listener\'s port on the store\'s advertised host, or '
+      + 'server.standard-grpc-addr if that names a host.',
   },
   {
     key: 'server.labels', kind: 'labels', default: {}, flag: 'labels',
@@ -76,12 +91,13 @@ const storageFields: readonly Field[] = [
   },
   {
     key: 'storage.api-version', kind: 'integer', default: 2, min: 1, max: 2,
-    doc: 'Key format for TiKV clients: 2 has keyspaces; 1 has none and suits older clients. It cannot be changed after the cluster is '
-      + 'created.',
+    doc: 'Key format of server.grpc-addr: 2 has keyspaces, 1 has none. PD\'s client port serves version 1 unless 2 is set explicitly when '
+      + 'the cluster is created. Neither can be changed later.',
   },
   {
     key: 'storage.enable-ttl', kind: 'boolean', default: false,
-    doc: 'With API version 1, allow a TTL on raw keys; TiKV clients then cannot use transactions. Version 2 always supports both.',
+    doc: 'Allow a TTL on raw keys of API version 1, whose clients then cannot use transactions. Only the value at the cluster\'s creation '
+      + 'counts. Version 2 always supports both.',
   },
   {
     key: 'storage.reserve-space', kind: 'size', default: initial.reserveDiskBytes, min: 0,
@@ -349,8 +365,16 @@ export interface StoreSettings {
   readonly advertiseAddress: string
   readonly statusAddress: string
   readonly advertiseStatusAddress: string
-  /** '': no door for clients of TiKV. */
+  /** '': no extra gRPC listener. */
   readonly grpcAddress: string
+  readonly standardGrpc: {
+    readonly isEnabled: boolean
+    /** '': the default. */
+    readonly address: string
+    readonly advertiseAddress: string
+    /** Counts if this store creates the cluster. undefined: the default view. */
+    readonly initialView: KeyView | undefined
+  }
   readonly labels: Readonly<Record<string, string>>
   /** undefined: version 2. */
   readonly bareApi: BareApi | undefined
@@ -382,7 +406,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     statusAddress: values.text('server.status-addr'), advertiseStatusAddress: values.text('server.advertise-status-addr'),
     grpcAddress: values.text('server.grpc-addr'), labels: values.labels('server.labels'),
     bareApi: values.number('storage.api-version') === 2 ? undefined : values.boolean('storage.enable-ttl') ? '1ttl' : '1',
-    pdAddresses: values.list('pd.endpoints'),
+    standardGrpc: standardGrpcSettings(values), pdAddresses: values.list('pd.endpoints'),
     registerAfter: values.number('pd.register-after'), serveAfter: values.number('pd.serve-after'),
     dataDir: values.text('storage.data-dir'),
     clusterSecretFile: values.text('security.cluster-secret-file'),
@@ -394,6 +418,15 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     advanceMs: values.number('resolved-ts.advance-ts-interval'), isTimed: values.boolean('server.time-requests'),
     slowLog: { thresholdMs: values.number('server.slow-log-threshold'), isRedacted: values.boolean('security.redact-info-log') },
     leaderLocks: values.boolean('pessimistic-txn.in-memory') ? defaultLeaderLockLimits : { regionBytesMax: 0, storeBytesMax: 0 },
+  }
+}
+
+function standardGrpcSettings(values: ConfigValues): StoreSettings['standardGrpc'] {
+  const ifVersion2 = values.isGiven('storage.api-version') ? '2' : values.boolean('storage.enable-ttl') ? '1ttl' : undefined
+  return {
+    isEnabled: values.boolean('server.enable-standard-grpc'), address: values.text('server.standard-grpc-addr'),
+    advertiseAddress: values.text('server.advertise-standard-grpc-addr'),
+    initialView: values.number('storage.api-version') === 2 ? ifVersion2 : undefined,
   }
 }
 

@@ -59,7 +59,7 @@ export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playgrou
 
 async function data(request: StatusRequest, dashboard: Dashboard, playground: Playground | undefined): Promise<StatusPage> {
   const [path, query] = [request.path.substring(apiPrefix.length), request.query]
-  if (request.trust === 'none') {
+  if (request.trust !== 'loopback' && request.trust !== 'token') {
     throw new ApiError('Unauthenticated', 'open the dashboard on a PD host over loopback, or use the token in security.status-token-file')
   }
   if (request.method === 'POST' && path === 'playground' && playground !== undefined) {

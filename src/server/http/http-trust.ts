@@ -2,8 +2,9 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { isFromLoopback } from '../../transport/loopback.js'
 
-/** Why the sender of an HTTP request may do more than read: it is on this machine, or it knows the status token. */
-export type Trust = 'loopback' | 'token' | 'none'
+/** Why the sender of an HTTP request may do more than read: it is on this machine, knows the status token, or is a TiDB host. */
+export const trusts = ['loopback', 'token', 'tidb', 'none'] as const
+export type Trust = (typeof trusts)[number]
 
 const loopbackName = /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i
 
@@ -16,11 +17,17 @@ export function isCrossSite({ origin, host, 'sec-fetch-site': site }: IncomingHt
   return origin !== undefined && origin.replace(/^https?:\/\//, '') !== host
 }
 
+/** A browser on a TiDB host runs other sites' pages, and a proxy there relays other hosts' requests. */
+const foreignHeaders = ['origin', 'sec-fetch-site', 'forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
+
 /** @param token  undefined: none is configured */
-export function trustOf(remoteAddress: string, headers: IncomingHttpHeaders, token: string | undefined): Trust {
+export function trustOf(
+  remoteAddress: string, headers: IncomingHttpHeaders, token: string | undefined, isTidbHost?: (address: string) => boolean,
+): Trust {
   if (isFromLoopback(remoteAddress, name => name in headers) && isCalledLoopback(headers)) return 'loopback'
   const shown = /^Bearer (.+)$/i.exec(headers.authorization ?? '')?.[1]
-  return token !== undefined && shown !== undefined && timingSafeEqual(digest(shown), digest(token)) ? 'token' : 'none'
+  if (token !== undefined && shown !== undefined && timingSafeEqual(digest(shown), digest(token))) return 'token'
+  return isTidbHost?.(remoteAddress) === true && !foreignHeaders.some(name => name in headers) ? 'tidb' : 'none'
 }
 
 /** Digests have one length, so the time of a comparison does not tell that of the token. */

@@ -3,6 +3,7 @@ import { limits } from '../../common/limits.js'
 import { ok } from '../../common/result.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
+import { trusts } from './http-trust.js'
 import { bytesPage } from './status-http.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
@@ -19,6 +20,11 @@ const answerMsMax = 30_000
 const notLeader = 0
 /** Requests of other members in work. They may have given up on some, so their own bounds do not bound these. */
 const forwardedMax = 512
+/**
+ * In front of the forwarded path of a request to the standard port. A leader of release 290b2f5 knows no such page. It would ignore
+ * a new field, and use the keys in another view.
+ */
+const standardPrefix = '/standard-port'
 
 interface Member {
   readonly env: Env
@@ -48,7 +54,8 @@ export class LeaderPages {
     }
   }
 
-  async #forward({ method, path, search, body, trust, cursor = '' }: StatusRequest): Promise<StatusPage> {
+  async #forward({ method, path: asked, port, search, body, trust, cursor = '' }: StatusRequest): Promise<StatusPage> {
+    const path = port === 'standard' && asked.startsWith('/pd/') ? standardPrefix + asked : asked
     const { env } = this.#member
     const channel = this.#member.channelToLeader()
     if (channel === undefined) return askLeader
@@ -68,13 +75,18 @@ export class LeaderPages {
     }
     if (!answer.result.ok) return unavailable(`the PD leader rejected forwarding (${answer.result.error.kind}): contact it directly`)
     const { value } = answer.result
+    // TiDB would take the 404 for success.
+    if (path !== asked && value.code === 404 && Buffer.from(value.body).includes(`has no page ${standardPrefix}`)) {
+      return unavailable('the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade')
+    }
     return value.code === notLeader ? askLeader : { kind: 'bytes', ...value }
   }
 
   /** The leader's side. It never forwards again. */
-  readonly answer: RpcHandler<'ForwardHttp'> = ({ trust, cursor, ...rest }, respond) => {
+  readonly answer: RpcHandler<'ForwardHttp'> = ({ trust, cursor, path, ...rest }, respond) => {
     const request: StatusRequest = {
-      ...rest, query: new URLSearchParams(rest.search), headers: {}, trust: trust === 'loopback' || trust === 'token' ? trust : 'none',
+      ...rest, query: new URLSearchParams(rest.search), headers: {}, trust: trusts.find(known => known === trust) ?? 'none',
+      ...(path.startsWith(`${standardPrefix}/`) ? { path: path.substring(standardPrefix.length), port: 'standard' } : { path }),
       ...(cursor !== '' && { cursor }),
     }
     void this.#ownPage(request).then(page => { respond(ok(responseOf(page))) })

@@ -2,6 +2,8 @@ import { createServer } from 'node:http'
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import type { Port } from '../../gateway/key-view.js'
+import { hostList } from '../network/host-list.js'
 import { isLoopback } from '../network/advertise.js'
 import { isCode } from '../data/files.js'
 import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
@@ -44,6 +46,8 @@ export interface StatusRequest {
   /** At most `bodyBytesMax`; empty with GET. */
   readonly body: string
   readonly trust: Trust
+  /** The port that the request came to, which decides the key view. Default: extra. */
+  readonly port?: Port
   /** The next piece of a long answer is wanted. It never comes from the sender. */
   readonly cursor?: string
 }
@@ -94,11 +98,13 @@ export class StatusServer {
   readonly #pages: StatusPages
   readonly #token: string | undefined
   /** Connections that came to another port, and the address that is listened on there. */
-  readonly #accepted = new WeakMap<Socket, string>()
+  readonly #accepted = new WeakMap<Socket, { readonly address: string; readonly port: Port }>()
+  readonly #isTidbHost: (address: string) => boolean
   /** Each tells whether it is over. */
-  readonly #open: Record<Trust, (() => boolean)[]> = { loopback: [], token: [], none: [] }
+  readonly #open: Record<Trust, (() => boolean)[]> = { loopback: [], token: [], tidb: [], none: [] }
 
-  private constructor(pages: StatusPages, token: string | undefined) {
+  private constructor(pages: StatusPages, token: string | undefined, tidbHosts: readonly string[]) {
+    this.#isTidbHost = hostList(tidbHosts)
     this.#token = token
     this.#pages = pages
     this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
@@ -114,8 +120,8 @@ export class StatusServer {
   }
 
   /** @throws StartupError('addressInUse') */
-  static async listen(address: string, pages: StatusPages, token?: string): Promise<StatusServer> {
-    const status = new StatusServer(pages, token)
+  static async listen(address: string, pages: StatusPages, token?: string, tidbHosts: readonly string[] = []): Promise<StatusServer> {
+    const status = new StatusServer(pages, token, tidbHosts)
     const at = address.lastIndexOf(':')
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
     await new Promise<void>((resolve, reject) => {
@@ -136,8 +142,8 @@ export class StatusServer {
   }
 
   /** Pages for a connection that came elsewhere. */
-  accept(connection: Socket, listenAddress: string): void {
-    this.#accepted.set(connection, listenAddress)
+  accept(connection: Socket, listenAddress: string, port: Port): void {
+    this.#accepted.set(connection, { address: listenAddress, port })
     this.#server.emit('connection', connection)
   }
 
@@ -149,7 +155,7 @@ export class StatusServer {
   #answer(request: IncomingMessage, response: ServerResponse): void {
     for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
     // Who listens on loopback is not for web pages, whatever name they have pointed at it.
-    if (isLoopback(this.#accepted.get(request.socket) ?? this.address) && !isCalledLoopback(request.headers)) {
+    if (isLoopback(this.#accepted.get(request.socket)?.address ?? this.address) && !isCalledLoopback(request.headers)) {
       return sendJson(response, 421, { error: `Host "${request.headers.host ?? ''}" is not a loopback name: use 127.0.0.1 or localhost` })
     }
     let url: URL
@@ -167,15 +173,16 @@ export class StatusServer {
 
   async #admit({ pathname: path, search, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { headers, method = 'GET' } = request
-    const trust = trustOf(request.socket.remoteAddress ?? '', headers, this.#token)
-    const asked = { path, search, query, headers, trust }
+    const trust = trustOf(request.socket.remoteAddress ?? '', headers, this.#token, this.#isTidbHost)
+    const asked = { path, search, query, headers, trust, port: this.#accepted.get(request.socket)?.port ?? 'extra' }
     if (method === 'GET' || method === 'HEAD') return this.#route({ ...asked, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path)) {
       return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} accepts GET, not ${method}` })
     }
     if (isCrossSite(headers)) return sendJson(response, 403, { error: 'cross-site requests cannot make changes' })
     if (trust === 'none') {
-      return sendJson(response, 403, { error: `${method} is accepted from this machine only: send it to 127.0.0.1 or localhost` })
+      const advice = path.startsWith('/pd/') ? ', or list TiDB\'s host in PD\'s security.tidb-hosts' : ''
+      return sendJson(response, 403, { error: `${method} is accepted from this machine only: send it to 127.0.0.1 or localhost${advice}` })
     }
     const body = await readBody(request)
     if (body === undefined) return sendJson(response, 413, { error: `the request body exceeds the limit of ${bodyBytesMax} bytes` })

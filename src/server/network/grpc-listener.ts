@@ -2,49 +2,100 @@ import { createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { hostOf, portOf } from './advertise.js'
 import { grpcConnectionsMax, openFilesMax } from '../process/open-files.js'
-import { StartupError } from '../process/startup-error.js'
 
-/** How every client of HTTP/2 begins that knows whom it speaks to. */
+/** The start of HTTP/2's connection preface. No method of HTTP/1.1 begins with it. */
 const http2Preface = 'PRI'
-/** Who connects speaks first. */
-const silenceMsMax = 10_000
+/** A client has this long to send the preface, or the headers of its first request. */
+const headMsMax = 10_000
+const headBytesMax = 16 << 10
 
 export interface GrpcListener {
   readonly address: string
   close(): void
 }
 
-interface Ends {
-  readonly onGrpc: (socket: Socket) => void
-  /** Absent: gRPC is all that is spoken here. */
-  readonly onHttp?: ((socket: Socket) => void) | undefined
+/** A number of connections that several listeners may share. */
+export class ConnectionSlots {
+  #free: number
+
+  constructor(max = grpcConnectionsMax(openFilesMax())) { this.#free = max }
+
+  /** @returns what frees the slot, or undefined if none is left */
+  take(): (() => void) | undefined {
+    if (this.#free === 0) return undefined
+    this.#free--
+    return () => { this.#free++ }
+  }
 }
 
-/** One port for gRPC and HTTP/1.1, as clients of PD expect: the first bytes tell. @throws StartupError('addressInUse') */
-export async function listenGrpc(address: string, { onGrpc, onHttp }: Ends): Promise<GrpcListener> {
+type Serve = (socket: Socket) => void
+type Protocol = 'grpc' | 'http' | 'webSocket'
+
+export interface Protocols {
+  /** For gRPC and HTTP connections. */
+  readonly slots: ConnectionSlots
+  readonly grpc: Serve
+  readonly http?: Serve | undefined
+  /** Its slots also hold new connections until their protocol is known, so gRPC clients cannot lock stores out. */
+  readonly webSocket?: { readonly serve: Serve; readonly slots: ConnectionSlots; readonly headMsMax: number }
+}
+
+/** undefined: more bytes are needed. HTTP's server rejects what is malformed or too long. */
+function protocolOf(head: string, hasWebSocket: boolean): Protocol | undefined {
+  if (head.startsWith(http2Preface)) return 'grpc'
+  if (http2Preface.startsWith(head)) return undefined
+  if (!hasWebSocket || !/^G(E(T( |$)|$)|$)/.test(head)) return 'http'
+  const end = head.indexOf('\r\n\r\n')
+  if (end < 0) return head.length > headBytesMax ? 'http' : undefined
+  return /\r\nupgrade:[ \t]*websocket/i.test(head.substring(0, end)) ? 'webSocket' : 'http'
+}
+
+/** Reads until the protocol is known, and puts the bytes back. The handler gets the client's own socket, and so its address. */
+function accept(socket: Socket, protocols: Protocols): void {
+  const { slots, webSocket } = protocols
+  let free = (webSocket?.slots ?? slots).take()
+  const drop = (): void => { socket.destroy() }
+  socket.on('error', drop)
+  if (free === undefined) return drop()
+  const deadline = setTimeout(drop, webSocket?.headMsMax ?? headMsMax).unref()
+  socket.once('close', () => {
+    clearTimeout(deadline)
+    free?.()
+  })
+  let head = ''
+  const onReadable = (): void => {
+    head += (socket.read() as Buffer | null)?.toString('latin1') ?? ''
+    const protocol = protocolOf(head, webSocket !== undefined)
+    if (protocol === undefined) return
+    clearTimeout(deadline)
+    socket.off('readable', onReadable)
+    if (webSocket !== undefined && protocol !== 'webSocket') {
+      free?.()
+      free = slots.take()
+    }
+    const serve = protocol === 'webSocket' ? webSocket?.serve : protocols[protocol]
+    if (serve === undefined || free === undefined) return drop()
+    socket.unshift(Buffer.from(head, 'latin1'))
+    serve(socket)
+  }
+  socket.on('readable', onReadable)
+}
+
+/**
+ * One port for gRPC, HTTP/1.1 and WebSocket, as clients of PD expect. Every gRPC socket of a node is accepted here.
+ * Rejects with the system's error if the address cannot be used.
+ */
+export async function listenGrpc(address: string, protocols: Protocols): Promise<GrpcListener> {
   const sockets = new Set<Socket>()
   const server = createServer({ noDelay: true }, socket => {
     sockets.add(socket)
     socket.once('close', () => { sockets.delete(socket) })
-    const onEarly = (): void => { socket.destroy() }
-    socket.on('error', onEarly).setTimeout(silenceMsMax, onEarly)
-    socket.once('readable', () => {
-      const first = socket.read() as Buffer | null
-      socket.off('error', onEarly).off('timeout', onEarly).setTimeout(0)
-      const isGrpc = first?.toString('latin1', 0, http2Preface.length) === http2Preface
-      const serve = isGrpc ? onGrpc : onHttp
-      if (first === null || serve === undefined) return void socket.on('error', onEarly).destroy()
-      socket.unshift(first)
-      serve(socket)
-    })
+    accept(socket, protocols)
   })
-  server.maxConnections = grpcConnectionsMax(openFilesMax())
   await new Promise<void>((resolve, reject) => {
-    server.once('error', error => {
-      const reason = `cannot listen for gRPC on ${address}: ${error.message}. Choose another --grpc-addr (port 0: any free one)`
-      reject(new StartupError('addressInUse', reason, { cause: error }))
-    })
-    server.listen(portOf(address), hostOf(address).replace(/^\[|\]$/g, ''), resolve)
+    // It stays, so that a failed accept (no free descriptor) does not end the process.
+    server.on('error', reject)
+    server.listen({ port: portOf(address), host: hostOf(address).replace(/^\[|\]$/g, ''), exclusive: true }, resolve)
   })
   return {
     address: `${hostOf(address)}:${(server.address() as AddressInfo).port}`,

@@ -1,6 +1,6 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { LockCleaner } from '../../client/txn/lock-cleaner.js'
-import type { Env } from '../../common/env.js'
+import type { Env, Network } from '../../common/env.js'
 import { mergeFigures } from '../../common/figures.js'
 import { createPdNode } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
@@ -25,6 +25,8 @@ export interface PdPlace {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly budgets?: ServerBudgets
+  /** Opens the client ports. Default: the network of `env`. */
+  readonly clientNetwork?: Pick<Network, 'listen'>
   /** The simulator's wire is worse than the one that it stands on. */
   readonly worsen?: (links: RaftLinks) => RaftLinks
   /** Another process bears its id. */
@@ -64,21 +66,21 @@ export class PdAssembly {
 
   /** Clients, stores and tools; until `serve` they are asked to come again. */
   listen(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
-    return this.#listen({ address, handlers: { ...this.#door.handlers, ...more } })
+    return this.#listen({ address, network: this.#place.clientNetwork, handlers: { ...this.#door.handlers, ...more } })
   }
 
   /** Clients and members at one address. */
   listenToAll(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
-    return this.listenToPeers(address, { ...this.#door.handlers, ...more })
+    return this.listenToPeers(address, { ...this.#door.handlers, ...more }, this.#place.clientNetwork)
   }
 
   /** The other members. */
-  listenToPeers(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
+  listenToPeers(address: string, more: RpcHandlers = {}, network?: PdPlace['clientNetwork']): Promise<RpcServer> {
     const handlers = { ...this.#peerDoor.handlers, ...more }
-    return this.#listen({ address, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })
+    return this.#listen({ address, network, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })
   }
 
-  async #listen(what: Pick<Parameters<typeof listenRpc>[0], 'address' | 'handlers' | 'onRaft'>): Promise<RpcServer> {
+  async #listen(what: Pick<Parameters<typeof listenRpc>[0], 'address' | 'network' | 'handlers' | 'onRaft'>): Promise<RpcServer> {
     const { env, secret, budgets } = this.#place
     const server = await listenRpc({
       env, secret, hello: this.hello, bearers: this.#bearers, ...what, ...(budgets !== undefined && { budgets }),

@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net'
 import { ignore } from '../../common/assert.js'
 import type { Env, LogLevel } from '../../common/env.js'
 import type { Playground } from '../../dashboard/api.js'
@@ -21,8 +20,7 @@ import { withoutScheme } from '../config/fields.js'
 import type { PdSettings } from '../config/pd-schema.js'
 import { runtimeValues } from '../config/runtime-keys.js'
 import { openDashboard, withDashboard } from '../http/dashboard-pages.js'
-import { openPdGrpc } from '../network/grpc-endpoints.js'
-import type { GrpcEndpoint } from '../network/grpc-endpoints.js'
+import { PdPorts } from '../network/pd-ports.js'
 import { GcWorker } from './gc-worker.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
@@ -68,27 +66,27 @@ export class PdProcess implements PdFace {
   readonly #socketFigures: () => Record<string, number>
   readonly env: Env
   readonly #assembly: PdAssembly
+  readonly #ports: PdPorts
   readonly startedAtWallMs: number
   /** On the monotonic clock: the wall may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
   #servers: RpcServer[] = []
   #status: StatusServer | undefined
-  #door: GrpcEndpoint | undefined
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
   constructor(options: PdMemberOptions) {
     this.#options = options
-    const { env, metrics, close } = openNodeEnv({
-      ...options, name: options.settings.name, connections: connectionLimits(options.settings.connections, openFilesMax()),
-    })
-    this.#socketFigures = metrics
+    const connections = connectionLimits(options.settings.connections, openFilesMax())
+    const { env, metrics, close } = openNodeEnv({ ...options, name: options.settings.name, connections })
+    this.#ports = new PdPorts(env, options.log, connections)
+    this.#socketFigures = () => this.#ports.metrics(metrics())
     this.env = env
     this.#closeEnv = close
     this.#closers.add(close)
     this.#assembly = new PdAssembly({
-      env, secret: options.secret, budgets: options.settings.budgets, onSuperseded: () => {
+      env, secret: options.secret, budgets: options.settings.budgets, clientNetwork: this.#ports, onSuperseded: () => {
         options.onFatal(new StartupError('memberRefused', `${this.name} has since been started from another copy of this folder: the `
           + 'other members now ignore this process. Remove this folder'))
       },
@@ -112,10 +110,10 @@ export class PdProcess implements PdFace {
     return advertiseClientUrls.length > 0 ? advertiseClientUrls.map(withoutScheme) : this.#servers.map(server => server.address)
   }
   get statusAddress(): string { return this.#status?.address ?? '' }
-  /** Where clients of TiKV reach it; '': nowhere. */
-  get grpcAddress(): string { return this.#door?.address ?? '' }
+  /** The advertised `--grpc-addr`; '': none. */
+  get grpcAddress(): string { return this.#ports.extraAddress }
   readonly config = (): unknown => ({ ...this.#options.config?.(), ...runtimeValues(this.node.state.scheduling.tuning.settings) })
-  get doorUrls(): PdFace['doorUrls'] { return this.#door?.urls }
+  get doorUrls(): PdFace['doorUrls'] { return this.#ports.extraUrls?.all }
   get setLogLevel(): PdFace['setLogLevel'] { return this.#options.setLogLevel }
 
   /** Requests are answered when the group has a leader: here, or by sending them there. */
@@ -193,7 +191,9 @@ export class PdProcess implements PdFace {
     const forwarded = await this.#openStatus(isGroup)
     this.#goOn()
     this.#assembly.serve(forwarded)
-    await this.#openDoor()
+    this.#closers.add(() => { this.#ports.close() })
+    const { name, clientAddresses } = this
+    await this.#ports.serve({ name, node, status: this.#status!, clientAddresses, grpcAddress: settings.grpcAddress })
     this.#collectVersions(node)
     this.#state = 'serving'
     env.log('info', 'pd.ready', {
@@ -244,22 +244,10 @@ export class PdProcess implements PdFace {
     this.#closers.add(() => { worker.close() })
   }
 
-  async #openDoor(): Promise<void> {
-    const { settings: { grpcAddress }, log } = this.#options
-    if (grpcAddress === '') return
-    const { env, name, clientAddresses: pdAddresses } = this
-    const onHttp = this.#status && ((socket: Socket): void => { this.#status?.accept(socket, grpcAddress) })
-    const door = this.#door = await openPdGrpc(
-      { address: grpcAddress, nearAddress: pdAddresses[0] ?? '', onHttp },
-      { env, log, name, pdAddresses, memberId: () => this.memberId })
-    this.#closers.add(() => { door.close() })
-  }
-
   /** @returns what answers the requests that other members forward */
   async #openStatus(isGroup: boolean): Promise<RpcHandlers> {
     const { settings } = this.#options
     const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
-    if (address === undefined) return {}
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
@@ -269,7 +257,7 @@ export class PdProcess implements PdFace {
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, answer } = new LeaderPages(this.node, pages)
     const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
-    const status = await StatusServer.listen(address, { ...pages, page }, token).catch((error: unknown) => {
+    const status = await StatusServer.listen(address, { ...pages, page }, token, settings.tidbHosts).catch((error: unknown) => {
       throw new StartupError('addressInUse',
         `${(error as Error).message}. This is the HTTP listener: choose another --status-addr.`, { cause: error })
     })
@@ -298,6 +286,7 @@ export class PdProcess implements PdFace {
   /** Ends without a word, as SIGKILL would: for clusters inside one process. */
   abandon(): Promise<void> {
     this.#state = 'stopping'
+    this.#ports.close()
     this.#closeEnv()
     this.#stopping ??= this.#closers.run()
     return this.#stopping
@@ -320,9 +309,9 @@ export function membersOf(settings: PdSettings): readonly PdMember[] {
 }
 
 /** Alone, a member does not use its peer URL for anything else. In a group the port stands a fixed step beside it. */
-function defaultStatusAddress({ clientUrls, peerUrls }: PdSettings, isGroup: boolean): string | undefined {
-  const [client, peer] = [clientUrls[0], peerUrls[0]].map(url => (url === undefined ? undefined : withoutScheme(url)))
-  if (!isGroup || peer === undefined || client === undefined) return peer
+function defaultStatusAddress({ clientUrls, peerUrls }: PdSettings, isGroup: boolean): string {
+  const [client, peer] = [withoutScheme(clientUrls[0]!), withoutScheme(peerUrls[0]!)]
+  if (!isGroup) return peer
   const port = portOf(peer)
   return `${hostOf(client)}:${port === 0 ? 0 : port + (port + statusPortStep <= 65_535 ? statusPortStep : -statusPortStep)}`
 }

@@ -6,6 +6,7 @@ import type { StoreId } from '../../common/ids.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
+import type { KeyView } from '../../gateway/key-view.js'
 import type { StoreBearer } from '../../pd/api.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere, writeFileDurably } from '../data/files.js'
@@ -37,6 +38,8 @@ interface IdentityFile {
   readonly pdGeneration?: number
   /** And where PD's members were last: all that `--pd` names may have left since. */
   readonly pdAddresses?: readonly string[]
+  /** And the key view that the cluster has recorded for its standard ports. */
+  readonly standardView?: KeyView | undefined
 }
 
 const storeRecord = regionId(0)
@@ -108,8 +111,8 @@ export class IdentityKeeper {
       format: 1, clusterId: identity.clusterId.toString(), storeId: identity.storeId, ...(bootstrap && { bootstrap }),
     }
     await this.#writeMark(file)
-    const { lives, pdGeneration } = this.#readRecord() ?? {}
-    await this.#writeRecord({ ...file, ...(lives && { lives }), ...(pdGeneration && { pdGeneration }) })
+    const { lives, pdGeneration, standardView } = this.#readRecord() ?? {}
+    await this.#writeRecord({ ...file, ...(lives && { lives }), ...(pdGeneration && { pdGeneration }), standardView })
     this.#write(file)
   }
 
@@ -145,6 +148,13 @@ export class IdentityKeeper {
   async rememberPd(pdAddresses: readonly string[]): Promise<void> {
     const record = this.#readRecord()
     if (record !== undefined && pdAddresses.join() !== this.pdAddresses.join()) await this.#writeRecord({ ...record, pdAddresses })
+  }
+
+  get standardView(): KeyView | undefined { return this.#readRecord()?.standardView }
+
+  async rememberStandardView(standardView: KeyView | undefined): Promise<void> {
+    const record = this.#readRecord()
+    if (record !== undefined && standardView !== record.standardView) await this.#writeRecord({ ...record, standardView })
   }
 
   async #writeLives(lives: readonly number[]): Promise<void> { await this.#writeRecord({ ...this.#readRecord()!, lives }) }

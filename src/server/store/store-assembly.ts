@@ -44,7 +44,7 @@ import { storeHandlers } from './store-services.js'
 import { VitalsRecorder } from '../metrics/store-vitals.js'
 
 /** What the place has to give in which a store lives: a machine, a test, the simulator. */
-export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
+export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly pdAddresses: readonly string[]

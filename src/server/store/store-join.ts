@@ -26,6 +26,8 @@ export interface JoinOptions {
   readonly registerAfter?: number
   /** And serves when PD knows so many: before, no replica is made, which would take the id of a store that is late. */
   readonly serveAfter?: number
+  /** Gets PD's stores before `metaOf` is used, and again when the cluster is known to be bootstrapped. */
+  readonly prepare?: (stores: readonly StoreMeta[]) => Promise<void>
   /** Who answers at an address. Default: nobody is asked. */
   readonly probeIdentity?: (address: string) => Promise<Hello | undefined>
 }
@@ -72,6 +74,7 @@ class Join {
         + '`karst ctl recover-pd` to rebuild it from the stores.')
     }
     if (known !== undefined) await this.#lookForBearer(known)
+    await this.#options.prepare?.(await this.#ask(() => pd.getStores()))
     const identity = known ?? await this.#takeIdentity()
     const { intent } = keeper
     const firstRegion = intent && await this.#offer(identity, intent)
@@ -135,7 +138,9 @@ class Join {
   /** Where it lives, which may have changed, and which of its lives this is. Nothing is served before. */
   async #register(identity: StoreIdentity): Promise<number> {
     const { env, pd, metaOf, keeper, raftLog } = this.#options
-    checkApi(metaOf(identity.storeId), await this.#ask(() => pd.getStores()))
+    const stores = await this.#ask(() => pd.getStores())
+    checkApi(metaOf(identity.storeId), stores)
+    await this.#options.prepare?.(stores)
     const bearer = { ...await keeper.beginLife(env.random), position: loadPdPosition(raftLog) }
     await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, bearer))
     await keeper.lifeIsKnown(bearer.incarnation)

@@ -1,7 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { apiLabel, grpcAddressLabel } from '../../gateway/store-labels.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
 import { probeIdentity } from '../../transport/identity-probe.js'
@@ -11,8 +10,7 @@ import type { StoreMeta } from '../../wire/messages.js'
 import { advertised } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
 import type { StoreSettings } from '../config/store-schema.js'
-import { openStoreGrpc } from '../network/grpc-endpoints.js'
-import type { GrpcEndpoint } from '../network/grpc-endpoints.js'
+import { StoreGrpc } from '../network/store-grpc.js'
 import { IdentityKeeper } from './identity.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
@@ -68,7 +66,7 @@ export class StoreNode implements StoreFace {
   #state: NodeState = 'starting'
   #isTimed: boolean
   #server: RpcServer | undefined
-  #door: GrpcEndpoint | undefined
+  #grpc: StoreGrpc | undefined
   #status: StatusServer | undefined
   #storage: StoreStorage | undefined
   #keeper: IdentityKeeper | undefined
@@ -106,8 +104,9 @@ export class StoreNode implements StoreFace {
   get address(): string { return advertised(this.settings.advertiseAddress, this.listenAddress) }
   get listenAddress(): string { return this.#server?.address ?? this.settings.address }
   get statusAddress(): string { return advertised(this.settings.advertiseStatusAddress, this.#status?.address ?? '') }
-  /** Where clients of TiKV reach it; '': nowhere. */
-  get grpcAddress(): string { return this.#door?.address ?? '' }
+  /** The advertised `--grpc-addr`; '': none. */
+  get grpcAddress(): string { return this.#grpc?.addresses.extra ?? '' }
+  get standardGrpcAddress(): string { return this.#grpc?.addresses.standard ?? '' }
   get freeBytes(): number | undefined {
     return this.#storage?.diskSpace === undefined ? undefined : this.#diskSpace(this.#storage.diskSpace).availableBytes
   }
@@ -162,6 +161,7 @@ export class StoreNode implements StoreFace {
     await assembly.join().catch((error: unknown) => { throw startupErrorOf(error, storage.folder ?? 'the data') })
     env.log('info', 'store.ready', {
       store: this.storeId, cluster: this.clusterId, addr: this.address, status: this.statusAddress, version: karstVersion(),
+      grpc: this.standardGrpcAddress, grpcApi: this.#grpc!.view('standard'),
     })
   }
 
@@ -175,6 +175,10 @@ export class StoreNode implements StoreFace {
       advanceMs: settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
       registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
       metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
+      prepare: async stores => {
+        await this.#grpc!.prepare(stores)
+        if (stores.length > 0) await keeper.rememberStandardView(this.#grpc!.recordedView)
+      },
       probeIdentity: address => probeIdentity({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
       onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
       onRefused: (storeId, error) => {
@@ -197,13 +201,12 @@ export class StoreNode implements StoreFace {
     })
     const server = this.#server
     this.#closers.add(() => { server.close() })
-    if (settings.grpcAddress !== '') {
-      const door = this.#door = await openStoreGrpc({ address: settings.grpcAddress, nearAddress: this.address }, {
-        env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
-        name: this.#options.name, log: this.#options.log, pdAddresses: settings.pdAddresses, bareApi: settings.bareApi,
-      })
-      this.#closers.add(() => { door.close() })
-    }
+    const grpc = this.#grpc = new StoreGrpc({
+      env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
+      name: this.#options.name, log: this.#options.log, settings, address: this.address,
+    }, this.#keeper?.standardView)
+    this.#closers.add(() => { grpc.close() })
+    await grpc.openExtra()
     if (settings.statusAddress === '') return
     const metrics = new NodeMetrics({ node: settings.address }, () => this.storeId === 0 ? {} : { store: String(this.storeId) })
     metrics.add(() => server.metrics())
@@ -234,8 +237,7 @@ export class StoreNode implements StoreFace {
   }
 
   #meta(storeId: StoreId): StoreMeta {
-    const { labels: given, bareApi } = this.settings
-    const labels = { ...given, ...(this.#door && { [grpcAddressLabel]: this.#door.address }), ...(bareApi && { [apiLabel]: bareApi }) }
+    const labels = { ...this.settings.labels, ...this.#grpc?.labels }
     return {
       storeId, address: this.address, statusAddress: this.statusAddress, labels, version: karstVersion(), state: 'up',
       startedAtWallMs: this.startedAtWallMs,

@@ -30,7 +30,7 @@ export class PdApi {
     const { method, path, search, body } = request
     try {
       const { route, params } = routeFor(request)
-      if (route.role === 'admin') checkChange(request)
+      if (route.role === 'admin') checkChange(request, route)
       await this.#turn()
       if (route.isLocal !== true && !this.#host.node.isLeader) return askLeader
       const answer = await route.handler(new Call(this.#host, request, params, this.#turn))
@@ -46,9 +46,13 @@ export class PdApi {
   }
 }
 
-function checkChange({ trust, query }: StatusRequest): void {
-  if (trust !== 'loopback') {
-    throw new ApiError('PermissionDenied', 'changes are accepted from loopback only: send the request to 127.0.0.1 on any PD host')
+/** What TiDB, Lightning and BR change in their ordinary work. */
+const tidbPaths = /^(config\/(placement-rule|rule|region-label)|regions\/|operators|schedulers)/
+
+function checkChange({ trust, query }: StatusRequest, route: Route): void {
+  if (trust !== 'loopback' && !(trust === 'tidb' && tidbPaths.test(route.path))) {
+    const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
+    throw new ApiError('PermissionDenied', `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`)
   }
   // Ignored, it would make permanent what a tool wants for a while.
   if (query.has('ttlSecond')) throw invalid('settings do not expire: omit ttlSecond, and restore the old value yourself')

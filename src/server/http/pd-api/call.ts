@@ -3,6 +3,8 @@ import type { Env, LogLevel } from '../../../common/env.js'
 import type { ServerError } from '../../../common/errors.js'
 import { regionId, storeId } from '../../../common/ids.js'
 import { parseJson } from '../../../common/json.js'
+import { tikvVersion } from '../../../gateway/key-view.js'
+import type { Port } from '../../../gateway/key-view.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import type { RegionTree } from '../../../pd/core/region-tree.js'
 import type { SchedulingChange } from '../../../pd/core/schedule/scheduling-state.js'
@@ -54,9 +56,13 @@ export class Call {
 
   get node(): PdNode { return this.host.node }
   get wallMs(): number { return this.host.env.clock.wallMs() }
-  get keys(): ClientKeys { return this.#keys ??= new ClientKeys(this.node.state.stores) }
+  get keys(): ClientKeys { return this.#keys ??= new ClientKeys(this.node.state.stores, this.port) }
+  get port(): Port { return this.request.port ?? 'extra' }
   /** With the regions that a new leader has inherited. */
   get tree(): RegionTree { return this.leader.routes.tree }
+
+  /** The standard port reports TiKV's version, because TiDB's tools check it. The other ports report karst's own. */
+  version(own: string): string { return this.port === 'standard' ? tikvVersion : own }
 
   get leader(): Leadership {
     const { leadership } = this.node

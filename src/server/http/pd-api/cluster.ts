@@ -15,9 +15,11 @@ import { Input } from '../../../common/http/input.js'
 import { byStore, liveStores } from './stores.js'
 
 export const ping: Handler = () => null
-export const version: Handler = () => ({ version: karstVersion() })
-export const memberStatus: Handler = ({ host, node }) =>
-  ({ version: karstVersion(), start_timestamp: secondsOf(host.startedAtWallMs), ...viewStatus(node) })
+const versions = (call: Call): object =>
+  ({ version: call.version(karstVersion()), ...(call.port === 'standard' && { karst_version: karstVersion() }) })
+export const version: Handler = versions
+export const memberStatus: Handler = call =>
+  ({ ...versions(call), start_timestamp: secondsOf(call.host.startedAtWallMs), ...viewStatus(call.node) })
 export const meta: Handler = call => ({ id: call.node.clusterId, max_peer_count: call.leader.config.maxReplicas, ...clusterFields(call) })
 
 export const status: Handler = ({ tree, leader }) => {

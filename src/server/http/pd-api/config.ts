@@ -43,8 +43,8 @@ export const schedule: Handler = call => ({
 export const replication: Handler = call => ({ ...sectionJson('replication', call.leader.config), [shortName(alwaysOn)]: 'true' })
 export const replicationMode: Handler = () => ({ 'replication-mode': 'majority' })
 
-export const clusterVersion: Handler = ({ node }) =>
-  node.server.liveStores().map(store => store.version).sort(new Intl.Collator('en', { numeric: true }).compare)[0] ?? karstVersion()
+export const clusterVersion: Handler = call => call.version(
+  call.node.server.liveStores().map(store => store.version).sort(new Intl.Collator('en', { numeric: true }).compare)[0] ?? karstVersion())
 
 export const all: Handler = call => ({
   schedule: schedule(call), replication: replication(call), 'replication-mode': replicationMode(call),

@@ -1,9 +1,10 @@
+import { addressOn } from '../../../gateway/key-view.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import type { Rates } from '../../../pd/core/flows.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { secondsOf } from './go-json.js'
-import { addressOf, byStore, liveStores, stateName, timesOf } from './stores.js'
+import { byStore, liveStores, stateName, timesOf } from './stores.js'
 
 const measures = { read: { bytes: 'readBytes', queries: 'reads' }, write: { bytes: 'writtenBytes', queries: 'writes' } } as const
 type Kind = keyof typeof measures
@@ -67,7 +68,8 @@ function trendOf(call: Call, store: StoreMeta): object {
   const [stats, counts] = [call.leader.liveness.statsOf(store.storeId), call.tree.countsOf(store.storeId)]
   const [written, read] = [hotOn(call, store, 'write'), hotOn(call, store, 'read')]
   return {
-    id: store.storeId, address: addressOf(store), state_name: stateName(call, store), capacity: stats?.capacityBytes ?? 0,
+    id: store.storeId, address: addressOn(call.port, store),
+    state_name: stateName(call, store), capacity: stats?.capacityBytes ?? 0,
     available: stats?.availableBytes ?? 0, region_count: counts.regions, leader_count: counts.leaders, ...timesOf(call, store),
     hot_write_flow: sumOf(written, 'bytes'), hot_write_region_flows: written.map(hot => hot.bytes),
     hot_read_flow: sumOf(read, 'bytes'), hot_read_region_flows: read.map(hot => hot.bytes),

@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../common/ids.js'
-import { BareKeys } from '../../../gateway/bare-keys.js'
-import type { BareApi } from '../../../gateway/bare-keys.js'
-import { apiLabel } from '../../../gateway/store-labels.js'
+import type { BareKeys } from '../../../gateway/bare-keys.js'
+import { bareKeysOf, viewOf } from '../../../gateway/key-view.js'
+import type { Port } from '../../../gateway/key-view.js'
 import { keyBytes, keyText } from '../../../pd/core/key-text.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 
@@ -19,10 +19,8 @@ const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('he
 export class ClientKeys {
   readonly #bare: BareKeys | undefined
 
-  constructor(stores: ReadonlyMap<StoreId, StoreMeta>) {
-    const [store] = stores.values()
-    const api = store?.labels[apiLabel]
-    this.#bare = api === undefined ? undefined : new BareKeys(api as BareApi)
+  constructor(stores: ReadonlyMap<StoreId, StoreMeta>, port: Port = 'extra') {
+    this.#bare = bareKeysOf(viewOf(port, [...stores.values()]))
   }
 
   engineKey(key: Uint8Array): Uint8Array { return this.#bare?.boundary(key) ?? key }

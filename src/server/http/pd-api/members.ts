@@ -4,9 +4,9 @@ import type { Member } from '../../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'
 
-/** With the URLs that gRPC tells, where a member has a door for TiKV's clients. */
-async function membersOf({ host, node }: Call): Promise<readonly Member[]> {
-  const doors = await host.doorUrls?.()
+/** With the URLs that gRPC returns on this port. */
+async function membersOf({ host, node, port }: Call): Promise<readonly Member[]> {
+  const doors = port === 'extra' ? await host.doorUrls?.() : undefined
   return node.members().map(member => {
     const door = doors?.get(member.name)
     return door === undefined ? member : { ...member, clientUrls: [door] }

@@ -1,6 +1,6 @@
 import { listText } from '../../../common/error-text.js'
 import { labelOf } from '../../../common/labels.js'
-import { grpcAddressLabel } from '../../../gateway/store-labels.js'
+import { addressOn } from '../../../gateway/key-view.js'
 import { storeLimitMax } from '../../../pd/core/schedule/config.js'
 import { isOwnLabel } from '../../../pd/core/store-labels.js'
 import { schedulingStatus } from '../../../pd/scheduling/schedule-views.js'
@@ -15,8 +15,6 @@ const nodeStates = ['preparing', 'serving', 'removing', 'removed']
 const weightRange = [0.01, 100] as const
 
 export const liveStores = ({ node }: Call): readonly StoreMeta[] => node.server.liveStores()
-/** The one that TiKV's clients know. */
-export const addressOf = ({ labels, address }: StoreMeta): string => labels[grpcAddressLabel] ?? address
 
 export const byStore = <T>(stores: readonly StoreMeta[], of: (store: StoreMeta) => T): Record<string, T> =>
   Object.fromEntries(stores.map(store => [store.storeId, of(store)]))
@@ -44,7 +42,8 @@ function storeJson(call: Call, store: StoreMeta): object {
   const [stats, { leaders, regions }, weights] = [liveness.statsOf(id), tree.countsOf(id), cluster.settings().tuning.weightsOf(id)]
   return {
     store: {
-      id, address: addressOf(store), peer_address: store.address, status_address: store.statusAddress, version: store.version,
+      id, address: addressOn(call.port, store), peer_address: store.address, status_address: store.statusAddress,
+      version: call.version(store.version), ...(call.port === 'standard' && { karst_version: store.version }),
       labels: labelsOf(store), start_timestamp: secondsOf(store.startedAtWallMs), state: states.indexOf(store.state),
       node_state: nodeStates.indexOf(progress.stateOf(store)), state_name: stateName(call, store),
     },

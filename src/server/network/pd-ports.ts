@@ -1,0 +1,135 @@
+import type { Socket } from 'node:net'
+import type { Env, Network } from '../../common/env.js'
+import type { Port } from '../../gateway/key-view.js'
+import { MemberUrls } from '../../gateway/pd/member-urls.js'
+import { metadataKeyspace, MetadataStore } from '../../gateway/pd/metadata-store.js'
+import type { PdNode } from '../../pd/pd-node.js'
+import { parseAddress } from '../../transport/address.js'
+import { provingMax } from '../../transport/admission.js'
+import type { ListenerLimits } from '../../transport/admission.js'
+import { transportLimits } from '../../transport/limits.js'
+import { WsListener } from '../../transport/ws-network-node.js'
+import { probe } from '../../transport/ws-network-probe.js'
+import { hostOf } from './advertise.js'
+import { openConnection } from '../connection.js'
+import type { Connection } from '../connection.js'
+import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
+import type { StatusServer } from '../http/status-http.js'
+import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
+import type { LogSink } from '../process/logging.js'
+
+const starting = 'HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\nPD is starting\n'
+
+/** The member, once it serves. */
+export interface ServingMember {
+  readonly name: string
+  readonly node: PdNode
+  readonly status: StatusServer
+  /** As advertised. */
+  readonly clientAddresses: readonly string[]
+  /** `--grpc-addr`; '': none. */
+  readonly grpcAddress: string
+}
+
+/**
+ * The ports at which TiKV's clients reach a PD member: the client ports, which also carry karst's own protocol, and `--grpc-addr`.
+ * The own protocol is served at once, because members that found a group need JoinMember. gRPC and HTTP wait for `serve`.
+ */
+export class PdPorts implements Pick<Network, 'listen'> {
+  readonly #env: Env
+  readonly #log: LogSink
+  readonly #limits: ListenerLimits
+  readonly #slots = new ConnectionSlots()
+  readonly #webSockets = new Set<WsListener>()
+  readonly #opened: { close(): void }[] = []
+  #serving: { readonly status: StatusServer; readonly grpc: LazyGrpc } | undefined
+  #connection: Connection | undefined
+  #isClosed = false
+  /** The advertised `--grpc-addr`; '': none. */
+  extraAddress = ''
+  extraUrls: MemberUrls | undefined
+
+  constructor(env: Env, log: LogSink, limits: ListenerLimits) {
+    this.#env = env
+    this.#log = log
+    this.#limits = limits
+  }
+
+  /** Opens a client port. */
+  readonly listen: Network['listen'] = async (address, accept) => {
+    const asked = parseAddress(address)
+    if (asked === undefined) throw new Error(`cannot listen on '${address}': an address is host:port, IPv6 in brackets`)
+    const place = { ...asked, port: await probe(asked, this.#env.random) }
+    const ws: WsListener = new WsListener(this.#env, this.#limits, place, accept, () => { this.#webSockets.delete(ws) })
+    const listener = await listenGrpc(`${hostOf(address)}:${place.port}`, {
+      slots: this.#slots,
+      grpc: socket => this.#serving === undefined ? void socket.destroy() : this.#serving.grpc.accept(socket),
+      http: socket => this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, 'standard'),
+      webSocket: {
+        serve: socket => { ws.accept(socket) }, slots: new ConnectionSlots(this.#limits.connectionsMax + provingMax),
+        headMsMax: transportLimits.handshakeMsMax,
+      },
+    })
+    this.#webSockets.add(ws)
+    return this.#keep({
+      address: listener.address, close: () => {
+        ws.close()
+        listener.close()
+      },
+    })
+  }
+
+  /** @throws StartupError('addressInUse') */
+  async serve(member: ServingMember): Promise<void> {
+    const { name, node, status, clientAddresses: [nearAddress = ''], grpcAddress } = member
+    this.#serving = { status, grpc: this.#grpc('standard', member) }
+    if (grpcAddress === '') return
+    const listener = this.#keep(await listenOrExplain(grpcAddress, '--grpc-addr', {
+      slots: this.#slots, grpc: this.#grpc('extra', member).accept, http: socket => { status.accept(socket, grpcAddress, 'extra') },
+    }))
+    this.extraAddress = reachableAddress(listener.address, nearAddress)
+    this.extraUrls = new MemberUrls({
+      env: this.#env, metadata: new MetadataStore(this.#connect(member).client.raw), name, url: `http://${this.extraAddress}`,
+      members: () => node.members().map(one => one.name),
+    })
+    void this.extraUrls.announce()
+  }
+
+  /** The gateway is an ordinary client of the PD leader. It sends no request that needs an administrator. */
+  #connect({ name, clientAddresses: pdAddresses }: ServingMember): Connection {
+    return this.#connection ??= this.#keep(openConnection({ name, log: this.#log, pdAddresses, keyspace: metadataKeyspace }))
+  }
+
+  #grpc(port: Port, member: ServingMember): LazyGrpc {
+    const { name, node, clientAddresses } = member
+    return this.#keep(new LazyGrpc(this.#env, async () => {
+      const { pdServices } = await import('../../gateway/pd/pd-services.js')
+      const { client, channel } = this.#connect(member)
+      return pdServices({
+        env: this.#env, client, channel, name, port, memberId: () => node.memberId,
+        url: () => `http://${port === 'standard' ? clientAddresses[0] : this.extraAddress}`,
+        ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
+      }).server
+    }))
+  }
+
+  /** Adds the connection counts of the client ports to those of the peer ports. */
+  metrics(peers: Readonly<Record<string, number>>): Record<string, number> {
+    const sum = { ...peers }
+    for (const ws of this.#webSockets) for (const [name, value] of Object.entries(ws.metrics())) sum[name] = (sum[name] ?? 0) + value
+    return sum
+  }
+
+  #keep<T extends { close(): void }>(opened: T): T {
+    if (this.#isClosed) opened.close()
+    else this.#opened.push(opened)
+    return opened
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const opened of this.#opened.splice(0)) opened.close()
+  }
+}
+
+function refuseHttp(socket: Socket): void { socket.resume().end(starting, () => { socket.destroy() }) }

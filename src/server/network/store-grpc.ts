@@ -1,0 +1,129 @@
+import type { Socket } from 'node:net'
+import type { Env } from '../../common/env.js'
+import type { StoreId } from '../../common/ids.js'
+import { bareKeysOf, recordedView, viewOf } from '../../gateway/key-view.js'
+import type { KeyView, Port } from '../../gateway/key-view.js'
+import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
+import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../../gateway/store-labels.js'
+import type { RpcHandlers } from '../../transport/api.js'
+import type { StoreMeta } from '../../wire/messages.js'
+import { advertised, hostOf, portOf } from './advertise.js'
+import type { StoreSettings } from '../config/store-schema.js'
+import { openConnection } from '../connection.js'
+import type { Connection } from '../connection.js'
+import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
+import type { GrpcListener, Protocols } from './grpc-listener.js'
+import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
+import type { LogSink } from '../process/logging.js'
+
+/** No client waits longer. */
+const destroyTimeoutMs = 5 * 60_000
+/** From a store's port to its standard gRPC port. */
+const standardPortStep = 1_000
+
+export interface StoreGrpcHost {
+  readonly env: Env
+  readonly log: LogSink
+  readonly name: string
+  readonly settings: StoreSettings
+  readonly handlers: RpcHandlers
+  /** 0 until the store has joined its cluster. */
+  readonly storeId: () => StoreId | 0
+  readonly clusterId: () => bigint
+  /** The store's advertised native address. */
+  readonly address: string
+}
+
+/** A store's gRPC listeners: the standard one, and the extra one of `--grpc-addr`. */
+export class StoreGrpc {
+  readonly #host: StoreGrpcHost
+  readonly #slots = new ConnectionSlots()
+  readonly #opened: { close(): void }[] = []
+  #connection: Connection | undefined
+  #isClosed = false
+  /** As advertised; '': there is no such listener. */
+  readonly addresses: Record<Port, string> = { standard: '', extra: '' }
+
+  /** @param recordedView  as this store saw it last; it lets `ctl recover-pd` restore the view */
+  constructor(host: StoreGrpcHost, public recordedView: KeyView | undefined) { this.#host = host }
+
+  get labels(): Readonly<Record<string, string>> {
+    const { standard, extra } = this.addresses
+    const labels = {
+      [grpcAddressLabel]: extra, [apiLabel]: this.#host.settings.bareApi, [standardAddressLabel]: standard,
+      [standardApiLabel]: this.recordedView,
+    }
+    return Object.fromEntries(Object.entries(labels).filter((label): label is [string, string] => Boolean(label[1])))
+  }
+
+  view(port: Port): KeyView { return viewOf(port, [this]) }
+
+  /** @throws StartupError('addressInUse') */
+  async openExtra(): Promise<void> {
+    const { settings: { grpcAddress }, address } = this.#host
+    if (grpcAddress === '') return
+    const listener = this.#keep(await listenOrExplain(grpcAddress, '--grpc-addr', this.#protocols('extra')))
+    this.addresses.extra = reachableAddress(listener.address, address)
+  }
+
+  /**
+   * Adopts the cluster's view, and opens the standard listener. The configured view counts only for the store that creates the cluster.
+   * @param stores  all that PD knows @throws StartupError('addressInUse')
+   */
+  async prepare(stores: readonly StoreMeta[]): Promise<void> {
+    const { settings: { standardGrpc }, address } = this.#host
+    this.recordedView = stores.length === 0 ? standardGrpc.initialView : recordedView(stores)
+    if (!standardGrpc.isEnabled || this.addresses.standard !== '') return
+    const protocols = this.#protocols('standard')
+    const isDefault = standardGrpc.address === ''
+    const listener = this.#keep(isDefault ? await this.#listenByDefault(protocols, stores)
+      : await listenOrExplain(standardGrpc.address, '--standard-grpc-addr', protocols))
+    const own = isDefault ? `${hostOf(address)}:${portOf(listener.address)}` : reachableAddress(listener.address, address)
+    this.addresses.standard = advertised(standardGrpc.advertiseAddress, own)
+  }
+
+  /** A default must not keep a store from starting: not this one, and not another on this host that is restarting. */
+  async #listenByDefault(protocols: Protocols, stores: readonly StoreMeta[]): Promise<GrpcListener> {
+    const { env, settings, address } = this.#host
+    const [host, port] = [hostOf(settings.address), portOf(settings.address) + standardPortStep]
+    if (port === standardPortStep) return await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
+    const owner = stores.find(store => store.state !== 'tombstone'
+      && [store.address, store.statusAddress, store.labels[grpcAddressLabel]].includes(`${hostOf(address)}:${port}`))
+    const found = owner !== undefined ? new Error(`store ${owner.storeId} uses it`)
+      : await listenGrpc(`${host}:${port}`, protocols).catch((error: unknown) => error as Error)
+    if (!(found instanceof Error)) return found
+    const listener = await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
+    env.log('warn', 'store.grpc-port-unavailable', {
+      port, reason: found.message, address: listener.address, advice: 'set server.standard-grpc-addr for a fixed port',
+    })
+    return listener
+  }
+
+  #protocols(port: Port): Protocols {
+    const { env, handlers, storeId, clusterId } = this.#host
+    const server = this.#keep(new LazyGrpc(env, async () => {
+      const { storeServices } = await import('../../gateway/kv/store-services.js')
+      return storeServices({ env, handlers, storeId, clusterId, destroyRange: this.#destroyRange, bareKeys: bareKeysOf(this.view(port)) })
+    }))
+    // The standard view is final only when the store has joined.
+    const grpc = (socket: Socket): void => port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)
+    return { slots: this.#slots, grpc }
+  }
+
+  readonly #destroyRange: StoreGrpcOptions['destroyRange'] = (start, end) => {
+    const { name, log, settings: { pdAddresses } } = this.#host
+    this.#connection ??= this.#keep(openConnection({ name, log, pdAddresses }))
+    return this.#connection.client.destroyRange({ start, end }, destroyTimeoutMs)
+  }
+
+  #keep<T extends { close(): void }>(opened: T): T {
+    if (this.#isClosed) opened.close()
+    else this.#opened.push(opened)
+    return opened
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const opened of this.#opened.splice(0)) opened.close()
+  }
+}
