@@ -1,3 +1,8 @@
 import type { Family } from '../../expr/signature.js'
+import { casts } from './casts.js'
+import { construct } from './construct.js'
+import { dateAdd } from './date-add.js'
+import { format } from './format.js'
+import { parts } from './parts.js'
 
-export const families: readonly Family[] = []
+export const families: readonly Family[] = [casts, parts, format, construct, dateAdd]
