@@ -1,0 +1,95 @@
+/** Runs a scan on the test's own thread, through both readers. */
+import { ts } from '../../../src/common/ids.js'
+import { KeyCodec } from '../../../src/common/key-codec.js'
+import type { EngineRange } from '../../../src/common/key-codec.js'
+import { firstRows, valueAt } from '../../../src/coprocessor/expr/vector.js'
+import type { Scan, ScanBatch } from '../../../src/coprocessor/plan/scan.js'
+import { BatchMemoryPool } from '../../../src/coprocessor/scan/batch-memory.js'
+import { columnsOf, isDescending } from '../../../src/coprocessor/scan/column-list.js'
+import { PageReader } from '../../../src/coprocessor/scan/page-reader.js'
+import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
+import { readPage } from '../../../src/coprocessor/scan/row-pages.js'
+import { ScanSource } from '../../../src/coprocessor/scan/row-source.js'
+import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
+import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
+import type { Session } from '../../../src/coprocessor/types/context.js'
+import { Cf } from '../../../src/engine/api.js'
+import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
+import { versionKey } from '../../../src/mvcc/keys.js'
+import { unknownChange } from '../../../src/mvcc/last-change.js'
+import type { ReadAt } from '../../../src/mvcc/read.js'
+import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
+import { temporaryFolder } from '../../engine/helpers.js'
+
+export const latest: ReadAt = { ts: ts(100n), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+
+export interface ScanOptions {
+  readonly ranges: readonly EngineRange[]
+  readonly reader?: 'snapshot' | 'pages'
+  readonly codec?: KeyCodec
+  readonly at?: ReadAt
+  readonly session?: Session
+  readonly rowsMax?: number
+  /** Stops after this many batches with rows. */
+  readonly batchesMax?: number
+  /** Runs after the snapshot is taken. */
+  readonly meanwhile?: () => void
+}
+
+export interface Scanned { readonly rows: unknown[][]; readonly thrown: unknown; readonly source: ScanSource }
+
+const host = { checkpoint: () => undefined, allocate: () => undefined, wallMs: () => 0, randomBytes: (count: number) => new Uint8Array(count) }
+
+export class ScanBed {
+  readonly #folder = temporaryFolder()
+  readonly engine = openRocksEngine({ path: this.#folder.path })
+  readonly #memory = new BatchMemoryPool()
+
+  /** Commits logical keys at timestamp 2. */
+  put(pairs: readonly (readonly [Uint8Array, Uint8Array])[], codec = KeyCodec.unprefixed): void {
+    const batch = new BatchWriter()
+    for (const [key, value] of pairs) {
+      const engineKey = codec.toEngine(clientKey(codec, key))
+      const short = value.length <= 255 ? value : undefined
+      batch.put(Cf.Write, versionKey(engineKey, ts(2n)), encodeWrite(newWrite(WriteType.Put, ts(1n), short, unknownChange, 0n)))
+      if (short === undefined) batch.put(Cf.Default, versionKey(engineKey, ts(1n)), value)
+    }
+    this.engine.write(batch.finish())
+  }
+
+  async scan(scan: Scan, options: ScanOptions): Promise<Scanned> {
+    const { at = latest, codec = KeyCodec.unprefixed, rowsMax = 1_024, session = selectSession } = options
+    const [snapshot, ranges, descending] = [this.engine.snapshot(), packRanges(options.ranges), isDescending(scan)]
+    options.meanwhile?.()
+    const reader = options.reader === 'pages'
+      ? new PageReader(ranges, descending, request => Promise.resolve(readPage(snapshot, at, options.ranges, request)))
+      : new SnapshotReader({ engine: this.engine.handle, snapshot: snapshot.id, at, ranges, descending, cancelled: new Uint8Array(1) })
+    const source = new ScanSource(scan, new Context(session, host), codec.layout, reader, this.#memory)
+    const rows: unknown[][] = []
+    try {
+      for (let left = options.batchesMax ?? Infinity; left > 0;) {
+        const batch: ScanBatch | undefined = source.next(rowsMax)
+        if (batch === undefined) break
+        const { count } = batch
+        const vectors = columnsOf(scan).map((_, offset) => batch.column(offset, firstRows(count)))
+        for (let row = 0; row < count; row++) rows.push(vectors.map(vector => valueAt(vector, row)))
+        if (count > 0) left--
+        await source.reader.pending
+      }
+      return { rows, thrown: undefined, source }
+    } catch (thrown) {
+      return { rows, thrown, source }
+    } finally {
+      source.close()
+      snapshot.release()
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.engine.close()
+    this.#folder.remove()
+  }
+}
+
+export const clientKey = ({ layout }: KeyCodec, key: Uint8Array): Uint8Array => layout.isEncoded ? key : Buffer.concat([layout.prefix, key])
