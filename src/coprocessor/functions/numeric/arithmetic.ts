@@ -88,8 +88,8 @@ function exactInt(operator: Operator, left: Int, right: Int, unsigned: boolean):
   return checkedInt(operator === '+' ? a + b : operator === '-' ? a - b : a * b, unsigned, () => `(${left} ${operator} ${right})`)
 }
 
-const intOperator = (operator: Operator, resultIsUnsigned: (call: Call) => boolean): Signature => vectorized(['int', 'int'], 'int', call => {
-  const unsigned = resultIsUnsigned(call)
+const intOperator = (operator: Operator, givesUnsigned: (call: Call) => boolean): Signature => vectorized(['int', 'int'], 'int', call => {
+  const unsigned = givesUnsigned(call)
   return bindOperator<Int>(operator, call.args, unsigned ? unsignedRange : signedRange, (a, b) => exactInt(operator, a, b, unsigned))
 })
 

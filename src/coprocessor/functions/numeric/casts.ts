@@ -19,7 +19,8 @@ function isNegativeText(input: Bytes): boolean {
 }
 
 /** An integer as the result type reads its 64 bits. */
-const reinterpreted = (call: Call, value: Int): Int => value >= 0 || !isUnsigned(call.type) ? value : call.inUnion ? 0 : wrapInt(value, true)
+const reinterpreted = (call: Call, value: Int): Int =>
+  value >= 0 || !isUnsigned(call.type) ? value : call.inUnion ? 0 : wrapInt(value, true)
 
 const fromInt: Family = {
   CastIntAsInt: strict(['int'], 'int', call => {

@@ -1,4 +1,3 @@
-import { crc32 } from 'node:zlib'
 import { nullable, strict } from '../../expr/signature.js'
 import type { Family, Signature } from '../../expr/signature.js'
 import type { Context } from '../../types/context.js'
@@ -8,7 +7,7 @@ import type { Rounding } from '../../types/decimal.js'
 import { SqlError } from '../../types/errors.js'
 import { isUnsigned } from '../../types/field-type.js'
 import { formatReal, formatRealInMessage, roundToEven } from '../../types/real.js'
-import { arrayOf, int64Max, int64Min, uint64Max, wrapInt } from '../../types/values.js'
+import { int64Max, int64Min, uint64Max, wrapInt } from '../../types/values.js'
 import type { Bytes, Int } from '../../types/values.js'
 import { acos, asin, atan, atan2, cos, exp, log, log10, log2, pow, sin, tan } from './elementary.js'
 
@@ -43,6 +42,18 @@ function firstRandom(seed: Int): number {
   const first = (Math.imul(low, 0x10001) + 55555555 >>> 0) % modulus
   const second = (Math.imul(low, 0x10000001) >>> 0) % modulus
   return (3 * first + second) % modulus / modulus
+}
+
+const crcTable = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = crc >>> 1 ^ (crc & 1) * 0xedb88320
+  return crc
+})
+
+function crc32(text: Bytes): number {
+  let crc = -1
+  for (let at = 0; at < text.length; at++) crc = crc >>> 8 ^ crcTable[(crc ^ text.charCodeAt(at)) & 0xff]!
+  return ~crc >>> 0
 }
 
 /** The sign and the leading digits that are valid in the base. */
@@ -92,7 +103,8 @@ export const math: Family = {
   RoundReal: ofReal(roundToEven),
 
   Sqrt: ofReal(value => value < 0 ? null : Math.sqrt(value)),
-  Pow: strict(['real', 'real'], 'real', () => (base, power) => finite(pow(base, power), () => `pow(${formatReal(base)}, ${formatReal(power)})`)),
+  Pow: strict(['real', 'real'], 'real', () => (base, power) =>
+    finite(pow(base, power), () => `pow(${formatReal(base)}, ${formatReal(power)})`)),
   Exp: ofReal(value => finite(exp(value), () => `exp(${formatRealInMessage(value)})`)),
   Log1Arg: logarithm(log),
   Log2: logarithm(log2),
@@ -112,7 +124,7 @@ export const math: Family = {
   Degrees: ofReal(value => value * 180 / Math.PI),
 
   RandWithSeedFirstGen: nullable(['int'], 'real', () => seed => firstRandom(seed ?? 0)),
-  CRC32: strict(['string'], 'int', () => text => crc32(arrayOf(text))),
+  CRC32: strict(['string'], 'int', () => crc32),
   Conv: strict(['string', 'int', 'int'], 'string', () => (text, from, to) =>
     convertBase(text, Number(wrapInt(from, false)), Number(wrapInt(to, false)))),
 }
