@@ -18,6 +18,8 @@ type Encode = (key: Uint8Array) => Uint8Array
 const keyFields: ReadonlySet<string> =
   new Set(['key', 'keys', 'primaryLock', 'primaryKey', 'primary', 'secondaries', 'lockKey', 'deadlockKey', 'splitKeys', 'regionKey'])
 
+const keyless: ReadonlySet<string> = new Set(['context', 'regionError', 'header', 'execDetailsV2'])
+
 const isMessage = (value: unknown): value is Message => typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
 /** What a message leaves out stands in its prototype. */
 const copyOf = (message: Message): Record<string, unknown> =>
@@ -33,7 +35,7 @@ function withKeys(
   for (const [name, value] of Object.entries(copy)) {
     const each = (one: unknown): unknown =>
       isMessage(one) ? withKeys(one, encode, more) : keyFields.has(name) && one instanceof Uint8Array ? encode(one) : one
-    if (name !== 'context' && name !== 'regionError' && name !== 'header') copy[name] = Array.isArray(value) ? value.map(each) : each(value)
+    if (!keyless.has(name)) copy[name] = Array.isArray(value) ? value.map(each) : each(value)
   }
   more(copy)
   return copy

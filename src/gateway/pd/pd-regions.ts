@@ -1,4 +1,3 @@
-import { status } from '@grpc/grpc-js'
 import { ignore } from '../../common/assert.js'
 import { compareBytes } from '../../common/bytes.js'
 import type { RegionId } from '../../common/ids.js'
@@ -11,6 +10,7 @@ import type * as metapb from '../generated/metapb.js'
 import type * as pdpb from '../generated/pdpb.js'
 import type { PDService } from '../generated/pdpb.js'
 import { CallError } from '../grpc/grpc-server.js'
+import { Status } from '../grpc/call.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
@@ -56,7 +56,7 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
     const store = (await storesOut(pd, port)).find(one => one.id === storeId)
     // Clients look for these words to learn that a store is gone for good.
-    if (store === undefined) throw new CallError(status.UNKNOWN, `invalid store ID ${storeId}, not found`)
+    if (store === undefined) throw new CallError(Status.UNKNOWN, `invalid store ID ${storeId}, not found`)
     return { header, store }
   }),
   GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) =>

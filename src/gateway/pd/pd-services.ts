@@ -56,7 +56,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
     ...memberCalls(options), ...safePointCalls(pd), ...externalTsCalls(pd, kept), ...scatterCalls(env, pd),
     ...barePdCalls(regionCalls(options, port), () => api.keys()),
   }, {
-    Tso: stream => { void serveTso(env, pd, stream) },
+    Tso: stream => serveTso(env, pd, stream),
   })
   const noNamespaces = (): { readonly header: Header } =>
     ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })

@@ -53,7 +53,8 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
   const { regionId, startKey, endKey } = region
   let before = startKey
   for (const key of keys) {
-    const mistake = boundaryMistake(key)
+    // The store that splits checks the cluster feature.
+    const mistake = boundaryMistake(key, true)
     if (mistake !== undefined) return invalid(`a split key is not a valid region boundary: ${mistake}`)
     if (!regionContains(region, key)) return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
     if (compareBytes(key, before) <= 0) return invalid('split keys must ascend, and must not be the start of the region')

@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
-import { bareKeysOf, recordedView, viewOf } from '../../gateway/key-view.js'
+import { around, hiding } from '../../gateway/hidden-keys.js'
+import { addressOn, bareKeysOf, recordedView, viewOf } from '../../gateway/key-view.js'
 import type { KeyView, Port } from '../../gateway/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../../gateway/store-labels.js'
@@ -103,17 +104,28 @@ export class StoreGrpc {
     const { env, handlers, storeId, clusterId } = this.#host
     const server = this.#keep(new LazyGrpc(env, async () => {
       const { storeServices } = await import('../../gateway/kv/store-services.js')
-      return storeServices({ env, handlers, storeId, clusterId, destroyRange: this.#destroyRange, bareKeys: bareKeysOf(this.view(port)) })
+      const bareKeys = bareKeysOf(this.view(port))
+      const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
+      const destroyRange: StoreGrpcOptions['destroyRange'] = async (from, to) => {
+        for (const range of hidden === undefined ? [{ start: from, end: to }] : around(hidden, { start: from, end: to })) {
+          await this.#connect().client.destroyRange(range, destroyTimeoutMs)
+        }
+      }
+      const storeAddresses = async (): Promise<readonly string[]> =>
+        (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
+      return storeServices({
+        env, handlers: hidden === undefined ? handlers : hiding(handlers, hidden), storeId, clusterId, destroyRange, storeAddresses,
+        bareKeys,
+      })
     }))
     // The standard view is final only when the store has joined.
     const grpc = (socket: Socket): void => port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)
     return { slots: this.#slots, grpc }
   }
 
-  readonly #destroyRange: StoreGrpcOptions['destroyRange'] = (start, end) => {
+  #connect(): Connection {
     const { name, log, settings: { pdAddresses } } = this.#host
-    this.#connection ??= this.#keep(openConnection({ name, log, pdAddresses }))
-    return this.#connection.client.destroyRange({ start, end }, destroyTimeoutMs)
+    return this.#connection ??= this.#keep(openConnection({ name, log, pdAddresses }))
   }
 
   #keep<T extends { close(): void }>(opened: T): T {

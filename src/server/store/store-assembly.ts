@@ -242,10 +242,12 @@ export class StoreAssembly {
       adapter.close()
       links.close()
     })
+    const allowsTidb = (): boolean => this.store?.supports('tidbBoundaries') === true
     return createStore({
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
-      versions: { versionsAt, garbageOf }, config, onFatal, boundaryMistake, boundaryOf,
+      versions: { versionsAt, garbageOf }, config, onFatal,
+      boundaryMistake: key => boundaryMistake(key, allowsTidb()), boundaryOf: row => boundaryOf(row, allowsTidb()),
       diskTimes: this.vitals,
       ...(diskSpace !== undefined && { diskSpace }),
     })

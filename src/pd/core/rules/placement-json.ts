@@ -121,11 +121,11 @@ class Fields {
     return found ?? choices[0]!
   }
 
-  /** A border of regions. Empty: none on this side. */
+  /** A border of regions. Empty: none on this side. Stores split among TiDB's keys only once all nodes support that. */
   key(key: string): string {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
-    const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : boundaryMistake(bytes)
+    const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : boundaryMistake(bytes, true)
     if (mistake !== undefined) this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${told(value)}: ${mistake}`)
     return bytes === undefined ? '' : keyText(bytes)
   }

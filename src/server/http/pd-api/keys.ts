@@ -13,7 +13,7 @@ export interface KeyRange {
 
 export const allKeys: KeyRange = { start: '', end: '' }
 
-const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
+export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
 
 /** Borders of regions as TiKV's clients see them over gRPC: engine keys, but for API version 1 (gateway/bare-keys.ts). */
 export class ClientKeys {
@@ -21,6 +21,12 @@ export class ClientKeys {
 
   constructor(stores: ReadonlyMap<StoreId, StoreMeta>, port: Port = 'extra') {
     this.#bare = bareKeysOf(viewOf(port, [...stores.values()]))
+  }
+
+  get isTranslated(): boolean { return this.#bare !== undefined }
+
+  isVisible({ start, end }: KeyRange): boolean {
+    return this.#bare === undefined || this.#bare.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) !== undefined
   }
 
   engineKey(key: Uint8Array): Uint8Array { return this.#bare?.boundary(key) ?? key }

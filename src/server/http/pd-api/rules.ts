@@ -1,12 +1,12 @@
 /** Placement rules. Each change becomes one SetPlacement, which judges it, and takes all of it or nothing. */
 import { listText } from '../../../common/error-text.js'
-import { keyText } from '../../../pd/core/key-text.js'
 import { bundlesJson, ruleJson } from '../../../pd/core/rules/placement-json.js'
 import type { BundleJson } from '../../../pd/core/rules/placement-json.js'
 import { ruleLimits, ruleName } from '../../../pd/core/rules/rule.js'
 import type { PlacementRule } from '../../../pd/core/rules/rule.js'
 import { quoted } from '../../../pd/core/schedule/scheduler-requests.js'
 import type { Call, Handler } from './call.js'
+import { ruleKey, withClientKeys, withEngineKeys } from './rule-keys.js'
 import { invalid, notFound } from '../../../common/http/api-error.js'
 import type { Input } from '../../../common/http/input.js'
 
@@ -17,6 +17,7 @@ const removal = ({ group, id }: PlacementRule): object => ({ action: 'del', grou
 const addition = (rule: Input): object => ({ ...rule.object(), action: 'add', delete_by_id_prefix: undefined })
 
 export const bundles = (call: Call): readonly BundleJson[] => bundlesJson(rulesOf(call), call.node.state.placement.groups)
+  .map(one => ({ ...one, rules: withClientKeys(call, one.rules) }))
 
 export function bundle(call: Call): BundleJson {
   const id = call.param('group').text()
@@ -37,15 +38,20 @@ function knownRule(call: Call): PlacementRule {
 }
 
 export const all: Handler = call => bundles(call).flatMap(({ rules }) => rules)
-export const one: Handler = call => ruleJson(knownRule(call))
+export const one: Handler = call => {
+  const [rule] = withClientKeys(call, [ruleJson(knownRule(call))])
+  if (rule === undefined) throw notFound('the rule applies to keys that this port does not serve: use PD\'s status port')
+  return rule
+}
 export const ofGroup: Handler = call => bundle(call).rules
-export const ofRegion: Handler = call => call.leader.placement.rules.at(call.region().start).rules.map(ruleJson)
-export const ofKey: Handler = call => call.leader.placement.rules.at(keyText(call.param('key').hex())).rules.map(ruleJson)
+export const ofRegion: Handler = call => withClientKeys(call, call.leader.placement.rules.at(call.region().start).rules.map(ruleJson))
+export const ofKey: Handler = call =>
+  withClientKeys(call, call.leader.placement.rules.at(ruleKey(call, call.param('key').hex())).rules.map(ruleJson))
 export const groups: Handler = call => bundles(call).map(groupJson)
 export const group: Handler = call => groupJson(knownBundle(call))
 
 async function apply(call: Call, changes: readonly object[]): Promise<string> {
-  if (changes.length > 0) await call.ask('SetPlacement', { rules: JSON.stringify(changes) })
+  if (changes.length > 0) await call.ask('SetPlacement', { rules: JSON.stringify(changes.map(one => withEngineKeys(call, one))) })
   return 'The rules are updated.'
 }
 

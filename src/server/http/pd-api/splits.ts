@@ -9,6 +9,7 @@ import type { RegionRecord } from '../../../pd/core/region-record.js'
 import { placeOf } from '../../../pd/core/schedule/moves.js'
 import { scatterQueueMax } from '../../../pd/core/schedule/scatterer.js'
 import { openChannel } from '../../../transport/rpc-channel.js'
+import { hasFeature } from '../../../wire/features.js'
 import { protocolVersion } from '../../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { ApiError, invalid } from '../../../common/http/api-error.js'
@@ -21,7 +22,7 @@ const pauseMs = 100
 export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
-    const mistake = boundaryMistake(key)
+    const mistake = boundaryMistake(key, hasFeature(call.node.state.features, 'tidbBoundaries'))
     if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })
