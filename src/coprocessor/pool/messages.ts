@@ -17,6 +17,8 @@ export type LaneName = 'short' | 'long'
 
 export interface WorkerData {
   readonly lane: LaneName
+  /** The URL of a module that exports `programs`. */
+  readonly programsUrl: string
   /** Shared memory. */
   readonly flags: Uint8Array
 }

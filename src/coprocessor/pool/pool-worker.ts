@@ -32,12 +32,12 @@ export class PoolWorker<Task extends WorkerTask> {
   /** The number of its tasks. */
   load = 0
 
-  constructor(lane: LaneName, events: WorkerEvents<Task>) {
+  constructor(lane: LaneName, programsUrl: string, events: WorkerEvents<Task>) {
     // Loaded here so that a store without coprocessor requests does not pay for it.
     const library = createRequire(import.meta.url)('piscina') as typeof Piscina
     this.#events = events
     this.#piscina = new library<TaskMessage, TaskOutcome>({
-      filename: new URL('./worker.js', import.meta.url).href, workerData: { lane, flags: this.#flags } satisfies WorkerData,
+      filename: new URL('./worker.js', import.meta.url).href, workerData: { lane, programsUrl, flags: this.#flags } satisfies WorkerData,
       minThreads: 0, maxThreads: 1, idleTimeout: Infinity, concurrentTasksPerWorker: slotsPerWorker,
       // Waiting on atomics would block the event loop that interleaves the tasks. The program's own options, such as --eval, do not apply.
       atomics: 'disabled', execArgv: [], recordTiming: false,

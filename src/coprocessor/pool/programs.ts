@@ -3,6 +3,6 @@ import type { Task, TaskEnvironment } from '../plan/task.js'
 import { runRequest } from '../tipb/request.js'
 
 /** How a worker starts a plan of each wire format. */
-export const programs: Readonly<Record<Program['format'], (type: number, bytes: Uint8Array, environment: TaskEnvironment) => Task>> = {
-  tipb: runRequest,
-}
+export type Programs = Readonly<Record<Program['format'], (type: number, bytes: Uint8Array, environment: TaskEnvironment) => Task>>
+
+export const programs: Programs = { tipb: runRequest }

@@ -14,7 +14,7 @@ import type { Context } from '../types/context.js'
 import { DecodeError, MemoryLimitError, PlanError } from '../types/errors.js'
 import { runningFlag } from './messages.js'
 import type { TaskMessage, TaskOutcome, WorkerData } from './messages.js'
-import { programs } from './programs.js'
+import type { Programs } from './programs.js'
 
 const sliceMs = 4
 /** The short lane's budget. The steps normally decide; the time catches expensive expressions and slow disks. */
@@ -23,6 +23,7 @@ const shortMsMax = 25
 
 /** What the tasks of one worker share. */
 export interface WorkerState extends WorkerData {
+  readonly programs: Programs
   readonly memory: BatchMemoryPool
   /** This thread's handle of the engine in a folder. */
   readonly engineAt: (path: string) => number
@@ -46,7 +47,7 @@ export class TaskRun {
     const { program, memoryBytesMax, pagingSize } = message.spec
     this.#message = message
     this.#worker = worker
-    this.#task = programs[program.format](program.type, program.bytes, {
+    this.#task = worker.programs[program.format](program.type, program.bytes, {
       openSource: (scan, context) => this.#open(scan, context), host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
       nowMs: () => performance.now(), memoryBytesMax, pagingSize,
     })

@@ -58,7 +58,7 @@ export class WorkerPool {
   #crashes = 0
   #longTasks = 0
 
-  constructor(env: Env, { workers, tasksMax }: CoprocessorSettings) {
+  constructor(env: Env, { workers, tasksMax }: CoprocessorSettings, readonly programsUrl = new URL('./programs.js', import.meta.url).href) {
     const workersMax = workers || Math.min(availableParallelism(), defaultWorkersMax)
     this.#env = env
     this.#tasksMax = tasksMax
@@ -116,7 +116,7 @@ export class WorkerPool {
   }
 
   #start(lane: Lane): PoolWorker<Job> {
-    const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, {
+    const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, this.programsUrl, {
       finished: (job, outcome) => { this.#finished(job, outcome) },
       crashed: (error, jobs, running) => {
         this.#retire(lane, worker)

@@ -5,19 +5,20 @@ import { openRocksEngine } from '../../engine/rocks-engine.js'
 import type { RocksEngine } from '../../engine/rocks-engine.js'
 import { BatchMemoryPool } from '../scan/batch-memory.js'
 import type { TaskMessage, TaskOutcome, WorkerData } from './messages.js'
+import type { Programs } from './programs.js'
 import { TaskRun } from './task-run.js'
 import type { WorkerState } from './task-run.js'
 import { TimeSlices } from './time-slices.js'
 
 /** Below the store's thread and its read threads, and just above compactions. */
 const longLaneNice = 10
-/** A task is served first until it has run this long. */
-const urgentMsMax = 20
 
+const data = workerData as WorkerData
+const { programs } = await import(data.programsUrl) as { readonly programs: Programs }
 /** The store's engine. The attachment ends with the thread. */
 let engine: RocksEngine | undefined
 const state: WorkerState = {
-  ...workerData as WorkerData, memory: new BatchMemoryPool(), engineAt: path => (engine ??= openRocksEngine({ path })).handle,
+  ...data, programs, memory: new BatchMemoryPool(), engineAt: path => (engine ??= openRocksEngine({ path })).handle,
 }
 const slices = new TimeSlices(setImmediate)
 let started = 0
@@ -32,7 +33,8 @@ export default async function runTask(message: TaskMessage): Promise<unknown> {
       const outcome = run.runSlice()
       if (outcome !== undefined) return transferred(outcome)
       await run.pending
-      await slices.wait(order, () => run.processMs < urgentMsMax || run.isCancelled)
+      // A cancelled task goes first, to free its memory.
+      await slices.wait(order, () => run.isCancelled ? 0 : run.processMs)
     }
   } finally {
     run.close()

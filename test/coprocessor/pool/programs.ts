@@ -1,0 +1,28 @@
+/** Tasks that behave, or misbehave, on request. A worker loads this module in place of the real plans. */
+import type { Task, TaskEnvironment } from '../../../src/coprocessor/plan/task.js'
+import type { Programs } from '../../../src/coprocessor/pool/programs.js'
+import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
+
+export const TestProgram = { count: 1, yieldForever: 2, spin: 3, exit: 4, throw: 5, hang: 6 } as const
+
+function* run(type: number, _bytes: Uint8Array, { openSource, host, pagingSize }: TaskEnvironment): Task {
+  if (type === TestProgram.exit) process.exit(1)
+  if (type === TestProgram.throw) throw new TypeError('a bug')
+  while (type === TestProgram.spin || type === TestProgram.hang) if (type === TestProgram.spin) host.checkpoint()
+  while (type === TestProgram.yieldForever) {
+    host.checkpoint()
+    yield
+  }
+  const source = openSource({ kind: 'pairs' }, new Context(selectSession, { ...host, allocate: () => undefined }))
+  let rows = 0
+  for (;;) {
+    const batch = source.next(pagingSize || 1_024)
+    rows += batch?.count ?? 0
+    if (batch === undefined || (pagingSize > 0 && rows >= pagingSize)) {
+      return { data: new TextEncoder().encode(String(rows)), isComplete: batch === undefined, isCacheable: true }
+    }
+    yield
+  }
+}
+
+export const programs: Programs = { tipb: run }

@@ -1,0 +1,91 @@
+import t from 'tap'
+import { emptyBytes } from '../../../src/common/bytes.js'
+import type { Env } from '../../../src/common/env.js'
+import { KeyCodec } from '../../../src/common/key-codec.js'
+import { WorkerPool } from '../../../src/coprocessor/pool/worker-pool.js'
+import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
+import { addon } from '../../../src/engine/native.js'
+import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
+import { latest, ScanBed } from '../scan/kit.js'
+import { bytes, rowKey } from '../tidb-rows.js'
+import { TestProgram } from './programs.js'
+
+const bed = new ScanBed()
+bed.put(Array.from({ length: 20_000 }, (_, handle) => [rowKey(1, handle), bytes(0)]))
+const snapshot = bed.engine.snapshot()
+
+/** The pool's timers fire only when a test runs them. */
+const timers = new Map<() => void, number>()
+const env = {
+  log: () => undefined,
+  setTimer: (ms: number, run: () => void) => {
+    timers.set(run, ms)
+    return { cancel: () => timers.delete(run) }
+  },
+} as unknown as Env
+const settings = { workers: 1, tasksMax: 20, taskMemoryBytesMax: 1 << 20 }
+const pool = new WorkerPool(env, settings, new URL('./programs.js', import.meta.url).href)
+t.teardown(async () => {
+  await pool.close()
+  await bed.close()
+})
+
+function start(type: number, rows = 10): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
+  const codec = KeyCodec.unprefixed
+  const spec = {
+    program: { format: 'tipb', type, bytes: emptyBytes }, at: latest, layout: codec.layout, snapshot: snapshot.shared, pagingSize: 0,
+    ranges: packRanges([codec.engineRange(rowKey(1, 0), rowKey(1, rows))]), memoryBytesMax: settings.taskMemoryBytesMax,
+  } as const
+  let cancel: (() => void) | undefined
+  const outcome = new Promise<string>(resolve => {
+    cancel = pool.submit({
+      spec, done: one => { resolve(one.kind === 'data' ? Buffer.from(one.data).toString() : 'reason' in one ? one.reason : one.kind) },
+    })
+  })
+  return { cancel, outcome }
+}
+
+const figure = (name: string): number => pool.metrics()[`coprocessor_${name}`]!
+const tasks = (short: number, long: number): Promise<true> => waitFor(`${short} short and ${long} long tasks`, patienceMs,
+  () => Promise.resolve((figure('tasks{lane="short"}') === short && figure('tasks{lane="long"}') === long) || undefined))
+
+void t.test('workers start on first use, and a long scan moves to the long lane', async t => {
+  t.equal(figure('workers{lane="short"}'), 0)
+  t.equal(await start(TestProgram.count).outcome, '10')
+  const before = figure('long_tasks_total')
+  t.equal(await start(TestProgram.count, 20_000).outcome, '20000')
+  t.equal(figure('long_tasks_total'), before + 1)
+})
+
+void t.test('endless tasks block neither short nor long ones, and stop when cancelled', async t => {
+  const endless = Array.from({ length: 8 }, () => start(TestProgram.yieldForever))
+  await tasks(0, 8)
+  t.same(await Promise.all([10, 20_000].map(rows => start(TestProgram.count, rows).outcome)), ['10', '20000'])
+  for (const { cancel } of endless) cancel!()
+  await tasks(0, 0)
+})
+
+void t.test('a full pool refuses a task, and queued tasks can be cancelled', async t => {
+  const endless = Array.from({ length: settings.tasksMax }, () => start(TestProgram.spin))
+  t.equal(start(TestProgram.count).cancel, undefined)
+  for (const { cancel } of endless) cancel!()
+  await tasks(0, 0)
+  t.equal(await start(TestProgram.count).outcome, '10')
+})
+
+void t.test('a crash fails only the task that caused it', async t => {
+  t.equal(await start(TestProgram.throw).outcome, 'TypeError: a bug')
+  t.equal(figure('worker_crashes_total'), 0)
+  const outcomes = await Promise.all([TestProgram.exit, TestProgram.count].map(type => start(type).outcome))
+  t.match(outcomes, [/worker crashed/, /^10$/])
+  t.equal(figure('worker_crashes_total'), 1)
+})
+
+void t.test('closing in the middle of tasks detaches every worker from the engine', async t => {
+  start(TestProgram.spin)
+  await tasks(0, 1)
+  start(TestProgram.hang)
+  await pool.close()
+  t.equal(addon.engineStats(bed.engine.handle)[4], 1)
+  t.equal(timers.size, 0)
+})
