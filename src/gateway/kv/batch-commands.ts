@@ -8,6 +8,7 @@ import { decoded, Status, statusOf } from '../grpc/call.js'
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
+import type { PointCommands } from './point-commands.js'
 import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
@@ -39,8 +40,8 @@ const responseBytesMax = 2 << 20
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
 
-export const batchCommands = (env: Env, commands: Commands): EncodedHandler =>
-  ({ messageBytesMax: batchBytesMax, serve: stream => { stream.receive(new BatchStream(env, commands, stream)) } })
+export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler =>
+  ({ messageBytesMax: batchBytesMax, serve: stream => { stream.receive(new BatchStream(env, commands, points, stream)) } })
 
 interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
 
@@ -57,6 +58,7 @@ interface Answer {
 class BatchStream implements MessageReceiver {
   readonly #env: Env
   readonly #commands: Commands
+  readonly #points: PointCommands | undefined
   readonly #stream: MessageStream
   /** Commands whose answer has not left. */
   #running = 0
@@ -66,11 +68,13 @@ class BatchStream implements MessageReceiver {
   #started = 0
   #answers: Answer[] = []
   #isWriting = false
+  #isFlushDue = false
   #isHalfClosed = false
 
-  constructor(env: Env, commands: Commands, stream: MessageStream) {
+  constructor(env: Env, commands: Commands, points: PointCommands | undefined, stream: MessageStream) {
     this.#env = env
     this.#commands = commands
+    this.#points = points
     this.#stream = stream
   }
 
@@ -92,7 +96,7 @@ class BatchStream implements MessageReceiver {
 
   /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
   #goOn(): void {
-    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) void this.#run(this.#waiting[this.#started++]!)
+    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) this.#run(this.#waiting[this.#started++]!)
     if (this.#started === this.#waiting.length) {
       this.#started = this.#waiting.length = 0
       this.#stream.release()
@@ -101,16 +105,22 @@ class BatchStream implements MessageReceiver {
     if (this.#isHalfClosed && this.#running === 0) this.#stream.finish()
   }
 
-  async #run({ id, bytes, arrivedAtMs }: Waiting): Promise<void> {
-    const claim = this.#stream.claim()
+  // hot path: client-go raw get
+  #run({ id, bytes, arrivedAtMs }: Waiting): void {
+    const call = this.#stream
+    const claim = call.claim()
+    const caller = { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call }
     this.#running++
     this.#requestBytes += bytes.length
-    const call = this.#stream
-    const response = await this.#respond(bytes, { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call })
-      .catch((error: unknown) => this.#failure(bytes, error))
-    this.#requestBytes -= bytes.length
-    this.#answer({ id, response, claim })
-    this.#goOn()
+    const done = (response: Sent<BatchedResponse> | undefined): void => {
+      if (response === undefined) {
+        return void this.#respond(bytes, caller).then(done, (error: unknown) => { done(this.#failure(bytes, error)) })
+      }
+      this.#requestBytes -= bytes.length
+      this.#answer({ id, response, claim })
+    }
+    if (this.#points === undefined || bytes.length > limits.frameBytesMax) done(undefined)
+    else this.#points.run(bytes, caller, done)
   }
 
   /** An invalid command gets a final error. Otherwise the response is empty, which clients treat as a failed RPC of unknown outcome. */
@@ -137,7 +147,14 @@ class BatchStream implements MessageReceiver {
   #answer(answer: Answer): void {
     if (this.#isOver) return answer.claim.end()
     this.#answers.push(answer)
-    if (this.#answers.length === 1) this.#env.defer(() => { this.#flush() })
+    // Writing at once would cost more system calls than it saves: a client's messages often arrive together.
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    this.#env.defer(() => {
+      this.#isFlushDue = false
+      this.#flush()
+      this.#goOn()
+    })
   }
 
   #flush(): void {

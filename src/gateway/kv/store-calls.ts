@@ -37,6 +37,12 @@ export interface StoreCallsOptions {
   readonly bareKeys?: BareKeys | undefined
 }
 
+export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
+
+/** No fallback to two-phase commit: not every client checks whether it happened. */
+export const rpcOf = ({ remote, arrivedAtMs }: Caller): RpcHandlerContext =>
+  ({ remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true })
+
 const idOf = (id: bigint | undefined): number => id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
 
 /** The API version and the term of a context are checked before the command runs (request-checks.ts). */
@@ -77,7 +83,7 @@ export class StoreCalls {
     return {
       regionId: idOf(regionId) as RegionId, peerId: idOf(peer?.id) as PeerId,
       epoch: { confVer: idOf(regionEpoch?.confVer), version: idOf(regionEpoch?.version) },
-      timeoutMs: askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax), extras: extrasOf(context),
+      timeoutMs: timeoutMsOf(askedMs), extras: extrasOf(context),
     }
   }
 
@@ -98,9 +104,8 @@ export class StoreCalls {
   }
 
   /** Waits while the store cannot do it for a moment. @throws Refused */
-  async ask<N extends RpcName>(name: N, request: Requests[N], { remote, arrivedAtMs }: Caller): Promise<Responses[N]> {
-    // Not every client looks whether what it asked for was done in two phases.
-    const rpc: RpcHandlerContext = { remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true }
+  async ask<N extends RpcName>(name: N, request: Requests[N], caller: Caller): Promise<Responses[N]> {
+    const rpc = rpcOf(caller)
     const busyUntilMs = this.#nowMs + busyMsMax
     for (;;) {
       const result = await this.#once(name, request, rpc)

@@ -8,12 +8,14 @@ import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { withLargeBatches } from './large-batches.js'
 import { lockWaitCommands } from './lock-waits.js'
+import { PointCommands } from './point-commands.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
 import { refuse, Refused, regionErrorOut } from './region-errors.js'
 import { rawCommands } from './raw-commands.js'
 import { regionOut } from '../regions.js'
 import { checkedCommands } from './request-checks.js'
+import { RunningRequests } from './running-requests.js'
 import { answered, inRegionError, StoreCalls } from './store-calls.js'
 import type { StoreCallsOptions, WithRegionError } from './store-calls.js'
 import { boundOf } from './txn-keys.js'
@@ -35,32 +37,30 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const whole = storeCommands(calls, options)
   const all = { ...whole, ...withLargeBatches(whole) }
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
-  const commands = bounded(checkedCommands({ ...mapped, ...lockWaitCommands(calls) }, calls), requestBytesMax)
+  const running = new RunningRequests(requestBytesMax)
+  const commands = bounded(checkedCommands(mapped, calls), running)
+  const points = new PointCommands(options, calls, running)
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses })
-  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands) })
+  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) })
   addUnsupportedServices(server)
   return server
 }
 
 /** Of all clients together, while they are answered. */
 const requestBytesMax = 256 << 20
-/** What a small request costs beside its bytes. */
-const requestOverheadBytes = 4 << 10
 
 type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
 
 /** Beyond the limit, clients are told that the store is busy, and come again. */
-export function bounded<Commands extends object>(commands: Commands, bytesMax: number): Commands {
-  let running = 0
+export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {
+  const running = typeof limit === 'number' ? new RunningRequests(limit) : limit
   const crowded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }
   const within = (run: Command): Command => async (request, caller) => {
-    const bytes = caller.bytes + requestOverheadBytes
-    if (running + bytes > bytesMax || caller.claim?.isRefused === true) return crowded
-    running += bytes
+    if (!running.enter(caller)) return crowded
     try {
       return await run(request, caller)
     } finally {
-      running -= bytes
+      running.leave(caller)
     }
   }
   return Object.fromEntries(Object.entries(commands).map(([name, run]) => [name, within(run as Command)])) as Commands

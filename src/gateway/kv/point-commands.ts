@@ -1,0 +1,100 @@
+import type { Ts } from '../../common/ids.js'
+import { APIVersion } from '../generated/kvrpcpb.js'
+import type { BatchedResponse } from '../generated/tikvpb.js'
+import type { Caller } from '../grpc/call.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { pointRequestOf } from './point-requests.js'
+import type { PointRequest } from './point-requests.js'
+import type { RunningRequests } from './running-requests.js'
+import { rpcOf } from './store-calls.js'
+import type { StoreCalls, StoreCallsOptions } from './store-calls.js'
+
+/** undefined: the command had no effect, and the general path has to run it. */
+type Done = (response: Sent<BatchedResponse> | undefined) => void
+
+const [rawMode, txnMode, tidbMeta, tidbTable] = Buffer.from('rxmt')
+const written: Sent<BatchedResponse> = { RawPut: {} }
+const notFound: Sent<BatchedResponse> = { RawGet: { notFound: true } }
+const noLocks: readonly Ts[] = []
+
+/**
+ * The fast path for RawGet, RawPut and Get in a batch: no decoded message and no promise, so a cached read is done before `run`
+ * returns. It handles only success. The general path runs a refused command again, and does all waiting and error translation.
+ */
+export class PointCommands {
+  readonly #options: StoreCallsOptions
+  readonly #calls: StoreCalls
+  readonly #running: RunningRequests
+
+  constructor(options: StoreCallsOptions, calls: StoreCalls, running: RunningRequests) {
+    this.#options = options
+    this.#calls = calls
+    this.#running = running
+  }
+
+  /** @param bytes  a tikvpb.BatchedRequest */
+  // hot path: client-go raw get
+  run(bytes: Uint8Array, caller: Caller, done: Done): void {
+    const request = pointRequestOf(bytes)
+    const key = request && this.#isForThisStore(request) ? this.#storedKey(request) : undefined
+    if (request === undefined || key === undefined || !this.#running.enter(caller)) return done(undefined)
+    const leave: Done = response => {
+      this.#running.leave(caller)
+      done(response)
+    }
+    if (request.cmd === 'RawGet') this.#rawGet(request, key, caller, leave)
+    else if (request.cmd === 'RawPut') this.#rawPut(request, key, caller, leave)
+    else this.#get(request, key, caller, leave)
+  }
+
+  #isForThisStore({ context, storeId, clusterId }: PointRequest): boolean {
+    return context !== undefined && storeId === this.#options.storeId() && (clusterId === 0n || clusterId === this.#options.clusterId())
+  }
+
+  /** undefined: the key is empty, in another keyspace than DEFAULT, or not valid in this port's key view. */
+  #storedKey({ cmd, key, apiVersion }: PointRequest): Uint8Array | undefined {
+    const { bareKeys } = this.#options
+    if (bareKeys !== undefined) {
+      if (apiVersion !== APIVersion.V1 || key.length === 0 || bareKeys.api !== '1') return undefined
+      return cmd === 'Get' ? bareKeys.txn(key) : bareKeys.raw(key)
+    }
+    if (apiVersion === APIVersion.V1) return cmd === 'Get' && (key[0] === tidbMeta || key[0] === tidbTable) ? key : undefined
+    const isInDefault = key.length > 4 && key[0] === (cmd === 'Get' ? txnMode : rawMode) && (key[1]! | key[2]! | key[3]!) === 0
+    return apiVersion === APIVersion.V2 && isInDefault ? key : undefined
+  }
+
+  #rawGet({ context }: PointRequest, key: Uint8Array, caller: Caller, done: Done): void {
+    const handler = this.#options.handlers.RawGet
+    if (handler === undefined) return done(undefined)
+    handler({ context: context!, key }, result => {
+      if (!result.ok) return done(undefined)
+      const { value } = result.value
+      done(value === undefined ? notFound : caller.claim?.reach(value.length) === false ? undefined : { RawGet: { value } })
+    }, rpcOf(caller))
+  }
+
+  #rawPut({ context, value }: PointRequest, key: Uint8Array, caller: Caller, done: Done): void {
+    const handler = this.#options.handlers.RawPut
+    if (handler === undefined) return done(undefined)
+    handler({ context: context!, key, value, ttlSeconds: 0 }, result => {
+      // A write of unknown outcome must not run again. An empty response tells the client that it may have happened.
+      done(result.ok ? written : result.error.kind === 'Undetermined' ? {} : undefined)
+    }, rpcOf(caller))
+  }
+
+  #get({ context, version }: PointRequest, key: Uint8Array, caller: Caller, done: Done): void {
+    const handler = this.#options.handlers.KvGet
+    if (handler === undefined) return done(undefined)
+    const at = {
+      ts: version, isolation: 'SI', resolvedLocks: noLocks, committedLocks: noLocks, isReplicaRead: false, needCommitTs: false,
+    } as const
+    handler({ context: context!, at, keys: [key] }, result => {
+      if (!result.ok || result.value.errors.length > 0 || caller.claim?.reach(result.value.rows.bytes.length) === false) {
+        return done(undefined)
+      }
+      const [row] = result.value.rows.unpack()
+      const execDetailsV2 = this.#calls.execDetails(caller, result.value.statistics)
+      done({ Get: row === undefined ? { notFound: true, execDetailsV2 } : { value: row.value, execDetailsV2 } })
+    }, rpcOf(caller))
+  }
+}
