@@ -33,10 +33,8 @@ const paddedBinary: Collation = {
   pads: true, isBytewise: true, compare: (left, right) => compareBytes(trimPadding(left), trimPadding(right)), sortKey: trimPadding,
 }
 
-/** A collation whose sort key is the concatenation of each character's weight. No weight may straddle two others. */
-function weighted(pads: boolean, weigh: (point: number) => Bytes): Collation {
-  const common = new Array<Bytes | undefined>(0x800).fill(undefined)
-  const weightOf = (point: number): Bytes => point < common.length ? common[point] ??= weigh(point) : weigh(point)
+/** A collation whose sort key is the concatenation of each character's weight. */
+function weighted(pads: boolean, weightOf: (point: number) => Bytes): Collation {
   const trim = pads ? trimPadding : binary.sortKey
   return {
     pads, isBytewise: false,
@@ -68,13 +66,15 @@ const twoBytes = (weight: number): Bytes => String.fromCharCode(weight >> 8, wei
 
 /** @param beyond  the weight of a character that is not in the table */
 function tabulated(table: () => CharacterTable, beyond: (point: number) => Bytes, encode = twoBytes): (point: number) => Bytes {
-  return point => {
+  const common = new Array<Bytes | undefined>(0x800).fill(undefined)
+  const weigh = (point: number): Bytes => {
     const { count, starts, values } = table()
     if (point >= count) return beyond(point)
     let weight = ''
     for (let at = starts[point]!; at < starts[point + 1]!; at++) weight += encode(values[at]!)
     return weight
   }
+  return point => point < common.length ? common[point] ??= weigh(point) : weigh(point)
 }
 
 const general = tabulated(lazyTable(generalWeights), () => '\xff\xfd')

@@ -14,7 +14,7 @@ const endOfPlainText = /["\\\x00-\x1f]/g
 /* eslint-enable no-control-regex */
 
 const escapes: Readonly<Record<number, string>> = { 0x22: '\\"', 0x5c: '\\\\', 0x0a: '\\n', 0x0d: '\\r', 0x09: '\\t' }
-export const unescapes: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
+const unescapes: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
 
 function quote(text: Bytes, checkpoint?: () => void): Bytes {
   if (!needsEscape.test(text) && isValidUtf8(text)) return `"${text}"`
@@ -119,16 +119,17 @@ function build(tokens: Tokens, token: Bytes, depth: number): Json {
   if (token === '{') {
     const members = new Map<Bytes, Json>()
     for (let next = tokens.next(); next !== '}'; next = tokens.next()) {
-      if (next !== ',' && tokens.next() === ':') members.set(stringOf(next), build(tokens, tokens.next(), depth + 1))
+      if (next !== ',' && tokens.next() === ':') members.set(unquoteJson(next), build(tokens, tokens.next(), depth + 1))
     }
     return jsonObject(members)
   }
-  if (token[0] === '"') return jsonString(stringOf(token))
+  if (token[0] === '"') return jsonString(unquoteJson(token))
   if (token === 'null') return jsonNull
   return token === 'true' || token === 'false' ? jsonBoolean(token === 'true') : numberOf(token)
 }
 
-function stringOf(token: Bytes): Bytes {
+/** The content of a valid string literal. */
+export function unquoteJson(token: Bytes): Bytes {
   return token.slice(1, -1).replace(/\\u([dD][89abAB]..)\\u([dD][c-fC-F]..)|\\u(....)|\\(.)/g, (...groups: (string | undefined)[]) => {
     const [, high, low, single, letter] = groups
     if (letter !== undefined) return unescapes[letter] ?? letter
