@@ -48,9 +48,10 @@ export class Decimal {
 
   /** A product keeps one digit more than can be displayed. */
   multiply(other: Decimal): Decimal {
-    const exact = this.scale + other.scale
+    const [left, right] = this.scale + other.scale > wordDigits ? shortenedFactors(this, other) : [this, other]
+    const exact = left.scale + right.scale
     const scale = Math.min(exact, scaleMax + 1)
-    const product = this.unscaled * other.unscaled
+    const product = left.unscaled * right.unscaled
     const resultScale = Math.min(this.resultScale + other.resultScale, scaleMax)
     return new Decimal(scale === exact ? product : product / powerOfTen(exact - scale), scale, resultScale)
   }
@@ -91,8 +92,11 @@ export class Decimal {
     return new Decimal(away ? kept + (lost < 0n ? -1n : 1n) : kept, scale)
   }
 
-  /** The value as a client sees it. */
-  displayed(): Decimal { return this.round(this.resultScale) }
+  /** The value as a client sees it. It is padded with zeros only as far as nine words allow. */
+  displayed(): Decimal {
+    const rounded = this.round(this.resultScale)
+    return this.resultScale > this.scale ? rounded.limited() ?? rounded : rounded
+  }
 
   /** The same value without trailing zeros in its fraction. */
   normalized(): Decimal {
@@ -126,4 +130,14 @@ export class Decimal {
   }
 
   #widened(scale: number): bigint { return scale === this.scale ? this.unscaled : this.unscaled * powerOfTen(scale - this.scale) }
+}
+
+/** If a product would need more than nine words, MySQL drops fraction words from the factors, evenly, before it multiplies. */
+function shortenedFactors(left: Decimal, right: Decimal): [Decimal, Decimal] {
+  const [leftWords, rightWords] = [wordsFor(left.scale), wordsFor(right.scale)]
+  const excess = wordsFor(left.integerDigits) + wordsFor(right.integerDigits) + leftWords + rightWords - wordsMax
+  if (excess <= 0) return [left, right]
+  const cut = (factor: Decimal, words: number): Decimal => factor.round(Math.min(factor.scale, Math.max(words, 0) * wordDigits), 'down')
+  const fromLeft = leftWords <= rightWords ? Math.floor(excess / 2) : Math.ceil(excess / 2)
+  return [cut(left, leftWords - fromLeft), cut(right, rightWords - (excess - fromLeft))]
 }

@@ -111,7 +111,7 @@ const decimalSum = (operator: '+' | '-'): Signature => strict(['decimal', 'decim
 function quotient(context: Context, left: Decimal, right: Decimal): Decimal {
   const exact = left.divide(right, context.session.divPrecisionIncrement)
   const limited = checkedDecimal(exact, left, '/', right)
-  if (limited !== exact) context.truncated(1292, incorrectValue('DECIMAL', limited.toString()))
+  if (limited !== exact) context.truncated(1292, incorrectValue('DECIMAL', limited.displayed().toString()))
   return limited
 }
 
