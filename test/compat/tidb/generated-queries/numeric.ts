@@ -52,6 +52,18 @@ const comparing = [
   call('BitNegSig', '~a', int), call('UnaryMinusInt', '-a', uint),
 ]
 
+const otherKinds = {
+  Time: domain('datetime(3)', fieldType(MysqlType.datetime, { decimals: 3 }),
+    '0000-00-00|2010-00-01|1999-12-31 23:59:59.999|2000-01-01|2000-01-01 00:00:00.001'),
+  Duration: domain('time(2)', fieldType(MysqlType.duration, { decimals: 2 }), '0|-00:00:00.01|00:00:00.01|-838:59:59|100:00:00'),
+  Json: domain('json', fieldType(MysqlType.json), 'null|0|1|1.0|-2.5|"1"|true|false|[]|[1, 2]|{"a": 1}'),
+  VectorFloat32: domain('vector', fieldType(MysqlType.vector), '[]|[0]|[1,2]|[1,2,0]|[1,-2.5]'),
+}
+const generic = Object.entries(otherKinds).flatMap(([kind, of]) => [
+  ...(['LT', 'EQ', 'NullEQ'] as const).map(name => call(`${name}${kind}`, `a ${comparisons[name]} b`, of, of)),
+  call(`In${kind}`, 'a in (b, c)', of, of, of), call(`Coalesce${kind}`, 'coalesce(a, b)', of, of),
+].map(each => kind === 'VectorFloat32' && each.sql.startsWith('coalesce') ? { ...each, result: of.type } : each))
+
 const arithmetic = [
   ...intPairs.flatMap(([a, b]) => [
     call('PlusInt', 'a + b', a, b), call('MinusInt', 'a - b', a, b), call('IntDivideInt', 'a div b', a, b),
@@ -91,4 +103,4 @@ const casts = sources.flatMap(([from, of]) =>
 const mixed = ['a + b', 'a / b', 'a div b', 'a < b', 'a and b', 'a | b', 'if(a, b, 1)', 'coalesce(a, b)', 'a in (b, 1, 2.5, null)'].flatMap(sql =>
   [[int, real], [uint, money], [numerals, int], [money, numerals], [float, money]].map(args => ({ sql, args })))
 
-export const calls: readonly GeneratedCall[] = [...comparing, ...arithmetic, ...math, ...casts, ...mixed]
+export const calls: readonly GeneratedCall[] = [...comparing, ...generic, ...arithmetic, ...math, ...casts, ...mixed]
