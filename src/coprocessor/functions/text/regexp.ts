@@ -31,7 +31,7 @@ function compile(pattern: Bytes, matchType: Bytes, ignoresCase: boolean): RE2JS 
   try {
     return library.RE2JS.compile((flags === '' ? '' : `(?${flags})`) + decodeUtf8(pattern))
   } catch (error) {
-    if (error instanceof library.RE2JSException) fail(error.message)
+    if (error instanceof library.RE2JSException) fail(error.message.endsWith('`') ? error.message : `${error.message}: \`\``)
     throw error
   }
 }
