@@ -47,6 +47,7 @@ void tap.test('sort keys are those of TiDB, and comparison agrees with them', t 
     const byKey = (left: string, right: string): number => Buffer.compare(arrayOf(sortKey(left)), arrayOf(sortKey(right)))
     t.same(words.flatMap(left => words.filter(right => compare(left, right) !== byKey(left, right))), [])
   }
+  t.equal(collationOf(gbkBin).sortKey(encodeUtf8('ḿ€')), '??')
   t.same(['B', 'a', 'C'].sort(collationOf(general).compare), ['a', 'B', 'C'])
   t.end()
 })

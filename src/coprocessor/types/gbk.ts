@@ -11,8 +11,8 @@ function load(): GbkTables {
   for (let code = 0x8140; code <= 0xfefe; code++) {
     const text = iconv.decode(Buffer.of(code >> 8, code & 0xff), 'gbk')
     const point = text.charCodeAt(0)
-    // TiDB's GBK has no private-use characters.
-    if (text.length !== 1 || point === 0xfffd || (point >= 0xe000 && point <= 0xf8ff)) continue
+    // TiDB's GBK has no private-use characters, and lacks U+1E3F, which GB 18030 added.
+    if (text.length !== 1 || point === 0xfffd || point === 0x1e3f || (point >= 0xe000 && point <= 0xf8ff)) continue
     points[code] = point
     codes[point] ||= code
   }
