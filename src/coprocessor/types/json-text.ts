@@ -8,10 +8,8 @@ import { encodeCodePoint, isValidUtf8, mapCharacters, replacementCharacter, well
 import { arrayOf, int64Max, int64Min, uint64Max } from './values.js'
 import type { Bytes } from './values.js'
 
-/* eslint-disable no-control-regex -- JSON escapes control characters */
 const needsEscape = /["\\\x00-\x1f]|\xe2\x80[\xa8\xa9]/
 const endOfPlainText = /["\\\x00-\x1f]/g
-/* eslint-enable no-control-regex */
 
 const escapes: Readonly<Record<number, string>> = { 0x22: '\\"', 0x5c: '\\\\', 0x0a: '\\n', 0x0d: '\\r', 0x09: '\\t' }
 const unescapes: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
