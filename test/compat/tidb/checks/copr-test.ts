@@ -30,8 +30,8 @@ async function loaded(tidb: { port: number }, folder: string): Promise<Sql> {
   const sql = await connectSql(tidb)
   // The dump's JSON rows are not valid JSON as they stand.
   const script = readFileSync(join(folder, 'prepare', '0_data.sql'), 'utf8')
-    .replace(/^INSERT INTO `json_test`.*$/gm, line => line.replaceAll('NULL', 'null').replaceAll('( \'\' )', '( NULL )'))
-  await sql.query(script)
+    .replace(/^INSERT INTO `json_test`.*?^UNLOCK TABLES/ms, insert => insert.replaceAll('NULL', 'null').replaceAll('( \'\' )', '( NULL )'))
+  assert.equal((await answerTo(sql, script)).error, undefined)
   sql.destroy()
   const session = await connectSql(tidb)
   await session.query('set time_zone = "+00:00"; set timestamp = 1700000000')
