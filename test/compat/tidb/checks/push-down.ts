@@ -25,10 +25,10 @@ async function outcomeOf(sql: Sql, query: string): Promise<string> {
 /** TiDB pushes the argument of an aggregate, but not past a LIMIT. */
 function queries(expression: string, table: string, id: number, countsOnly: boolean): [on: string, off: string] {
   // A lone MAX would be rewritten to a filter and a sort, which evaluate the expression several times.
-  const select = `select /*+ agg_to_cop() */ ${countsOnly ? 'count' : 'count(*), max'}(${expression})`
+  const fields = `${countsOnly ? 'count' : 'count(*), max'}(${expression})`
   // Ids are even, so this range holds one row. TiDB would turn a range of one key into a point get.
   const source = `${table} where id between ${2 * id} and ${2 * id + 1}`
-  return [`${select} from ${source}`, `${select} from (select * from ${source} limit 9) t`]
+  return [`select /*+ agg_to_cop() */ ${fields} from ${source}`, `select ${fields} from (select * from ${source} limit 9) t`]
 }
 
 export const check: Check = {
