@@ -9,6 +9,7 @@ import { decodeDecimal, encodeDecimal, readDecimalChunk, writeDecimalChunk } fro
 import { decimalOf } from '../../src/coprocessor/types/decimal-text.js'
 import { Decimal } from '../../src/coprocessor/types/decimal.js'
 import { DecodeError } from '../../src/coprocessor/types/errors.js'
+import { MysqlType } from '../../src/coprocessor/types/field-type.js'
 import { comparatorOf, hashKeyOf } from '../../src/coprocessor/types/order.js'
 import { int64Max, int64Min, uint64Max } from '../../src/coprocessor/types/values.js'
 import { fc } from '../fast-check.js'
@@ -55,6 +56,10 @@ void t.test('the kind of statement decides between a warning and an error', asyn
     ['1 warning 1292', 'error 1292', '1 warning 1292', '1'])
   t.same(['.0a1', ' 12 ', '1e2x', ''].map(each => show(cast('CastStringAsDecimal', 10, 2, text(each)))),
     ['0.00 warning 1292', '12.00', '100.00 warning 1292', '0.00 warning 1292'])
+})
+
+void t.test('a cast to BINARY(n) pads under any collation of the call', async t => {
+  t.equal(show(call('CastIntAsString', { ...types.binary, type: MysqlType.string, length: 4, collation: -46 }, int(63))), '63\0\0')
 })
 
 void t.test('NULL is neither true nor false', async t => {

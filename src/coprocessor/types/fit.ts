@@ -47,7 +47,8 @@ export function fitReal(value: number, type: FieldType): number {
   return result
 }
 
-const isBinary = (type: FieldType): boolean => Math.abs(type.collation) === 63
+/** The character set counts too, because TiDB overwrites the collation of a call's type with the one derived for the call. */
+const isBinary = (type: FieldType): boolean => type.charset === 'binary' || Math.abs(type.collation) === 63
 const isBlob = ({ type }: FieldType): boolean => type >= MysqlType.tinyBlob && type <= MysqlType.blob
 const multibyte = new RegExp(
   String.raw`[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]`
