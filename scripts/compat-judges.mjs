@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import grpc from '@grpc/grpc-js'
 import { encodeBytes } from '../dist/src/common/memcomparable.js'
 import { codecOf } from '../dist/src/gateway/grpc/proto-codec.js'
+import { defaultClients } from './compat/default-clients.mjs'
 
 const compat = join(dirname(fileURLToPath(import.meta.url)), '..', 'test', 'compat')
 const missingExitCode = 3
@@ -32,11 +33,13 @@ function buildGo(name, folder, what) {
 function goClusters(program, { api, withFaults, args }) {
   const runs = more => pd => [{ program, args: ['-pd', pd, ...more, ...(withFaults ? ['-faults'] : []), ...args] }]
   // Without faults a stall of a busy machine shall not be one.
-  if (api !== '1') return [{ settings: withFaults ? [] : ['raftstore.raft-election-timeout-ticks=50'], runs: runs([]) }]
+  const patient = withFaults ? [] : ['raftstore.raft-election-timeout-ticks=50']
+  if (api === '2') return [{ settings: patient, runs: runs([]) }]
+  const version = api === '1' ? ['storage.api-version=1'] : patient
   const borders = [...'bcdefghijklmnoprstw'].map(letter => Buffer.from(letter))
   return [
-    { settings: ['storage.api-version=1', 'storage.enable-ttl=true'], prepare: pd => split(pd, borders), runs: runs(['-api', '1', '-keys', 'raw']) },
-    { settings: ['storage.api-version=1'], prepare: pd => split(pd, borders.map(encodeBytes)), runs: runs(['-api', '1', '-keys', 'txn']) },
+    { settings: [...version, 'storage.enable-ttl=true'], prepare: pd => split(pd, borders), runs: runs(['-api', '1', '-keys', 'raw']) },
+    { settings: version, prepare: pd => split(pd, borders.map(encodeBytes)), runs: runs(['-api', '1', '-keys', 'txn']) },
   ]
 }
 
@@ -50,18 +53,19 @@ const mixes = {
 }
 
 /**
- * YCSB's workloads, raw and in transactions. Rows are made from their keys, and what is read must be what was made. Its transactions
- * know no keyspaces, but tables that begin with t; of two that update a row at a time one fails.
+ * YCSB's workloads, raw and in transactions. Rows are made from their keys, and what is read must be what was made. Any error fails
+ * the run, so transactions that update rows use one thread: go-ycsb counts a write conflict as an error, and does not retry it.
  */
 function ycsbClusters(program, { workload, args }) {
   const run = (pd, type, what, mix) => ({
-    program, failure: type === 'raw' ? /_ERROR/ : /(READ|SCAN|INSERT)_ERROR/, args: [what, 'tikv', ...Object.entries({
-      'tikv.pd': pd, 'tikv.type': type, 'tikv.apiversion': 'V2', 'tikv.conncount': 4, table: 't', workload: 'core', dataintegrity: true, fieldcount: 1,
-      fieldlength: 100, recordcount: 500, operationcount: 1_000, threadcount: 16, readproportion: 0, updateproportion: 0, ...mix,
+    program, failure: /_ERROR/, args: [what, 'tikv', ...Object.entries({
+      'tikv.pd': pd, 'tikv.type': type, 'debug.pprof': '127.0.0.1:0', workload: 'core', dataintegrity: true, fieldcount: 1,
+      fieldlength: 100, recordcount: 500, operationcount: 1_000, readproportion: 0, updateproportion: 0, ...mix,
+      threadcount: type === 'txn' && (mix.updateproportion || mix.readmodifywriteproportion) ? 1 : 16,
     }).flatMap(([key, value]) => ['-p', `${key}=${value}`]), ...args],
   })
   const chosen = workload === undefined ? Object.values(mixes) : [mixes[workload] ?? fail('workloads are a to f')]
-  return [{ runs: pd => ['raw', 'txn'].flatMap(type => [run(pd, type, 'load', {}), ...chosen.map(mix => run(pd, type, 'run', mix))]) }]
+  return ['raw', 'txn'].map(type => ({ runs: pd => [run(pd, type, 'load', {}), ...chosen.map(mix => run(pd, type, 'run', mix))] }))
 }
 
 // —— Rust
@@ -97,10 +101,15 @@ const rustTestMsMax = name => name === 'raw_large_batch_put' ? 180_000 : 40_000
 
 const testsOf = (program, args) => spawnSync(program, ['--list', ...args], { encoding: 'utf8' }).stdout.match(/^\S+(?=: test$)/gm) ?? []
 
+const isOfDefaults = program => /\/defaults-\w+$/.test(program)
+
 /** Under faults each test runs alone, and again when it has ended in such an error. */
-const rustClusters = (programs, { args, withFaults }) => [{
+const rustClusters = (programs, { args, withFaults }) => [...(withFaults ? [] : ['raw_', 'txn_']).map(mode => ({
+  runs: pd => [{ program: programs.find(isOfDefaults), args: ['--test-threads=1', mode], env: { PD_ADDRS: pd } }],
+})), {
+  settings: ['storage.api-version=2'],
   prepare: splitWidely,
-  runs: pd => programs.flatMap(program => {
+  runs: pd => programs.filter(program => !isOfDefaults(program)).flatMap(program => {
     const env = { PD_ADDRS: pd, MULTI_REGION: '1' }
     return withFaults ? testsOf(program, args).map(name => ({ program, args: ['--exact', name], env, retryable: rustRetryable, timeout: rustTestMsMax(name) }))
       : [{ program, args: ['--test-threads=1', ...args], env }]
@@ -149,4 +158,5 @@ export const judges = {
     about: 'YCSB\'s workloads, raw and in transactions, on a client of 2022', clusters: ycsbClusters,
     build: folder => buildGo('go-ycsb', folder, ['github.com/pingcap/go-ycsb/cmd/go-ycsb']),
   },
+  ...defaultClients,
 }

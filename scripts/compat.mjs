@@ -1,12 +1,14 @@
 #!/usr/bin/env node
 // Programs on the clients of others, against a cluster of this working tree:
-//   npm run compat -- client-go [--api 1] [--faults] [--moves] [-run REGEXP] [-seconds N]
+//   npm run compat -- client-go [--api 1|2] [--faults] [--moves] [-run REGEXP] [-seconds N]
 //   npm run compat -- client-rust [--faults] [--moves] [NAME …]
 //   npm run compat -- go-ycsb [--faults] [--moves] [--workload a…f] [-p KEY=VALUE]
+//   npm run compat -- java | python | etcdctl
+//   npm run compat -- tidb [CHECK]
 // It builds the program, starts a playground on free ports, runs every case, and ends with the program's exit code.
 // --faults: three members of PD; a store is killed every 10 s, PD's leader after 5 s and then once a minute; each is started again 3 s later.
 // --moves: four stores; regions split, merge, move and change leaders all the time. A run that has not seen each of these fails.
-// --api 1: on clusters without keyspaces, of 20 regions each, one for raw keys and one for transactions.
+// Clients get PD's standard address of a default cluster. --api 2: the --grpc-addr ports. --api 1: those, with storage.api-version=1.
 import { execFile, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -27,7 +29,7 @@ async function startPlayground(folder, { members, stores: storeCount, settings }
   const gone = new Promise(resolve => { playground.once('exit', resolve) })
   for await (const line of createInterface({ input: playground.stdout })) {
     const { gateway, pd, stores } = JSON.parse(line)
-    return { gateway: gateway.pd.join(','), pd, stores, stop: () => { playground.kill('SIGTERM'); return gone } }
+    return { gateway: gateway.pd.join(','), standard: pd.map(one => one.address).join(','), pd, stores, stop: () => { playground.kill('SIGTERM'); return gone } }
   }
   return fail('the playground did not start', 1)
 }
@@ -116,18 +118,19 @@ async function runWithRetries(one, playground) {
 }
 
 /** @returns the exit code of the first run that failed, or 0 */
-async function judgeOn({ settings = [], prepare = () => {}, runs }, { withFaults, withMoves }) {
+async function judgeOn({ settings = [], prepare = () => {}, runs }, { withFaults, withMoves, api }) {
   const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))
   const remove = () => { rmSync(folder, { recursive: true, force: true }) }
   process.once('exit', remove)
   const playground = await startPlayground(folder, {
     members: withFaults ? 3 : 1, stores: withMoves ? 4 : 3, settings: [...settings, ...(withMoves ? movingSettings : [])],
   })
-  await prepare(playground.gateway)
+  const address = api === undefined ? playground.standard : playground.gateway
+  await prepare(address)
   const endMoves = withMoves ? await keepMoving(playground) : () => true
   const endFaults = withFaults ? killInTurn(playground) : () => {}
   let code = 0
-  for (const one of runs(playground.gateway)) {
+  for (const one of runs(address)) {
     const own = await runWithRetries(one, playground)
     if (own !== 0) console.log(`# failed: ${one.args.join(' ')}`)
     code ||= own
@@ -144,7 +147,7 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, { withFaults
 }
 
 function optionsOf(given) {
-  const options = { withFaults: false, withMoves: false, api: '2', workload: undefined, args: [] }
+  const options = { withFaults: false, withMoves: false, api: undefined, workload: undefined, args: [] }
   for (let at = 0; at < given.length; at++) {
     if (given[at] === '--faults') options.withFaults = true
     else if (given[at] === '--moves') options.withMoves = true
@@ -159,7 +162,8 @@ const [name, ...given] = process.argv.slice(2)
 if (name === 'tidb') process.exit(await (await import('../dist/test/compat/tidb/main.js')).runChecks(given))
 const judge = judges[name]
 if (judge === undefined) {
-  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}`)
+  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}
+  ${'tidb'.padEnd(16)} TiDB; add `help` for its checks`)
 }
 const options = optionsOf(given)
 const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))
