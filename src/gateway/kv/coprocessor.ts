@@ -1,7 +1,144 @@
+/** TiDB's push-down requests. This file handles the kvproto envelope; the plan inside it is opaque here. */
+import { emptyBytes } from '../../common/bytes.js'
+import type { KeyCodec } from '../../common/key-codec.js'
+import { rangesMax } from '../../coprocessor/api.js'
+import type { Coprocessor, CoprocessorData, CoprocessorRequest, CoprocessorResult, ExecutionDetails } from '../../coprocessor/api.js'
+import { describeKeyError } from '../../mvcc/text.js'
+import type * as coprocessor from '../generated/coprocessor.js'
+import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
-import type { UnaryCalls } from '../grpc/call.js'
+import type { CallContext, Caller, UnaryCalls } from '../grpc/call.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { txnCodecOf } from '../request-codec.js'
+import { lockOut } from './key-errors.js'
+import { checkTimestamp, refuse, Refused } from './region-errors.js'
+import { answered } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
+import { readAt } from './txn-reading.js'
 
-export const coprocessorCommands = (_calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'Coprocessor'> => ({
-  Coprocessor: ({ tp }) => Promise.resolve({ otherError: `coprocessor requests of type ${tp} are not supported` }),
-})
+type Response = Sent<coprocessor.Response>
+
+/** Batched tasks beyond this number get no response, and TiDB sends them again on their own. */
+const batchedTasksMax = 64
+/** Just below a connection's share of the response memory. A larger response would get ServerIsBusy on every retry. */
+const responseBytesMax = 120 << 20
+/** A new leader needs a timestamp from PD before it can read. Waiting here is much shorter than a client's back-off. */
+const syncPauseMs = 5
+const syncPausesMax = 400
+
+export function coprocessorCommands(calls: StoreCalls, service: Coprocessor | undefined): Pick<UnaryCalls<TikvService>, 'Coprocessor'> {
+  const cancels = new CallCancels()
+
+  const runOnce = (request: CoprocessorRequest, { call }: Caller): Promise<CoprocessorResult> => new Promise(resolve => {
+    if (service === undefined) refuse('this store has no coprocessor')
+    if (call?.isEnded === true) throw new Refused({ kind: 'DeadlineExceeded' })
+    const pending = call && cancels.of(call)
+    const entry = { cancel: (): void => undefined }
+    pending?.add(entry)
+    entry.cancel = service.run(request, result => {
+      pending?.delete(entry)
+      resolve(result)
+    })
+  })
+
+  const runTask = answered((otherError): Response => ({ otherError }), async (request: coprocessor.Request, caller): Promise<Response> => {
+    const task = requestIn(calls, request, caller)
+    let result = await runOnce(task, caller)
+    for (let pauses = 0; !result.ok && result.error.kind === 'MaxTimestampNotSynced' && pauses < syncPausesMax; pauses++) {
+      await calls.pause(syncPauseMs)
+      result = await runOnce(task, caller)
+    }
+    return responseOut(request, task.codec, result, caller)
+  })
+
+  return {
+    Coprocessor: async (request, caller) => {
+      if (request.tasks.length === 0) return await runTask(request, caller)
+      const tasks = request.tasks.slice(0, batchedTasksMax)
+      const [first, ...rest] = await Promise.all([request, ...tasks.map(task => batched(request, task))].map(one => runTask(one, caller)))
+      return { ...first, batchResponses: rest.map((response, at) => ({ ...response, taskId: tasks[at]!.taskId })) }
+    },
+  }
+}
+
+interface Cancellable { cancel: () => void }
+
+/** The requests in progress on each call. The commands of a BatchCommands stream share one abort listener. */
+class CallCancels {
+  readonly #pending = new WeakMap<CallContext, Set<Cancellable>>()
+
+  of(call: CallContext): Set<Cancellable> {
+    const known = this.#pending.get(call)
+    if (known !== undefined) return known
+    const pending = new Set<Cancellable>()
+    this.#pending.set(call, pending)
+    call.signal.addEventListener('abort', () => { for (const { cancel } of pending) cancel() }, { once: true })
+    return pending
+  }
+}
+
+/** A decoded message inherits the fields that were not sent, so a spread would lose them. */
+const withFields = <Message extends object>(message: Message, fields: Partial<Message>): Message =>
+  Object.assign(Object.create(message) as Message, fields)
+
+/** The response to a batched task has no fields for paging or the cache. */
+function batched(request: coprocessor.Request, { regionId, regionEpoch, peer, ranges }: coprocessor.StoreBatchTask): coprocessor.Request {
+  const context = request.context && withFields(request.context, { regionId, regionEpoch, peer })
+  return withFields(request, { context, ranges, pagingSize: 0n, isCacheEnabled: false })
+}
+
+/** @throws Refused */
+function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtMs, call }: Caller): CoprocessorRequest {
+  const { tp, data, ranges, startTs, pagingSize, isCacheEnabled, cacheIfMatchVersion } = request
+  const codec = txnCodecOf(calls.bareKeys, request.context)
+  const context = calls.contextOf(request.context)
+  if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
+  if (ranges.length > rangesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
+  return {
+    context, at: readAt(request.context, startTs), codec, ranges: ranges.map(({ start, end }) => codec.engineRange(start, end)),
+    program: { format: 'tipb', type: Number(tp), bytes: data }, pagingSize: Number(pagingSize),
+    cachedVersion: isCacheEnabled ? Number(cacheIfMatchVersion) : undefined,
+    deadlineAtMs: Math.min(arrivedAtMs + context.timeoutMs, call?.deadlineAtMs ?? Infinity),
+  }
+}
+
+/** @throws Refused */
+function responseOut(request: coprocessor.Request, codec: KeyCodec, result: CoprocessorResult, { claim }: Caller): Response {
+  if (!result.ok) throw new Refused(result.error)
+  const response = result.value
+  if (response.kind === 'cacheHit') return { isCacheHit: true, cacheLastVersion: BigInt(response.dataVersion) }
+  if (response.kind === 'blocked') {
+    const { error } = response
+    checkTimestamp(error)
+    if (error.kind === 'Locked') return { locked: lockOut(codec.clientLock(error.lock)) }
+    // TiDB retries the statement if it finds these words.
+    return { otherError: `${error.kind === 'WriteConflict' ? 'write conflict: ' : ''}${describeKeyError(error)}` }
+  }
+  if (response.data.length > responseBytesMax) {
+    refuse(`the response has ${response.data.length} bytes; the limit is ${responseBytesMax}: enable paging (tidb_enable_paging)`)
+  }
+  if (claim?.reach(claim.bytes + response.data.length) === false) {
+    throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: 1_000 })
+  }
+  const version = request.isCacheEnabled ? response.dataVersion : undefined
+  return {
+    data: response.data, range: coveredRange(request, codec, response), execDetailsV2: detailsOut(response.details),
+    canBeCached: version !== undefined, cacheLastVersion: BigInt(version ?? 0),
+  }
+}
+
+/** The part of the request's ranges that a page covers. Undefined: all of them. */
+function coveredRange({ ranges }: coprocessor.Request, codec: KeyCodec, { resume }: CoprocessorData): coprocessor.KeyRange | undefined {
+  if (resume === undefined) return undefined
+  const bound = codec.clientBound(resume.key)
+  return resume.descending ? { start: bound, end: ranges.at(-1)?.end ?? emptyBytes } : { start: ranges[0]?.start ?? emptyBytes, end: bound }
+}
+
+function detailsOut({ waitMs, processMs, rows, bytes, versions }: ExecutionDetails): Sent<kvrpcpb.ExecDetailsV2> {
+  const nanos = (ms: number): bigint => BigInt(Math.round(ms * 1e6))
+  return {
+    timeDetail: { waitWallTimeMs: BigInt(Math.floor(waitMs)), processWallTimeMs: BigInt(Math.floor(processMs)) },
+    timeDetailV2: { waitWallTimeNs: nanos(waitMs), processWallTimeNs: nanos(processMs), totalRpcWallTimeNs: nanos(waitMs + processMs) },
+    scanDetailV2: { processedVersions: BigInt(rows), processedVersionsSize: BigInt(bytes), totalVersions: BigInt(versions) },
+  }
+}

@@ -1,5 +1,6 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import { encodeBytes } from '../../common/memcomparable.js'
+import type { Coprocessor } from '../../coprocessor/api.js'
 import { bareCommands } from '../bare-calls.js'
 import { batchBytesMax, batchCommands } from './batch-commands.js'
 import { coprocessorCommands } from './coprocessor.js'
@@ -26,6 +27,7 @@ import { addUnsupportedServices, unsupportedCommands } from './unsupported.js'
 
 export interface StoreGrpcOptions extends StoreCallsOptions {
   readonly destroyRange: DestroyRange
+  readonly coprocessor?: Coprocessor
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
 }
@@ -68,7 +70,8 @@ export function bounded<Commands extends object>(commands: Commands, limit: Runn
 
 const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
   ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
-  ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls), ...lockWaitCommands(calls), ...unsupportedCommands,
+  ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls, options.coprocessor),
+  ...lockWaitCommands(calls), ...unsupportedCommands,
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')

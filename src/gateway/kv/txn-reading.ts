@@ -24,7 +24,7 @@ type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 /** By kvrpcpb.IsolationLevel. */
 const isolations: readonly Isolation[] = ['SI', 'RC', 'RcCheckTs']
 
-const readAt = (context: kvrpcpb.Context | undefined, version: bigint, needCommitTs = false): ReadAt => ({
+export const readAt = (context: kvrpcpb.Context | undefined, version: bigint, needCommitTs = false): ReadAt => ({
   ts: version as Ts, isolation: knownValue('isolation_level', isolations, context?.isolationLevel ?? 0),
   resolvedLocks: (context?.resolvedLocks ?? []) as readonly Ts[], committedLocks: (context?.committedLocks ?? []) as readonly Ts[],
   isReplicaRead: context?.replicaRead === true, needCommitTs,

@@ -1,3 +1,4 @@
+import type { CoprocessorSettings } from '../../coprocessor/api.js'
 import type { BareApi } from '../../gateway/bare-keys.js'
 import type { KeyView } from '../../gateway/key-view.js'
 import type { StoreConfig } from '../../store/api.js'
@@ -12,6 +13,7 @@ import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
+import { coprocessorFields, coprocessorSettings } from './coprocessor-fields.js'
 import type { Field, Rule, Schema } from './fields.js'
 import type { ConfigValues } from './load.js'
 
@@ -353,7 +355,7 @@ const rules: readonly Rule[] = [
 export const storeSchema: Schema = {
   program: 'karst store', fields: [
     ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...beatFields,
-    ...timingFields, ...securityFields,
+    ...coprocessorFields, ...timingFields, ...securityFields,
     ...logFields,
   ],
   rules,
@@ -393,6 +395,7 @@ export interface StoreSettings {
   readonly logSegmentBytes: number
   readonly logCacheBytes: number
   readonly raft: StoreConfig
+  readonly coprocessor: CoprocessorSettings
   readonly leaderLocks: LeaderLockLimits
   /** Between two rounds of safe timestamps. */
   readonly advanceMs: number
@@ -414,7 +417,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     budgets: budgetSettings(values, 'server.'),
     blockCacheBytes: values.number('storage.block-cache.capacity'), memtableBytes: values.number('rocksdb.write-buffer-size'),
     backgroundJobs: values.number('rocksdb.max-background-jobs'), logSegmentBytes: values.number('raft-engine.target-file-size'),
-    logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values),
+    logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values), coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'), isTimed: values.boolean('server.time-requests'),
     slowLog: { thresholdMs: values.number('server.slow-log-threshold'), isRedacted: values.boolean('security.redact-info-log') },
     leaderLocks: values.boolean('pessimistic-txn.in-memory') ? defaultLeaderLockLimits : { regionBytesMax: 0, storeBytesMax: 0 },

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
+import type { Coprocessor } from '../../coprocessor/api.js'
 import { around, hiding } from '../../gateway/hidden-keys.js'
 import { addressOn, bareKeysOf, recordedView, viewOf } from '../../gateway/key-view.js'
 import type { KeyView, Port } from '../../gateway/key-view.js'
@@ -28,6 +29,7 @@ export interface StoreGrpcHost {
   readonly name: string
   readonly settings: StoreSettings
   readonly handlers: RpcHandlers
+  readonly coprocessor: Coprocessor
   /** 0 until the store has joined its cluster. */
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
@@ -114,6 +116,7 @@ export class StoreGrpc {
       const storeAddresses = async (): Promise<readonly string[]> =>
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
       return storeServices({
+        coprocessor: this.#host.coprocessor,
         env, handlers: hidden === undefined ? handlers : hiding(handlers, hidden), storeId, clusterId, destroyRange, storeAddresses,
         bareKeys,
       })

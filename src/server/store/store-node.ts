@@ -1,6 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { CoprocessorService } from '../../coprocessor/service.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
 import { probeIdentity } from '../../transport/identity-probe.js'
@@ -193,6 +194,8 @@ export class StoreNode implements StoreFace {
 
   async #listen(assembly: StoreAssembly): Promise<void> {
     const { settings } = this
+    const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
+    this.#closers.add(() => coprocessor.close())
     this.#server = await assembly.listen(settings.address, {
       handlers: { SurveyStore: surveyHandler(() => this.#surveyed()) }, budgets: settings.budgets,
     }).catch((error: unknown) => {
@@ -203,7 +206,7 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => { server.close() })
     const grpc = this.#grpc = new StoreGrpc({
       env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
-      name: this.#options.name, log: this.#options.log, settings, address: this.address,
+      name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor,
     }, this.#keeper?.standardView)
     this.#closers.add(() => { grpc.close() })
     await grpc.openExtra()
@@ -212,6 +215,7 @@ export class StoreNode implements StoreFace {
     metrics.add(() => server.metrics())
     metrics.add(this.#socketFigures)
     metrics.add(() => assembly.metrics())
+    metrics.add(() => coprocessor.metrics())
     const status = await StatusServer.listen(settings.statusAddress, storePages(this, metrics))
     this.#status = status
     this.#closers.add(() => { status.close() })
