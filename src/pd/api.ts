@@ -126,3 +126,10 @@ export interface PdClient {
 }
 
 export type { PeerId, StoreId }
+
+// The etcd store is not behind an RPC: the gateway of a member uses that member's replica.
+export type { EtcdMember } from './etcd/etcd-replica.js'
+export { EtcdError } from './etcd/etcd-error.js'
+export { isInSpan, liveOf, sizeOf, spanOf } from './core/etcd/key-history.js'
+export type { Span, Version } from './core/etcd/key-history.js'
+export * from './core/etcd/types.js'

@@ -11,7 +11,8 @@ import { checkPdConfig, defaultPdConfig } from './config.js'
 import type { PdConfig, PdMember } from './config.js'
 import { ClusterState } from './core/cluster-state.js'
 import { decodeProposal, encodeProposal, tooOld } from './core/commands.js'
-import type { PdCommand } from './core/commands.js'
+import type { EtcdProposal, PdCommand } from './core/commands.js'
+import { EtcdReplica } from './etcd/etcd-replica.js'
 import { Greetings } from './group/greetings.js'
 import { HeatFollower } from './regions/heat-follower.js'
 import { Leadership } from './leadership.js'
@@ -78,6 +79,7 @@ export class PdNode implements MemberNode {
   readonly #greetings: Greetings
   readonly regions: RegionFollower
   readonly heat: HeatFollower
+  readonly etcd: EtcdReplica
   readonly #incarnation: number
   #state = new ClusterState()
   #sequence = 0
@@ -102,6 +104,9 @@ export class PdNode implements MemberNode {
     if (!isNamed) mistakes.push('initial-cluster does not name this member')
     if (mistakes.length > 0) throw new Error(`PD configuration: ${mistakes.join('; ')}`)
     this.#incarnation = 1 + deps.env.random.below(2 ** 32)
+    this.etcd = new EtcdReplica({
+      env: deps.env, memberId: deps.memberId, state: () => this.#state, group: () => this.#group, append: command => this.#append(command),
+    })
     this.#group = new RaftGroup({
       env: deps.env, memberId: deps.memberId, founderIds: deps.founderIds ?? deps.members.map(member => member.memberId),
       raftLog: deps.raftLog, links: deps.peerLinks, config: this.config, machine: this.#machine(),
@@ -186,6 +191,7 @@ export class PdNode implements MemberNode {
     this.#greetings.close()
     this.#endLeadership()
     this.#failPending()
+    this.etcd.close()
   }
 
   members(): readonly Member[] {
@@ -218,31 +224,37 @@ export class PdNode implements MemberNode {
    * that cannot be waited for. Then it may still be applied; every command may be repeated.
    */
   propose(command: PdCommand, done: (result: Proposed) => void): void {
+    const sequence = this.#append(command)
+    if (sequence === undefined) this.#env.defer(() => { done(undefined) })
+    else this.#pending.set(sequence, { done })
+  }
+
+  /** @returns the proposal's sequence number, or undefined if the command certainly goes nowhere */
+  #append(command: PdCommand | EtcdProposal): number | undefined {
     const sequence = ++this.#sequence
     const bytes = encodeProposal({ incarnation: this.#incarnation, sequence }, command)
-    if (this.#isStopped || !this.#group.propose(bytes)) {
-      this.#env.defer(() => { done(undefined) })
-      return
-    }
-    this.#pending.set(sequence, { done })
+    return this.#isStopped || !this.#group.propose(bytes) ? undefined : sequence
   }
 
   #machine(): Machine {
     return {
-      apply: data => {
+      apply: (data, term) => {
         const { id, command } = decodeProposal(data)
+        const sequence = id.incarnation === this.#incarnation ? id.sequence : undefined
+        if (command.kind === 'etcd') return this.etcd.apply(command, term, sequence)
         const result = this.#state.apply(command)
         if (command.kind === 'enableFeatures') this.#checkFeatures()
-        if (id.incarnation !== this.#incarnation) return
-        const pending = this.#pending.get(id.sequence)
-        if (pending === undefined) return
-        this.#pending.delete(id.sequence)
-        pending.done(result)
+        if (sequence === undefined) return
+        this.etcd.onOwnCommand(sequence)
+        const pending = this.#pending.get(sequence)
+        this.#pending.delete(sequence)
+        pending?.done(result)
       },
       encode: () => this.#state.encode(),
       restore: data => {
         this.#state = ClusterState.decode(data)
         this.#checkFeatures()
+        this.etcd.onRestore()
       },
     }
   }
@@ -260,6 +272,7 @@ export class PdNode implements MemberNode {
       this.#env.log('info', 'pd.leader', { member: this.#deps.name, leader: leaderId, term })
       this.#failPending()
       this.#announcedAtMs = Number.NEGATIVE_INFINITY
+      this.etcd.onLeaderChange()
     }
     const isOver = !this.#group.isReadyLeader || this.#leadership?.term !== term
     if (this.#leadership !== undefined && isOver) this.#endLeadership()
@@ -305,6 +318,7 @@ export class PdNode implements MemberNode {
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
     this.#greetings.onTick()
+    this.etcd.onTick()
     const toLeader = this.channelToLeader()
     this.regions.onTick(toLeader)
     this.heat.onTick(toLeader)

@@ -2,15 +2,17 @@ import { unreachable } from '../../common/assert.js'
 import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
 import { noStoreText } from '../../common/error-text.js'
 import type { RequestError } from '../../common/errors.js'
-import { physicalOf, storeId } from '../../common/ids.js'
+import { composeTs, physicalOf, storeId } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { readRegion, writeRegion } from '../../common/region-codec.js'
 import type { Region } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { hasFeature } from '../../wire/features.js'
 import type { PdPosition, StoreMeta } from '../../wire/messages.js'
 import type { PdCommand } from './commands.js'
 import { EpochHistory } from './epoch-history.js'
+import { EtcdState } from './etcd/etcd-state.js'
 import { GcState } from './gc-state.js'
 import { readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
@@ -23,10 +25,10 @@ export type CommandResult = Result<number, RequestError>
 
 /**
  * 2: members that were replaced, lives of stores; 3: features; 4: PD was made anew; 5: safe point and barriers; 6: placement rules, and
- * labels that people gave; 7: schedulers; 8: tuning; 9: epochs. A state is written in the lowest version that holds it.
+ * labels that people gave; 7: schedulers; 8: tuning; 9: epochs; 10: etcd. A state is written in the lowest version that holds it.
  */
 const stateVersions = {
-  first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9,
+  first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -87,6 +89,7 @@ export class ClusterState {
   #rebuiltIdBound = 0
   readonly gc = new GcState()
   readonly epochs = new EpochHistory()
+  readonly etcd = new EtcdState()
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
@@ -111,6 +114,8 @@ export class ClusterState {
       state.#awaited.set(member.memberId, token)
     }
     for (const id of retired) state.#retired.add(id)
+    // The etcd keys are lost. Revisions continue above all earlier ones, so watchers learn that theirs is compacted.
+    if (hasFeature(parts.features, 'etcd')) state.etcd.history.compact(composeTs(parts.tsoBoundMs, 0))
     // Placement rules are lost, and the default rule must not undo them before people have set them again.
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
     return state
@@ -318,7 +323,7 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = this.epochs.count > 0 ? stateVersions.epochs
+    const version = !this.etcd.isUntouched ? stateVersions.etcd : this.epochs.count > 0 ? stateVersions.epochs
       : !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
       : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
       : this.#generation > 0 ? stateVersions.rebuilt
@@ -357,6 +362,7 @@ export class ClusterState {
     if (version >= stateVersions.scheduling) this.scheduling.write(writer)
     if (version >= stateVersions.tuning) this.scheduling.tuning.write(writer)
     if (version >= stateVersions.epochs) this.epochs.write(writer)
+    if (version >= stateVersions.etcd) this.etcd.write(writer)
     return writer.finish()
   }
 
@@ -364,7 +370,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.epochs)
+    const version = reader.version(stateVersions.etcd)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -401,6 +407,7 @@ export class ClusterState {
     if (version >= stateVersions.scheduling) state.scheduling.read(reader)
     if (version >= stateVersions.tuning) state.scheduling.tuning.read(reader)
     if (version >= stateVersions.epochs) state.epochs.read(reader)
+    if (version >= stateVersions.etcd) state.etcd.read(reader)
     reader.end()
     return state
   }

@@ -6,6 +6,8 @@ import type { StoreId, Ts } from '../../common/ids.js'
 import { readRegion, writeRegion } from '../../common/region-codec.js'
 import type { Region } from '../../common/region.js'
 import type { StoreMeta } from '../../wire/messages.js'
+import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
+import type { EtcdCommand } from './etcd/types.js'
 import type { BarrierWish } from './gc-state.js'
 import { readLabels, readMember, readStore, readStoreState, storeStateCode, writeLabels, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
@@ -60,11 +62,18 @@ export type PdCommand =
   /** A leadership begins, or the stores have confirmed its state (core/epoch-history.ts). Of feature `pdEpochs`. */
   | { readonly kind: 'recordEpoch'; readonly token: number; readonly isVerified: boolean }
 
+/**
+ * A command of the etcd store, of feature `etcd`. It is not safe to repeat, so it counts only in an entry of `term`: a proposer that has
+ * applied a later term without seeing it knows that it was lost.
+ */
+export interface EtcdProposal { readonly kind: 'etcd'; readonly term: number; readonly command: EtcdCommand }
+type LoggedCommand = PdCommand | EtcdProposal
+
 const commandVersion = 1
-const kinds: readonly PdCommand['kind'][] =
+const kinds: readonly LoggedCommand['kind'][] =
   ['initCluster', 'bootstrap', 'allocIds', 'putStore', 'setStoreState', 'tsoWindow', 'putMember', 'replaceMember',
     'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
-    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch']
+    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch', 'etcd']
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
 
@@ -75,7 +84,7 @@ export interface ProposalId {
 }
 
 /** Entry payload: u8 version, varint incarnation, varint sequence, u8 kind, fields. */
-export function encodeProposal(id: ProposalId, command: PdCommand): Uint8Array {
+export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Array {
   const writer = new ByteWriter('varint').u8(commandVersion).uint(id.incarnation).uint(id.sequence)
   writer.u8(kinds.indexOf(command.kind))
   switch (command.kind) {
@@ -119,13 +128,14 @@ export function encodeProposal(id: ProposalId, command: PdCommand): Uint8Array {
       break
     case 'changeScheduling': writeSchedulingChange(writer, command.change); break
     case 'labelStore': writeLabels(writer.uint(command.storeId), command.labels); break
+    case 'etcd': writeEtcdCommand(writer.uint(command.term), command.command); break
     default: return unreachable(command, 'command')
   }
   return writer.finish()
 }
 
 /** @throws OutdatedError, StorageError('corruption') when the bytes are not what encodeProposal writes */
-export function decodeProposal(bytes: Uint8Array): { readonly id: ProposalId; readonly command: PdCommand } {
+export function decodeProposal(bytes: Uint8Array): { readonly id: ProposalId; readonly command: LoggedCommand } {
   const reader = new ByteReader(bytes, 'PD command', 'varint')
   reader.version(commandVersion)
   const id = { incarnation: reader.uint(), sequence: reader.uint() }
@@ -137,7 +147,7 @@ export function decodeProposal(bytes: Uint8Array): { readonly id: ProposalId; re
   return { id, command }
 }
 
-function readCommand(reader: ByteReader, kind: PdCommand['kind']): PdCommand {
+function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCommand {
   switch (kind) {
     case 'initCluster': return { kind, clusterId: reader.u64() }
     case 'bootstrap': return { kind, store: readStore(reader), region: readRegion(reader) }
@@ -165,6 +175,7 @@ function readCommand(reader: ByteReader, kind: PdCommand['kind']): PdCommand {
     case 'changePlacement': return { kind, changes: Array.from({ length: reader.uint() }, () => readChange(reader)) }
     case 'changeScheduling': return { kind, change: readSchedulingChange(reader) }
     case 'labelStore': return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
+    case 'etcd': return { kind, term: reader.uint(), command: readEtcdCommand(reader) }
     default: return unreachable(kind, 'command kind')
   }
 }

@@ -21,7 +21,7 @@ import type { StateRecord } from './raft-storage.js'
 
 /** What the group replicates. All calls come from within the group's turn. */
 export interface Machine {
-  apply(data: Uint8Array): void
+  apply(data: Uint8Array, term: Term): void
   encode(): Uint8Array
   restore(data: Uint8Array): void
 }
@@ -57,7 +57,10 @@ export interface RaftGroupStatus {
 
 const noEpoch = { confVer: 0, version: 0 }
 const mebibyte = 1 << 20
+/** A snapshot counts as lost after this many ticks, and as many again for each MiB of it. */
 const snapshotTicksMax = 10
+/** The log is also cut after this many bytes of entries: etcd's may be large. */
+const compactBytes = 32 * mebibyte
 /** A leader whose log has made no durable progress for so long hands over to a member whose log has; later it serves nobody. */
 const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
 
@@ -81,6 +84,7 @@ export class RaftGroup {
   #applied: LogIndex = logIndex(0)
   #appliedTerm: Term = term(0)
   #savedIndex: LogIndex = logIndex(0)
+  #unsavedBytes = 0
   #timer: Timer | undefined
   #isScheduled = false
   #isStopped = false
@@ -127,6 +131,9 @@ export class RaftGroup {
   get leaderId(): PeerId { return this.#node.lead }
   get term(): Term { return this.#node.term }
   get applied(): LogIndex { return this.#applied }
+  get appliedTerm(): Term { return this.#appliedTerm }
+  /** Is every write that any member has acknowledged applied here? Only a leader with a lease knows. */
+  get isCurrent(): boolean { return this.hasLease && this.#applied >= this.#node.committed }
   get isLeader(): boolean { return this.#node.role === 'leader' }
   /** Leader, and everything that was ever acknowledged is applied here. */
   get isReadyLeader(): boolean { return this.isLeader && this.#appliedTerm === this.#node.term }
@@ -375,7 +382,9 @@ export class RaftGroup {
   #send(message: Message): void {
     // A proposal is forwarded once. A second hop would carry another member's id, and the receiver would close the link over it.
     if (message.from !== this.#node.id) return
-    if (message.type === MessageType.Snapshot) this.#snapshotTicks.set(message.to, snapshotTicksMax)
+    if (message.type === MessageType.Snapshot) {
+      this.#snapshotTicks.set(message.to, snapshotTicksMax * (1 + Math.floor((message.snapshot?.data.length ?? 0) / mebibyte)))
+    }
     this.#deps.links.send(storeId(message.to), {
       regionId: pdRegionId, epoch: noEpoch, from: memberRef(this.#deps.memberId), to: memberRef(message.to), message,
       startKey: emptyBytes, endKey: emptyBytes, isTombstone: false,
@@ -439,7 +448,8 @@ export class RaftGroup {
 
   #applyEntry(entry: Entry): void {
     if (entry.type === EntryType.Normal) {
-      if (entry.data.length > 0) this.#deps.machine.apply(entry.data)
+      this.#unsavedBytes += entry.data.length
+      if (entry.data.length > 0) this.#deps.machine.apply(entry.data, entry.term)
       return
     }
     const change = decodeConfChange(entry.type, entry.data)
@@ -457,7 +467,8 @@ export class RaftGroup {
   /** The HardState whose commit covers #applied was appended before, so the record can never be ahead of it. */
   #cutLog(): void {
     const { raftLog, config } = this.#deps
-    if (this.#isRestoring || this.#applied - this.#savedIndex < config.compactEntries) return
+    if (this.#isRestoring || (this.#applied - this.#savedIndex < config.compactEntries && this.#unsavedBytes < compactBytes)) return
+    this.#unsavedBytes = 0
     const batch = raftLog.batch()
     writeStateAndCut(batch, this.#record(), this.#storage, config.compactKeepEntries)
     this.#savedIndex = this.#applied
