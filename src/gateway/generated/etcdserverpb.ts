@@ -3,10 +3,33 @@
 export interface KVService {
   Range: { readonly request: RangeRequest; readonly response: RangeResponse; readonly kind: 'unary' }
   Put: { readonly request: PutRequest; readonly response: PutResponse; readonly kind: 'unary' }
+  DeleteRange: { readonly request: DeleteRangeRequest; readonly response: DeleteRangeResponse; readonly kind: 'unary' }
+  Txn: { readonly request: TxnRequest; readonly response: TxnResponse; readonly kind: 'unary' }
+  Compact: { readonly request: CompactionRequest; readonly response: CompactionResponse; readonly kind: 'unary' }
+}
+
+export interface WatchService {
+  Watch: { readonly request: WatchRequest; readonly response: WatchResponse; readonly kind: 'bidiStream' }
+}
+
+export interface LeaseService {
+  LeaseGrant: { readonly request: LeaseGrantRequest; readonly response: LeaseResponse; readonly kind: 'unary' }
+  LeaseRevoke: { readonly request: LeaseRequest; readonly response: LeaseRevokeResponse; readonly kind: 'unary' }
+  LeaseKeepAlive: { readonly request: LeaseRequest; readonly response: LeaseResponse; readonly kind: 'bidiStream' }
+  LeaseTimeToLive: { readonly request: LeaseTimeToLiveRequest; readonly response: LeaseTimeToLiveResponse; readonly kind: 'unary' }
+  LeaseLeases: { readonly request: EmptyRequest; readonly response: LeaseLeasesResponse; readonly kind: 'unary' }
 }
 
 export interface ClusterService {
   MemberList: { readonly request: MemberListRequest; readonly response: MemberListResponse; readonly kind: 'unary' }
+}
+
+export interface MaintenanceService {
+  Status: { readonly request: EmptyRequest; readonly response: StatusResponse; readonly kind: 'unary' }
+}
+
+export interface EmptyRequest {
+
 }
 
 export interface ResponseHeader {
@@ -23,6 +46,14 @@ export interface KeyValue {
   readonly version: bigint
   readonly value: Uint8Array
   readonly lease: bigint
+}
+
+export const EventType = { PUT: 0, DELETE: 1 } as const
+
+export interface Event {
+  readonly type: number
+  readonly kv: KeyValue | undefined
+  readonly prevKv: KeyValue | undefined
 }
 
 export interface RangeRequest {
@@ -59,6 +90,140 @@ export interface PutRequest {
 
 export interface PutResponse {
   readonly header: ResponseHeader | undefined
+  readonly prevKv: KeyValue | undefined
+}
+
+export interface DeleteRangeRequest {
+  readonly key: Uint8Array
+  readonly rangeEnd: Uint8Array
+  readonly prevKv: boolean
+}
+
+export interface DeleteRangeResponse {
+  readonly header: ResponseHeader | undefined
+  readonly deleted: bigint
+  readonly prevKvs: readonly KeyValue[]
+}
+
+export interface Compare {
+  readonly result: number
+  readonly target: number
+  readonly key: Uint8Array
+  readonly version: bigint
+  readonly createRevision: bigint
+  readonly modRevision: bigint
+  readonly value: Uint8Array
+  readonly lease: bigint
+  readonly rangeEnd: Uint8Array
+}
+
+export interface RequestOp {
+  readonly requestRange: RangeRequest | undefined
+  readonly requestPut: PutRequest | undefined
+  readonly requestDeleteRange: DeleteRangeRequest | undefined
+  readonly requestTxn: TxnRequest | undefined
+}
+
+export interface ResponseOp {
+  readonly responseRange: RangeResponse | undefined
+  readonly responsePut: PutResponse | undefined
+  readonly responseDeleteRange: DeleteRangeResponse | undefined
+  readonly responseTxn: TxnResponse | undefined
+}
+
+export interface TxnRequest {
+  readonly compare: readonly Compare[]
+  readonly success: readonly RequestOp[]
+  readonly failure: readonly RequestOp[]
+}
+
+export interface TxnResponse {
+  readonly header: ResponseHeader | undefined
+  readonly succeeded: boolean
+  readonly responses: readonly ResponseOp[]
+}
+
+export interface CompactionRequest {
+  readonly revision: bigint
+}
+
+export interface CompactionResponse {
+  readonly header: ResponseHeader | undefined
+}
+
+export interface WatchRequest {
+  readonly createRequest: WatchCreateRequest | undefined
+  readonly cancelRequest: WatchCancelRequest | undefined
+  readonly progressRequest: EmptyRequest | undefined
+}
+
+export const FilterType = { NOPUT: 0, NODELETE: 1 } as const
+
+export interface WatchCreateRequest {
+  readonly key: Uint8Array
+  readonly rangeEnd: Uint8Array
+  readonly startRevision: bigint
+  readonly progressNotify: boolean
+  readonly filters: readonly number[]
+  readonly prevKv: boolean
+  readonly watchId: bigint
+  readonly fragment: boolean
+}
+
+export interface WatchCancelRequest {
+  readonly watchId: bigint
+}
+
+export interface WatchResponse {
+  readonly header: ResponseHeader | undefined
+  readonly watchId: bigint
+  readonly created: boolean
+  readonly canceled: boolean
+  readonly compactRevision: bigint
+  readonly cancelReason: string
+  readonly fragment: boolean
+  readonly events: readonly Event[]
+}
+
+export interface LeaseGrantRequest {
+  readonly TTL: bigint
+  readonly ID: bigint
+}
+
+export interface LeaseRequest {
+  readonly ID: bigint
+}
+
+export interface LeaseResponse {
+  readonly header: ResponseHeader | undefined
+  readonly ID: bigint
+  readonly TTL: bigint
+}
+
+export interface LeaseRevokeResponse {
+  readonly header: ResponseHeader | undefined
+}
+
+export interface LeaseTimeToLiveRequest {
+  readonly ID: bigint
+  readonly keys: boolean
+}
+
+export interface LeaseTimeToLiveResponse {
+  readonly header: ResponseHeader | undefined
+  readonly ID: bigint
+  readonly TTL: bigint
+  readonly grantedTTL: bigint
+  readonly keys: readonly Uint8Array[]
+}
+
+export interface LeaseStatus {
+  readonly ID: bigint
+}
+
+export interface LeaseLeasesResponse {
+  readonly header: ResponseHeader | undefined
+  readonly leases: readonly LeaseStatus[]
 }
 
 export interface Member {
@@ -75,4 +240,16 @@ export interface MemberListRequest {
 export interface MemberListResponse {
   readonly header: ResponseHeader | undefined
   readonly members: readonly Member[]
+}
+
+export interface StatusResponse {
+  readonly header: ResponseHeader | undefined
+  readonly version: string
+  readonly dbSize: bigint
+  readonly leader: bigint
+  readonly raftIndex: bigint
+  readonly raftTerm: bigint
+  readonly raftAppliedIndex: bigint
+  readonly errors: readonly string[]
+  readonly dbSizeInUse: bigint
 }

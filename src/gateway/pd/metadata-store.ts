@@ -1,4 +1,5 @@
 import type { RawClient } from '../../client/raw-client.js'
+import { copyBytes } from '../../common/bytes.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 
 /**
@@ -42,10 +43,16 @@ export class MetadataStore {
     }
   }
 
-  // —— single keys of etcd
+  // —— etcd keys of earlier releases (etcd/legacy-keys.ts)
 
   getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> { return this.#raw.get(etcdKey(key)) }
   async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> { await this.#raw.put(etcdKey(key), value) }
+
+  async * scanEtcd(): AsyncGenerator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
+    for await (const { key, value } of this.#raw.scan({ prefix: etcdPrefix })) yield { key: copyBytes(key.subarray(etcdPrefix.length)), value }
+  }
+
+  async deleteEtcd(): Promise<void> { await this.#raw.deleteRange({ prefix: etcdPrefix }) }
 }
 
 function etcdKey(key: Uint8Array): Uint8Array {

@@ -24,7 +24,7 @@ export function callErrorOf(error: unknown): unknown {
 }
 
 /** @throws CallError when the client means another cluster */
-export function checkCluster(pd: PdClient, header: { readonly clusterId: bigint } | undefined): void {
+export function checkCluster(pd: Pick<PdClient, 'clusterId'>, header: { readonly clusterId: bigint } | undefined): void {
   const { clusterId = 0n } = header ?? {}
   if (clusterId === pd.clusterId || clusterId === 0n) return
   throw new CallError(status.FAILED_PRECONDITION, `mismatch cluster id, need ${pd.clusterId} but got ${clusterId}`)

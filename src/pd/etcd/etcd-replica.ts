@@ -3,7 +3,7 @@ import { ok } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
 import type { ClusterState } from '../core/cluster-state.js'
 import type { EtcdProposal, PdCommand } from '../core/commands.js'
-import type { EtcdResult, EtcdState } from '../core/etcd/etcd-state.js'
+import type { EtcdResult, EtcdState, Lease } from '../core/etcd/etcd-state.js'
 import { checkTxn, isReadOnly, txnBytes } from '../core/etcd/request-checks.js'
 import { etcdFailures } from '../core/etcd/types.js'
 import type { EtcdCommand, EtcdOutcome, TxnRequest, TxnResponse } from '../core/etcd/types.js'
@@ -91,11 +91,7 @@ export class EtcdReplica {
     return outcomeOf(await new Promise(resolve => { this.#proposals.add(command, bytesOf(command), resolve) }))
   }
 
-  /** undefined: there is no such lease. */
-  leaseLeftMs(id: bigint): number | undefined {
-    const lease = this.state.leases.get(id)
-    return lease && Math.max(0, this.#timers.leftMs(lease))
-  }
+  leaseLeftMs(lease: Readonly<Lease>): number { return Math.max(0, this.#timers.leftMs(lease)) }
 
   /**
    * `listener` runs after each write, before the next one can compact its events, and on each tick. It must not throw.

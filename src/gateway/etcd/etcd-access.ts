@@ -1,0 +1,118 @@
+import { ignore } from '../../common/assert.js'
+import type { Env } from '../../common/env.js'
+import { EtcdError, etcdFailures } from '../../pd/api.js'
+import type { EtcdMember, PdClient } from '../../pd/api.js'
+import type { ResponseHeader } from '../generated/etcdserverpb.js'
+import { CallError, Status } from '../grpc/call.js'
+import type { CallContext } from '../grpc/call.js'
+import type { MetadataStore } from '../pd/metadata-store.js'
+import { callErrorOf } from '../pd/pd-calls.js'
+import { importLegacyKeys } from './legacy-keys.js'
+
+export interface EtcdOptions {
+  readonly env: Env
+  readonly pd: PdClient
+  /** This member's replica. */
+  readonly etcd: EtcdMember
+  readonly kept: MetadataStore
+}
+
+/** A new cluster enables the store with its first store heartbeat. Calls that arrive before wait this long for it. */
+const enableWaitMs = 5_000
+/** After an import found too many keys, the next attempt waits this long. */
+const importRetryMs = 60_000
+/** Elections take less. Streams of clients that require a leader end after this long without one. */
+const leaderlessMsMax = 5_000
+
+export const etcdCallError = (error: unknown): unknown =>
+  error instanceof EtcdError ? new CallError(Status[error.status], error.message) : callErrorOf(error)
+
+/** The gateway's way to the etcd store: it opens once the feature is enabled and the keys of earlier releases are imported. */
+export class EtcdAccess {
+  readonly env: Env
+  readonly etcd: EtcdMember
+  readonly #options: EtcdOptions
+  #importing: Promise<void> | undefined
+  #refused: { readonly reason: string; readonly untilMs: number } | undefined
+
+  constructor(options: EtcdOptions) {
+    this.#options = options
+    this.env = options.env
+    this.etcd = options.etcd
+  }
+
+  header(revision = this.etcd.state.history.revision): ResponseHeader {
+    const { clusterId, memberId, term } = this.etcd.status
+    return { clusterId, memberId: BigInt(memberId), revision, raftTerm: BigInt(term) }
+  }
+
+  /** False while single keys are still served from the stores (legacy-keys.ts). */
+  async isOpen(): Promise<boolean> {
+    if (this.etcd.state.isImported) return true
+    if (!this.etcd.isEnabled || this.env.clock.monotonicMs() < (this.#refused?.untilMs ?? 0)) return false
+    await (this.#importing ??= this.#import().finally(() => { this.#importing = undefined }))
+    return this.etcd.state.isImported
+  }
+
+  async #import(): Promise<void> {
+    const reason = await importLegacyKeys(this.#options)
+    if (reason === undefined) {
+      // Otherwise a PD that is rebuilt from the stores would import outdated values.
+      this.#options.kept.deleteEtcd().catch((error: unknown) => { ignore(error, 'nothing reads these keys any more') })
+      return
+    }
+    this.env.log('error', 'etcd.import-refused', { reason })
+    this.#refused = { reason, untilMs: this.env.clock.monotonicMs() + importRetryMs }
+  }
+
+  /** @throws CallError */
+  async open(): Promise<void> {
+    const { env, etcd } = this
+    const deadlineMs = env.clock.monotonicMs() + enableWaitMs
+    while (!etcd.isEnabled && !etcd.isClosed && env.clock.monotonicMs() < deadlineMs) {
+      await new Promise<void>(resolve => { env.setTimer(50, resolve) })
+    }
+    if (await this.isOpen()) return
+    if (this.#refused !== undefined) throw new CallError(Status.FAILED_PRECONDITION, this.#refused.reason)
+    throw new CallError(Status.UNAVAILABLE, 'the etcd store is not enabled yet: start a store, and upgrade every PD member and store')
+  }
+
+  /** Wraps a handler: opens the store first, and turns failures into gRPC statuses. */
+  serve<Args extends readonly unknown[], Response>(run: (...args: Args) => Promise<Response>): (...args: Args) => Promise<Response> {
+    return async (...args) => {
+      try {
+        if (!this.etcd.state.isImported) await this.open()
+        return await run(...args)
+      } catch (error) {
+        throw etcdCallError(error)
+      }
+    }
+  }
+
+  /**
+   * Calls `onChange` after each write and tick for as long as the call lasts.
+   * @param needsLeader  a member that is cut off receives no events, so its client should move to another one
+   * @returns resolves when the call ends; rejects when the member stops, or has no leader although one is needed
+   */
+  follow(call: CallContext, needsLeader: boolean, onChange: () => void): Promise<void> {
+    const { env: { clock }, etcd } = this
+    let ledAtMs = clock.monotonicMs()
+    return new Promise((resolve, reject) => {
+      const unsubscribe = etcd.subscribe(() => {
+        try {
+          if (etcd.status.leaderId !== 0) ledAtMs = clock.monotonicMs()
+          if (etcd.isClosed) throw new EtcdError(etcdFailures.stopped)
+          if (needsLeader && clock.monotonicMs() - ledAtMs > leaderlessMsMax) throw new EtcdError(etcdFailures.noLeader)
+          if (!call.isEnded) return onChange()
+          resolve()
+        } catch (error) {
+          reject(error instanceof Error ? error : new Error(String(error)))
+        }
+        unsubscribe()
+      })
+    })
+  }
+}
+
+/** etcd's `WithRequireLeader`. */
+export const requiresLeader = (call: CallContext): boolean => call.metadata('hasleader') === 'true'

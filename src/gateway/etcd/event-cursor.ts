@@ -1,0 +1,79 @@
+import { isInSpan, liveOf, sizeOf } from '../../pd/api.js'
+import type { EtcdMember, KeyValue, Span } from '../../pd/api.js'
+import { EventType } from '../generated/etcdserverpb.js'
+import type { CallContext } from '../grpc/call.js'
+import type { EtcdAccess } from './etcd-access.js'
+
+export interface WatchEvent {
+  readonly type: number
+  readonly kv: KeyValue
+  readonly prevKv: KeyValue | undefined
+}
+
+/** A batch ends with the revision that takes it past this size. */
+export const batchBytes = 256 << 10
+export const eventBytes = ({ kv, prevKv }: WatchEvent): number => sizeOf(kv) + sizeOf(prevKv)
+
+/** A watcher's position in the history. Watchers have no queues: a slow one falls behind, until its next revision is compacted. */
+export class EventCursor {
+  readonly #etcd: EtcdMember
+  readonly #span: Span
+  readonly #withPrevious: boolean
+  #next: bigint
+
+  /** @param startRevision  0: the next revision */
+  constructor(etcd: EtcdMember, span: Span, startRevision: bigint, withPrevious: boolean) {
+    this.#etcd = etcd
+    this.#span = span
+    this.#withPrevious = withPrevious
+    this.#next = startRevision === 0n ? etcd.state.history.revision + 1n : startRevision
+  }
+
+  get isCurrent(): boolean { return this.#next > this.#etcd.state.history.revision }
+  get isCompacted(): boolean { return this.#next < this.#etcd.state.history.compactRevision }
+
+  /** @returns the next events, in whole revisions; none only if the cursor is current */
+  take(): WatchEvent[] {
+    if (this.isCurrent) return []
+    const { history } = this.#etcd.state
+    const events: WatchEvent[] = []
+    let bytes = 0
+    for (const { name, kv, previous } of history.eventsFrom(this.#next)) {
+      if (bytes >= batchBytes && kv.modRevision > events.at(-1)!.kv.modRevision) {
+        this.#next = kv.modRevision
+        return events
+      }
+      if (!isInSpan(this.#span, name)) continue
+      const event = { type: kv.version === 0n ? EventType.DELETE : EventType.PUT, kv, prevKv: this.#withPrevious ? liveOf(previous) : undefined }
+      events.push(event)
+      bytes += eventBytes(event)
+    }
+    this.#next = history.revision + 1n
+    return events
+  }
+}
+
+/**
+ * Sends the events of one range until the call ends.
+ * @returns true if the cursor's next revision was compacted first
+ */
+export function streamEvents(
+  access: EtcdAccess, call: CallContext, cursor: EventCursor, send: (events: readonly WatchEvent[]) => Promise<void>,
+): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    let isSending = false
+    const pump = (): void => {
+      if (isSending || call.isEnded) return
+      if (cursor.isCompacted) return resolve(true)
+      const events = cursor.take()
+      if (events.length === 0) return
+      isSending = true
+      send(events).then(() => {
+        isSending = false
+        pump()
+      }).catch(reject)
+    }
+    access.follow(call, true, pump).then(() => { resolve(false) }, reject)
+    pump()
+  })
+}

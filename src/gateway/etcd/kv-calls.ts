@@ -1,0 +1,68 @@
+import { equalBytes, utf8 } from '../../common/bytes.js'
+import { deleteKeys, putKey, readKeys, sizeOf } from '../../pd/api.js'
+import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/api.js'
+import type { KVService, RangeRequest, TxnRequest } from '../generated/etcdserverpb.js'
+import { CallError, Status } from '../grpc/call.js'
+import type { UnaryCalls } from '../grpc/call.js'
+import { savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
+import { etcdCallError } from './etcd-access.js'
+import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
+import { isLegacyPut, isLegacyRange, legacyPut, legacyRange } from './legacy-keys.js'
+
+const safePointKey = utf8(savedSafePointKey)
+const txnResponseBytesMax = 64 << 20
+
+export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KVService> {
+  const { etcd } = access
+  const headed = <Response extends Pick<TxnResponse, 'header'>>(response: Response) =>
+    ({ ...response, header: access.header(response.header.revision) })
+
+  /** Another member may import the keys while `legacy` runs. The request is then repeated on the store, so that nothing is lost. */
+  const beforeImport = async <Response>(legacy: () => Promise<Response>, current: () => Promise<Response>): Promise<Response> => {
+    if (await access.isOpen()) return await current()
+    const response = await legacy()
+    await etcd.sync()
+    return await access.isOpen() ? await current() : response
+  }
+  const failed = (error: unknown): never => { throw etcdCallError(error) }
+  const range = (request: RangeRequest): Promise<RangeResponse> => readKeys(etcd, request, request.serializable)
+
+  return {
+    Range: async request => {
+      if (!isLegacyRange(request)) return headed(await access.serve(range)(request))
+      const response = await beforeImport(() => legacyRange(options, request), () => range(request)).catch(failed)
+      return headed(equalBytes(request.key, safePointKey) ? await withSafePoint(options, request, response).catch(failed) : response)
+    },
+    Put: async request => {
+      const put = () => putKey(etcd, request)
+      return headed(await (isLegacyPut(request) ? beforeImport(() => legacyPut(options, request), put).catch(failed) : access.serve(put)()))
+    },
+    DeleteRange: access.serve(async request => headed(await deleteKeys(etcd, request))),
+    Txn: access.serve(async request => {
+      const response = await etcd.txn(request, isSerializable(request))
+      const bytes = responseBytes(response.responses)
+      if (bytes <= txnResponseBytesMax) return headed(response)
+      throw new CallError(Status.RESOURCE_EXHAUSTED, `the transaction was applied, but its response has ${bytes} bytes, and the limit is `
+        + `${txnResponseBytesMax}: read fewer keys at a time`)
+    }),
+    Compact: access.serve(async ({ revision }) => ({ header: access.header((await etcd.propose({ kind: 'compact', revision })).revision) })),
+  }
+}
+
+function isSerializable({ success, failure }: TxnRequest): boolean {
+  const ops = [...success, ...failure]
+  return ops.length > 0 && ops.every(op => op.requestRange?.serializable === true)
+}
+
+const bytesOf = (kvs: readonly KeyValue[] = []): number => kvs.reduce((sum, kv) => sum + sizeOf(kv), 0)
+const responseBytes = (ops: readonly ResponseOp[] = []): number => ops.reduce((sum, op) =>
+  sum + bytesOf(op.responseRange?.kvs ?? op.responseDeleteRange?.prevKvs) + responseBytes(op.responseTxn?.responses), 0)
+
+/** client-go polls this key to check its reads, so it also shows the safe point of karst's own collector. */
+async function withSafePoint({ pd }: EtcdOptions, { key, keysOnly, countOnly }: RangeRequest, found: RangeResponse): Promise<RangeResponse> {
+  const [stored] = found.kvs
+  const value = await savedSafePoint(pd, stored?.value)
+  if (value === undefined) return found
+  const kv = { key, createRevision: 1n, modRevision: 1n, version: 1n, lease: 0n, ...stored, value: keysOnly ? value.subarray(0, 0) : value }
+  return { ...found, kvs: countOnly ? [] : [kv], count: 1n }
+}

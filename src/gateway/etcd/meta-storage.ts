@@ -1,0 +1,44 @@
+import { deleteKeys, etcdFailures, putKey, readKeys, spanOf } from '../../pd/api.js'
+import { ErrorType } from '../generated/meta_storagepb.js'
+import type { MetaStorageService, RequestHeader, ResponseHeader } from '../generated/meta_storagepb.js'
+import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { checkCluster } from '../pd/pd-calls.js'
+import type { EtcdAccess } from './etcd-access.js'
+import { EventCursor, streamEvents } from './event-cursor.js'
+
+/** @throws CallError if the client means another cluster */
+function headerFor(access: EtcdAccess, request: { readonly header: RequestHeader | undefined }): (revision?: bigint) => Sent<ResponseHeader> {
+  const { clusterId } = access.etcd.status
+  checkCluster({ clusterId }, request.header)
+  return (revision = access.etcd.state.history.revision) => ({ clusterId, revision })
+}
+
+export const metaStorageCalls = (access: EtcdAccess): UnaryCalls<MetaStorageService> => ({
+  Get: access.serve(async request => {
+    const [header, { key, rangeEnd, limit, revision }] = [headerFor(access, request), request]
+    const response = await readKeys(access.etcd, { key, rangeEnd, limit, revision })
+    return { ...response, header: header(response.header.revision) }
+  }),
+  Put: access.serve(async request => {
+    const [header, { key, value, lease, prevKv }] = [headerFor(access, request), request]
+    const response = await putKey(access.etcd, { key, value, lease, prevKv })
+    return { ...response, header: header(response.header.revision) }
+  }),
+  Delete: access.serve(async request => {
+    const header = headerFor(access, request)
+    const response = await deleteKeys(access.etcd, request)
+    return { ...response, header: header(response.header.revision) }
+  }),
+})
+
+export const metaStorageStreams = (access: EtcdAccess): StreamCalls<MetaStorageService> => ({
+  Watch: access.serve(async (request, stream) => {
+    const header = headerFor(access, request)
+    await access.etcd.sync()
+    const cursor = new EventCursor(access.etcd, spanOf(request), request.startRevision, request.prevKv)
+    if (!await streamEvents(access, stream.call, cursor, events => stream.send({ header: header(), events }))) return
+    const error = { type: ErrorType.DATA_COMPACTED, message: etcdFailures.compacted.message }
+    await stream.send({ header: { ...header(), error }, compactRevision: access.etcd.state.history.compactRevision })
+  }),
+})
