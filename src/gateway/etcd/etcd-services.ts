@@ -30,7 +30,8 @@ export function addEtcdServices(server: GrpcServer, options: EtcdServicesOptions
   server.add<ClusterService>('etcdserverpb.Cluster', {
     MemberList: async () => {
       const all = await options.members().catch((error: unknown) => { throw etcdCallError(error) })
-      const members = all.map(({ memberId, name, peerUrls, clientUrls }) => ({ ID: memberId, name, peerURLs: peerUrls, clientURLs: clientUrls }))
+      const members = all.map(({ memberId, name, peerUrls, clientUrls }) =>
+        ({ ID: memberId, name, peerURLs: peerUrls, clientURLs: clientUrls }))
       return { header: access.header(), members }
     },
   }, {})

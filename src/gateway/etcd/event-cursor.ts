@@ -44,7 +44,8 @@ export class EventCursor {
         return events
       }
       if (!isInSpan(this.#span, name)) continue
-      const event = { type: kv.version === 0n ? EventType.DELETE : EventType.PUT, kv, prevKv: this.#withPrevious ? liveOf(previous) : undefined }
+      const type = kv.version === 0n ? EventType.DELETE : EventType.PUT
+      const event = { type, kv, prevKv: this.#withPrevious ? liveOf(previous) : undefined }
       events.push(event)
       bytes += eventBytes(event)
     }

@@ -45,7 +45,8 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
       throw new CallError(Status.RESOURCE_EXHAUSTED, `the transaction was applied, but its response has ${bytes} bytes, and the limit is `
         + `${txnResponseBytesMax}: read fewer keys at a time`)
     }),
-    Compact: access.serve(async ({ revision }) => ({ header: access.header((await etcd.propose({ kind: 'compact', revision })).revision) })),
+    Compact: access.serve(async ({ revision }) =>
+      ({ header: access.header((await etcd.propose({ kind: 'compact', revision })).revision) })),
   }
 }
 
@@ -59,7 +60,9 @@ const responseBytes = (ops: readonly ResponseOp[] = []): number => ops.reduce((s
   sum + bytesOf(op.responseRange?.kvs ?? op.responseDeleteRange?.prevKvs) + responseBytes(op.responseTxn?.responses), 0)
 
 /** client-go polls this key to check its reads, so it also shows the safe point of karst's own collector. */
-async function withSafePoint({ pd }: EtcdOptions, { key, keysOnly, countOnly }: RangeRequest, found: RangeResponse): Promise<RangeResponse> {
+async function withSafePoint(
+  { pd }: EtcdOptions, { key, keysOnly, countOnly }: RangeRequest, found: RangeResponse,
+): Promise<RangeResponse> {
   const [stored] = found.kvs
   const value = await savedSafePoint(pd, stored?.value)
   if (value === undefined) return found

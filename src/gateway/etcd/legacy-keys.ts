@@ -54,8 +54,8 @@ export async function importLegacyKeys({ pd, kept, etcd }: Legacy & { readonly e
     const imported = { key, value: copyBytes(stored.subarray(revisionBytes)), revision: readU64(stored, 0) }
     bytes += sizeOf(imported)
     if (bytes > etcdLimits.liveBytesMax) {
-      return `the etcd keys of an earlier release exceed the etcd store's ${etcdLimits.liveBytesMax} bytes, so only Range and Put of single `
-        + `keys are served. Delete the ones that are not needed: they are the raw keys under "etcd/" in keyspace ${metadataKeyspace}`
+      return `the etcd keys of an earlier release exceed the etcd store's ${etcdLimits.liveBytesMax} bytes, so only Range and Put of `
+        + `single keys are served. Delete those not needed: they are the raw keys under "etcd/" in keyspace ${metadataKeyspace}`
     }
     if (bytes > chunks.length * chunkBytes) chunks.push([])
     chunks.at(-1)!.push(imported)

@@ -1,6 +1,6 @@
 import { deleteKeys, etcdFailures, putKey, readKeys, spanOf } from '../../pd/api.js'
 import { ErrorType } from '../generated/meta_storagepb.js'
-import type { MetaStorageService, RequestHeader, ResponseHeader } from '../generated/meta_storagepb.js'
+import type { GetRequest, MetaStorageService, ResponseHeader } from '../generated/meta_storagepb.js'
 import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { checkCluster } from '../pd/pd-calls.js'
@@ -8,7 +8,7 @@ import type { EtcdAccess } from './etcd-access.js'
 import { EventCursor, streamEvents } from './event-cursor.js'
 
 /** @throws CallError if the client means another cluster */
-function headerFor(access: EtcdAccess, request: { readonly header: RequestHeader | undefined }): (revision?: bigint) => Sent<ResponseHeader> {
+function headerFor(access: EtcdAccess, request: Pick<GetRequest, 'header'>): (revision?: bigint) => Sent<ResponseHeader> {
   const { clusterId } = access.etcd.status
   checkCluster({ clusterId }, request.header)
   return (revision = access.etcd.state.history.revision) => ({ clusterId, revision })

@@ -49,7 +49,9 @@ export class MetadataStore {
   async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> { await this.#raw.put(etcdKey(key), value) }
 
   async * scanEtcd(): AsyncGenerator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
-    for await (const { key, value } of this.#raw.scan({ prefix: etcdPrefix })) yield { key: copyBytes(key.subarray(etcdPrefix.length)), value }
+    for await (const { key, value } of this.#raw.scan({ prefix: etcdPrefix })) {
+      yield { key: copyBytes(key.subarray(etcdPrefix.length)), value }
+    }
   }
 
   async deleteEtcd(): Promise<void> { await this.#raw.deleteRange({ prefix: etcdPrefix }) }

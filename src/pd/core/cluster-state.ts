@@ -10,7 +10,7 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
 import type { PdPosition, StoreMeta } from '../../wire/messages.js'
-import type { PdCommand } from './commands.js'
+import type { EtcdProposal, PdCommand } from './commands.js'
 import { EpochHistory } from './epoch-history.js'
 import { EtcdState } from './etcd/etcd-state.js'
 import { GcState } from './gc-state.js'
@@ -154,7 +154,7 @@ export class ClusterState {
     return seen.generation < this.#generation ? undefined : 'a PD that was rebuilt after this data was written'
   }
 
-  apply(command: PdCommand): CommandResult {
+  apply(command: PdCommand | EtcdProposal): CommandResult {
     if (!['tsoWindow', 'gcSafePoint', 'gcBarrier'].includes(command.kind)) this.#changes++
     switch (command.kind) {
       case 'initCluster':
@@ -200,6 +200,7 @@ export class ClusterState {
       }
       case 'changeScheduling': return this.scheduling.apply(command.change, this.#stores)
       case 'labelStore': return this.#applyLabels(command.storeId, command.labels)
+      case 'etcd': return invalid('an etcd command needs the term of its entry: apply it through EtcdReplica')
       default: return unreachable(command, 'command')
     }
   }
