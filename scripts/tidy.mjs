@@ -23,7 +23,7 @@ const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/co
   ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
 /** The only places that may touch the real world. Everything else gets it through Env. */
 const worldly = [
-  'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/types/time-zone',
+  'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
   'server/', 'cli/', 'verify/', 'transport/ws-network', 'engine/native', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [

@@ -1,10 +1,7 @@
 import type { KarstClient } from '../../client/client.js'
 import type { Env } from '../../common/env.js'
-import type { PdClient } from '../../pd/api.js'
+import type { EtcdMember, PdClient } from '../../pd/api.js'
 import type { RpcChannel } from '../../transport/api.js'
-import type { ClusterService } from '../generated/etcdserverpb.js'
-import type * as etcdserverpb from '../generated/etcdserverpb.js'
-import type { KVService } from '../generated/etcdserverpb.js'
 import { KeyspaceState } from '../generated/keyspacepb.js'
 import type { KeyspaceService } from '../generated/keyspacepb.js'
 import { ServiceMode } from '../generated/pdpb.js'
@@ -14,11 +11,11 @@ import { barePdCalls } from '../bare-calls.js'
 import type { BareKeys } from '../bare-keys.js'
 import { bareKeysOf, useV2Advice, viewOf } from '../key-view.js'
 import type { Port } from '../key-view.js'
-import { etcdCalls } from '../etcd/etcd-calls.js'
+import { addEtcdServices } from '../etcd/etcd-services.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { MetadataStore } from './metadata-store.js'
-import { callErrorOf, pdCall, refusedHeader } from './pd-calls.js'
+import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
 import { externalTsCalls } from './pd-external-ts.js'
 import { safePointCalls } from './pd-safe-points.js'
@@ -32,6 +29,8 @@ export interface PdGrpcOptions {
   readonly env: Env
   /** In the keyspace `keptKeyspace`. */
   readonly client: KarstClient
+  /** This member's replica of the etcd store. */
+  readonly etcd: EtcdMember
   /** To a store, by its own protocol. */
   readonly channel: (address: string) => RpcChannel
   /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
@@ -74,15 +73,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
       return { header, keyspaces: startId === 0 && await api.keys() === undefined ? [defaultKeyspace] : [] }
     }),
   }, {})
-  server.add<KVService>('etcdserverpb.KV', etcdCalls(pd, kept), {})
-  server.add<ClusterService>('etcdserverpb.Cluster', {
-    MemberList: async () => {
-      const { all } = await membersNow(options).catch((error: unknown) => { throw callErrorOf(error) })
-      const etcd = all.map(({ memberId, name, peerUrls, clientUrls }): Sent<etcdserverpb.Member> =>
-        ({ ID: memberId, name, peerURLs: peerUrls, clientURLs: clientUrls }))
-      return { header: { clusterId: pd.clusterId, memberId: BigInt(options.memberId()), revision: 1n, raftTerm: 1n }, members: etcd }
-    },
-  }, {})
+  addEtcdServices(server, { env, pd, kept, etcd: options.etcd, members: async () => (await membersNow(options)).all })
   return { server }
 }
 

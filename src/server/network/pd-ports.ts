@@ -106,7 +106,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
       const { pdServices } = await import('../../gateway/pd/pd-services.js')
       const { client, channel } = this.#connect(member)
       return pdServices({
-        env: this.#env, client, channel, name, port, memberId: () => node.memberId,
+        env: this.#env, client, channel, name, port, etcd: node.etcd, memberId: () => node.memberId,
         url: () => `http://${port === 'standard' ? clientAddresses[0] : this.extraAddress}`,
         ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
       }).server
