@@ -162,8 +162,7 @@ const [name, ...given] = process.argv.slice(2)
 if (name === 'tidb') process.exit(await (await import('../dist/test/compat/tidb/main.js')).runChecks(given))
 const judge = judges[name]
 if (judge === undefined) {
-  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}
-  ${'tidb'.padEnd(16)} TiDB; add `help` for its checks`)
+  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  tidb             TiDB; add help for its checks`)
 }
 const options = optionsOf(given)
 const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))
