@@ -4,9 +4,9 @@ import type { AddressInfo, Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import type { Port } from '../../gateway/key-view.js'
 import { hostList } from '../network/host-list.js'
-import { isLoopback } from '../network/advertise.js'
+import { isLoopback, portOf } from '../network/advertise.js'
 import { isCode } from '../data/files.js'
-import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
+import { isCalledLoopback, isCrossSite, isForAnyHost, trustOf } from './http-trust.js'
 import type { Trust } from './http-trust.js'
 import { toJson } from './json.js'
 import { metricsContentType } from '../metrics/metrics.js'
@@ -97,13 +97,16 @@ export class StatusServer {
   readonly #server: Server
   readonly #pages: StatusPages
   readonly #token: string | undefined
+  /** The host in the configured address, which may be a name. */
+  readonly #host: string
   /** Connections that came to another port, and the address that is listened on there. */
   readonly #accepted = new WeakMap<Socket, { readonly address: string; readonly port: Port }>()
   readonly #isTidbHost: (address: string) => boolean
   /** Each tells whether it is over. */
   readonly #open: Record<Trust, (() => boolean)[]> = { loopback: [], token: [], tidb: [], none: [] }
 
-  private constructor(pages: StatusPages, token: string | undefined, tidbHosts: readonly string[]) {
+  private constructor(host: string, pages: StatusPages, token: string | undefined, tidbHosts: readonly string[]) {
+    this.#host = host.toLowerCase()
     this.#isTidbHost = hostList(tidbHosts)
     this.#token = token
     this.#pages = pages
@@ -121,9 +124,9 @@ export class StatusServer {
 
   /** @throws StartupError('addressInUse') */
   static async listen(address: string, pages: StatusPages, token?: string, tidbHosts: readonly string[] = []): Promise<StatusServer> {
-    const status = new StatusServer(pages, token, tidbHosts)
     const at = address.lastIndexOf(':')
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
+    const status = new StatusServer(host, pages, token, tidbHosts)
     await new Promise<void>((resolve, reject) => {
       status.#server.once('error', error => {
         const why = isCode(error, 'EADDRINUSE') ? 'is taken by another program' : `cannot be used: ${error.message}`
@@ -154,10 +157,6 @@ export class StatusServer {
 
   #answer(request: IncomingMessage, response: ServerResponse): void {
     for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
-    // Who listens on loopback is not for web pages, whatever name they have pointed at it.
-    if (isLoopback(this.#accepted.get(request.socket)?.address ?? this.address) && !isCalledLoopback(request.headers)) {
-      return sendJson(response, 421, { error: `Host "${request.headers.host ?? ''}" is not a loopback name: use 127.0.0.1 or localhost` })
-    }
     let url: URL
     try {
       url = new URL(request.url ?? '/', 'http://node')
@@ -173,7 +172,16 @@ export class StatusServer {
 
   async #admit({ pathname: path, search, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { headers, method = 'GET' } = request
-    const trust = trustOf(request.socket.remoteAddress ?? '', headers, this.#token, this.#isTidbHost)
+    const isLocal = isLoopback(this.#accepted.get(request.socket)?.address ?? this.address)
+    // The operator chose this name and it resolved to loopback, so it is as good as localhost.
+    const isOwnName = isLocal && headers.host?.toLowerCase() === `${this.#host}:${portOf(this.address)}`
+    const named = isOwnName ? { ...headers, host: 'localhost' } : headers
+    const trust = trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost)
+    // A web page can point its own name at loopback (DNS rebinding), and must not read what only this machine can reach.
+    if (isLocal && !isCalledLoopback(named) && trust !== 'token' && !isForAnyHost(path)) {
+      const advice = 'use 127.0.0.1 or localhost, or have the reverse proxy send this address as the Host'
+      return sendJson(response, 421, { error: `Host "${headers.host ?? ''}" is not a loopback name: ${advice}` })
+    }
     const asked = { path, search, query, headers, trust, port: this.#accepted.get(request.socket)?.port ?? 'extra' }
     if (method === 'GET' || method === 'HEAD') return this.#route({ ...asked, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path)) {

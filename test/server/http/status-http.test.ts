@@ -1,3 +1,4 @@
+import dns from 'node:dns'
 import { request } from 'node:http'
 import { connect } from 'node:net'
 import t from 'tap'
@@ -83,6 +84,34 @@ t.test('a page of the web that points a name at loopback gets nothing', async t 
   const { address } = await serve(t)
   t.equal((await ask(address, '/status', { host: 'evil.example' })).code, 421)
   t.equal((await ask(address, '/status', { host: `localhost:${address.split(':')[1]}` })).code, 200)
+})
+
+t.test('probes and /metrics respond to any host name', async t => {
+  const { address } = await serve(t)
+  for (const path of ['/live', '/ready', '/ready?verbose', '/metrics']) {
+    for (const host of ['db1.example:20180', 'db1']) t.equal((await ask(address, path, { host })).code, 200, `${host}${path}`)
+  }
+  for (const path of ['/config', '/regions', '/pd/api/v1/stores', '/dashboard/../config', '/metrics/x']) {
+    t.equal((await ask(address, path, { host: 'db1.example' })).code, 421, path)
+  }
+})
+
+t.test('a status address whose host name resolves to loopback serves every page under that name', async t => {
+  const { lookup } = dns
+  t.capture(dns, 'lookup', (_name: string, ...rest: unknown[]) => Reflect.apply(lookup, dns, ['127.0.0.1', ...rest]))
+  const server = await StatusServer.listen('Db1.example:0', {
+    metrics: new NodeMetrics({}), status: () => ({}), ready: () => [], config: () => ({}),
+    page: ({ trust }) => ({ kind: 'html', body: trust }),
+  }, 'word')
+  t.teardown(() => { server.close() })
+  const { address } = server
+  const host = address.replace('127.0.0.1', 'db1.EXAMPLE')
+  for (const path of ['/status', '/config', '/metrics']) t.equal((await ask(address, path, { host })).code, 200, path)
+  t.match(await ask(address, '/x', { host }), { code: 200, body: 'loopback' })
+  t.match(await ask(address, '/x', { host, headers: { 'x-forwarded-for': '10.0.0.1' } }), { code: 200, body: 'none' })
+  t.match(await ask(address, '/x', { host: 'db1.example' }), { code: 421 }, 'a proxy on another port is not this machine')
+  t.match(await ask(address, '/dashboard/api/overview', { host: 'proxy.example' }), { code: 200, body: 'none' })
+  t.match(await ask(address, '/x', { host: 'proxy.example', headers: { authorization: 'Bearer word' } }), { code: 200, body: 'token' })
 })
 
 t.test('a taken address is a typed error that says what to do', async t => {
