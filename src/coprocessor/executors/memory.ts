@@ -2,7 +2,6 @@ import type { TaskEnvironment } from '../plan/task.js'
 import { Context } from '../types/context.js'
 import type { Session } from '../types/context.js'
 import { MemoryLimitError } from '../types/errors.js'
-import { arrayOf } from '../types/values.js'
 
 /** An estimate of the memory that one task holds. */
 export class TaskMemory {
@@ -22,13 +21,11 @@ export class TaskMemory {
     this.#check()
   }
 
-  /** Accounts for bytes until they are released. */
+  /** Accounts for bytes until a call with a negative number releases them. */
   retain(bytes: number): void {
     this.#retainedBytes += bytes
     this.#check()
   }
-
-  release(bytes: number): void { this.#retainedBytes -= bytes }
 
   #check(): void {
     const bytes = this.#batchBytes + this.#retainedBytes
@@ -42,10 +39,3 @@ export function newContext(session: Session, { host }: TaskEnvironment, memory: 
   const { checkpoint, wallMs, randomBytes } = host
   return new Context(session, { checkpoint, wallMs, randomBytes, allocate: bytes => memory.allocate(bytes) })
 }
-
-/** V8 represents a substring of at least this length as a view, which keeps the whole batch's string alive. */
-const viewLengthMin = 13
-
-/** A copy of a value that can outlive its batch. */
-export const detached = <T>(value: T): T =>
-  typeof value === 'string' && value.length >= viewLengthMin ? arrayOf(value).toString('latin1') as T : value

@@ -1,10 +1,12 @@
 import type { CallExpression, ColumnExpression, ConstantExpression, Expression } from '../plan/expression.js'
 import type { Context } from '../types/context.js'
 import { PlanError } from '../types/errors.js'
-import { isHybrid, kindOf } from '../types/field-type.js'
+import { MysqlType, fieldType, isHybrid, kindOf } from '../types/field-type.js'
 import type { FieldType, Kind } from '../types/field-type.js'
 import { hybridText } from '../types/hybrid.js'
+import { truthOf } from '../types/truth.js'
 import type { Int } from '../types/values.js'
+import { strict } from './signature.js'
 import type { Operand, Signature } from './signature.js'
 import { batchRowsMax, newVector, setValue, valueAt } from './vector.js'
 import type { Vector } from './vector.js'
@@ -37,6 +39,33 @@ export class Compiler {
     throw new PlanError(`an expression of kind ${operand.kind} stands where ${wanted} is required`)
   }
 
+  /** An expression whose values leave the executor, so its type must describe them. */
+  compileOutput(expression: Expression, schema: readonly FieldType[]): Operand {
+    const type = expression.node === 'column' ? schema[expression.offset] ?? expression.type : expression.type
+    return { ...this.compile(expression, schema, kindOf(type)), type }
+  }
+
+  /** An integer or a real that is zero where the condition is false. */
+  compileCondition(expression: Expression, schema: readonly FieldType[]): Operand {
+    const operand = this.compile(expression, schema)
+    if (operand.kind === 'int' || operand.kind === 'real') return operand
+    const isTrue = truthOf(this.context, operand.kind)
+    return this.#bind(strict([operand.kind], 'int', () => value => +isTrue(value)), [operand], fieldType(MysqlType.longLong), false)
+  }
+
+  /** Converts an operand to the kind of a type, for the aggregates whose argument TiDB sends without a cast. */
+  cast(operand: Operand, type: FieldType): Operand {
+    const kind = kindOf(type)
+    if (operand.kind === kind) return operand
+    const signature = this.signatures.get(`Cast${capitalized(operand.kind)}As${capitalized(kind)}`)
+    if (signature === undefined) throw new PlanError(`a value of kind ${operand.kind} cannot be converted to ${kind}`)
+    return this.#bind(signature, [operand], type, false)
+  }
+
+  #bind(signature: Signature, args: readonly Operand[], type: FieldType, inUnion: boolean): Operand {
+    return { type, kind: signature.result, evaluate: signature.bind({ context: this.context, type, args, inUnion }) }
+  }
+
   #call({ signature: name, args, type, inUnion = false }: CallExpression, schema: readonly FieldType[], depth: number): Operand {
     const signature = this.signatures.get(name)
     if (signature === undefined) throw new PlanError(`the function ${name} is not supported`)
@@ -45,9 +74,11 @@ export class Compiler {
     if (kinds === undefined) throw new PlanError(`the function ${name} does not take ${args.length} arguments`)
     this.isVolatile ||= signature.isVolatile === true
     const operands = args.map((arg, at) => this.compile(arg, schema, kinds[at], depth + 1))
-    return { type, kind: signature.result, evaluate: signature.bind({ context: this.context, type, args: operands, inUnion }) }
+    return this.#bind(signature, operands, type, inUnion)
   }
 }
+
+const capitalized = (word: string): string => word[0]!.toUpperCase() + word.slice(1)
 
 function column({ offset, type }: ColumnExpression, schema: readonly FieldType[]): Operand {
   const stored = schema[offset]

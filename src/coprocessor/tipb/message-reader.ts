@@ -12,21 +12,22 @@ export class MessageReader {
   #start = 0
   #end: number
 
-  private constructor(private readonly reader: protobuf.Reader, private readonly buffer: Buffer, start: number, private readonly limit: number) {
+  private constructor(
+    private readonly reader: protobuf.Reader, private readonly buffer: Buffer, start: number, private readonly limit: number,
+  ) {
     this.#end = start
   }
 
-  /** Runs a decoder over a request. @throws PlanError */
-  static decode<T>(data: Uint8Array, decoder: (message: MessageReader) => T): T {
+  static of(data: Uint8Array): MessageReader {
     const buffer = Buffer.from(data.buffer, data.byteOffset, data.length)
-    return decoder(new MessageReader(new protobuf.Reader(buffer), buffer, 0, buffer.length))
+    return new MessageReader(new protobuf.Reader(buffer), buffer, 0, buffer.length)
   }
 
   /** Moves to the next field. @returns false at the end of the message */
   next(): boolean {
     if (this.#end === this.limit) return false
     const tagEnd = this.#varintEnd(this.#end, this.limit)
-    const tag = this.#at(this.#end).uint32()
+    const tag = this.#uint32(this.#end, tagEnd)
     this.field = tag >>> 3
     this.#wireType = tag & 7
     this.#start = tagEnd
@@ -36,7 +37,7 @@ export class MessageReader {
       case WireType.fixed32: this.#end = tagEnd + 4; break
       case WireType.delimited:
         this.#start = this.#varintEnd(tagEnd, this.limit)
-        this.#end = this.#start + this.#at(tagEnd).uint32()
+        this.#end = this.#start + this.#uint32(tagEnd, this.#start)
         break
       default: throw this.#malformed()
     }
@@ -44,7 +45,11 @@ export class MessageReader {
     return true
   }
 
-  int32(): number { return this.#value(WireType.varint).int32() }
+  int32(): number {
+    this.#value(WireType.varint)
+    return this.#uint32(this.#start, this.#end) | 0
+  }
+
   bool(): boolean { return this.int32() !== 0 }
   double(): number { return this.#value(WireType.fixed64).double() }
 
@@ -85,6 +90,9 @@ export class MessageReader {
     this.reader.pos = position
     return this.reader
   }
+
+  /** The library's `uint32` assumes that a varint of more than five bytes has ten. */
+  #uint32(start: number, end: number): number { return end - start <= 5 ? this.#at(start).uint32() : this.#at(start).uint64().low >>> 0 }
 
   #varintEnd(start: number, limit: number): number {
     for (let at = start; at < limit && at < start + 10; at++) if (this.buffer[at]! < 0x80) return at + 1

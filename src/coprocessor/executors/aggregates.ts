@@ -1,0 +1,64 @@
+import type { Compiler } from '../expr/compile.js'
+import type { Operand } from '../expr/signature.js'
+import type { Aggregate } from '../plan/plan.js'
+import { PlanError } from '../types/errors.js'
+import { FieldFlag, MysqlType, fieldType, kindOf } from '../types/field-type.js'
+import type { FieldType } from '../types/field-type.js'
+import { hybridText } from '../types/hybrid.js'
+import { comparatorOf } from '../types/order.js'
+import type { Comparator } from '../types/order.js'
+import { uint64Max } from '../types/values.js'
+import type { Int } from '../types/values.js'
+import { Count, First, IntSum, NullableSum, RealSum, bitFold, decimalSum, extremum } from './accumulators.js'
+import type { Accumulator } from './accumulators.js'
+import type { HeldValues } from './held-values.js'
+
+export interface CompiledAggregate {
+  readonly argument: Operand
+  readonly outputs: readonly FieldType[]
+  readonly newAccumulator: (held: HeldValues) => Accumulator
+}
+
+const countType = fieldType(MysqlType.longLong)
+const bitsType = fieldType(MysqlType.longLong, { flags: FieldFlag.unsigned })
+const bitOperations = {
+  bitAnd: (held: HeldValues) => bitFold(uint64Max, (left, right) => left & right, held),
+  bitOr: (held: HeldValues) => bitFold(0, (left, right) => left | right, held),
+  bitXor: (held: HeldValues) => bitFold(0, (left, right) => left ^ right, held),
+}
+
+/** @throws PlanError */
+export function compileAggregate(aggregate: Aggregate, schema: readonly FieldType[], compiler: Compiler): CompiledAggregate {
+  const { name, type } = aggregate
+  if (name === 'min' || name === 'max' || name === 'first') {
+    const argument = compiler.compile(aggregate.argument, schema, kindOf(type))
+    const outputs = [type.members.length === 0 ? { ...type, members: argument.type.members } : type]
+    if (name === 'first') return { argument, outputs, newAccumulator: held => new First(held) }
+    const compare = extremumOrder(outputs[0]!)
+    return { argument, outputs, newAccumulator: held => extremum(compare, name === 'max' ? 1 : -1, held) }
+  }
+  const argument = compiler.compile(aggregate.argument, schema)
+  if (name === 'count') return { argument, outputs: [countType], newAccumulator: held => new Count(held) }
+  if (name === 'sum' || name === 'avg') return compileSum(argument, type, name === 'avg', compiler)
+  const integers = compiler.cast(argument, fieldType(MysqlType.longLong, { flags: argument.type.flags & FieldFlag.unsigned }))
+  return { argument: integers, outputs: [bitsType], newAccumulator: bitOperations[name] }
+}
+
+function compileSum(input: Operand, type: FieldType, withCount: boolean, compiler: Compiler): CompiledAggregate {
+  const kind = kindOf(type)
+  if (kind !== 'real' && kind !== 'decimal') throw new PlanError(`the result of a sum must be a decimal or a double, not of kind ${kind}`)
+  const addsIntegers = kind === 'decimal' && input.kind === 'int'
+  const newSum = (held: HeldValues): Accumulator => addsIntegers ? new IntSum(held) : kind === 'real' ? new RealSum(held) : decimalSum(held)
+  return {
+    argument: addsIntegers ? input : compiler.cast(input, fieldType(kind === 'real' ? MysqlType.double : MysqlType.decimal)),
+    outputs: withCount ? [countType, type] : [type],
+    newAccumulator: held => new NullableSum(newSum(held), withCount, held),
+  }
+}
+
+/** ENUM and SET sort by number, but MIN and MAX compare their text. */
+function extremumOrder(type: FieldType): Comparator<unknown> {
+  if (type.type !== MysqlType.enum && type.type !== MysqlType.set) return comparatorOf(type)
+  const compare = comparatorOf(type, 'string')
+  return (left, right) => compare(hybridText(left as Int, type), hybridText(right as Int, type))
+}
