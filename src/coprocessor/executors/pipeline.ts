@@ -1,5 +1,6 @@
 import { Compiler } from '../expr/compile.js'
 import { batchRowsMax } from '../expr/vector.js'
+import type { Batch } from '../expr/vector.js'
 import { signatures } from '../functions/registry.js'
 import type { Expression } from '../plan/expression.js'
 import type { Plan, Step } from '../plan/plan.js'
@@ -84,13 +85,13 @@ export class Pipeline {
     this.#scan.source = openSource(scan, this.context)
     for (;;) {
       this.context.host.checkpoint()
-      this.#memory.startBatch()
       const rows = last.next(canPage ? Math.max(1, Math.min(batchRowsMax, pagingSize - last.rowCount)) : batchRowsMax)
       if (rows === undefined) return !this.#scan.wasInterrupted
       const { batch, selection } = rows
-      if (selection.count > 0) {
-        this.#memory.retain(sink({ batch: { column: (at, wanted) => batch.column(outputOffsets[at]!, wanted) }, selection }))
-      }
+      const output: Batch = { column: (at, wanted) => batch.column(outputOffsets[at]!, wanted) }
+      const responseBytes = selection.count === 0 ? 0 : sink({ batch: output, selection })
+      this.#memory.startBatch()
+      this.#memory.retain(responseBytes)
       if (canPage && (last.rowCount >= pagingSize || this.#memory.isLow)) this.#scan.endPage()
       yield
     }

@@ -1,5 +1,6 @@
 import type { Task, TaskEnvironment } from '../plan/task.js'
 import { PlanError } from '../types/errors.js'
+import { runDag } from './dag.js'
 
 /** Values of `coprocessor.Request.tp`. */
 export const RequestType = { dag: 103, analyze: 104, checksum: 105 } as const
@@ -8,7 +9,7 @@ export const RequestType = { dag: 103, analyze: 104, checksum: 105 } as const
  * Runs one of TiDB's requests. An evaluation error is part of the response.
  * @throws PlanError, MemoryLimitError, DecodeError, and whatever the source or the host throws
  */
-export function* runRequest(type: number, _data: Uint8Array, _environment: TaskEnvironment): Task {
-  yield
+export function* runRequest(type: number, data: Uint8Array, environment: TaskEnvironment): Task {
+  if (type === RequestType.dag) return yield* runDag(data, environment)
   throw new PlanError(`coprocessor request type ${type} is not supported`)
 }

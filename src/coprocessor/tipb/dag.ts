@@ -1,0 +1,45 @@
+import { Pipeline } from '../executors/pipeline.js'
+import type { Task, TaskEnvironment } from '../plan/task.js'
+import type { Warning } from '../types/context.js'
+import { SqlError } from '../types/errors.js'
+import { zoneOf } from '../types/time-zone.js'
+import { ByteWriter } from './byte-writer.js'
+import { decodeDagRequest } from './dag-request.js'
+import { MessageWriter } from './message-writer.js'
+import { chunkEncoder, datumEncoder } from './row-encodings.js'
+
+/** Fields of `tipb.SelectResponse`. */
+const Field = { error: 1, chunks: 3, warnings: 4, outputCounts: 5, warningCount: 6, summaries: 8, encodeType: 9 } as const
+
+/** Runs a `tipb.DAGRequest`. */
+export function* runDag(data: Uint8Array, environment: TaskEnvironment): Task {
+  try {
+    return yield* select(data, environment)
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error
+    return { data: writeProblem(new MessageWriter(), Field.error, error).finish(), isComplete: true, isCacheable: false }
+  }
+}
+
+function* select(data: Uint8Array, environment: TaskEnvironment): Task {
+  const { plan, usesChunks, wantsRangeCounts, wantsSummaries } = decodeDagRequest(data)
+  const pipeline = new Pipeline(plan, environment)
+  const encode = usesChunks ? chunkEncoder(pipeline.outputTypes) : datumEncoder(pipeline.outputTypes, zoneOf(plan.session))
+  const response = new MessageWriter()
+  const isComplete = yield* pipeline.run(rows => {
+    const out = new ByteWriter(pipeline.context.host.allocate)
+    encode(out, rows)
+    response.message(Field.chunks, chunk => chunk.bytes(3, out.written))
+    return out.buffer.length
+  })
+  for (const warning of pipeline.context.warnings) writeProblem(response, Field.warnings, warning)
+  if (wantsRangeCounts) response.ints(Field.outputCounts, pipeline.rangeCounts())
+  response.int(Field.warningCount, pipeline.context.warningCount)
+  for (const { elapsedMs, rowCount, iterations } of wantsSummaries ? pipeline.executors : []) {
+    response.message(Field.summaries, summary => summary.int(1, Math.round(elapsedMs * 1e6)).int(2, rowCount).int(3, iterations))
+  }
+  return { data: response.int(Field.encodeType, usesChunks ? 1 : 0).finish(), isComplete, isCacheable: !pipeline.isVolatile }
+}
+
+const writeProblem = (response: MessageWriter, field: number, { code, message }: Warning): MessageWriter =>
+  response.message(field, problem => problem.int(1, code).bytes(2, Buffer.from(message)))
