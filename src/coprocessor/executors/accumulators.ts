@@ -131,7 +131,8 @@ export class Fold<T> implements Accumulator {
   result(group: number): unknown { return this.#states[group] }
 }
 
-export const decimalSum = (held: HeldValues): Accumulator => new Fold<Decimal>(null, (sum, value: Decimal) => sum?.add(value) ?? value, held)
+export const decimalSum = (held: HeldValues): Accumulator =>
+  new Fold<Decimal>(null, (sum, value: Decimal) => sum?.add(value) ?? value, held)
 
 /** @param sign  1 for MAX, -1 for MIN */
 export const extremum = (compare: Comparator<unknown>, sign: number, held: HeldValues): Accumulator =>

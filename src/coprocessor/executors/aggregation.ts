@@ -16,7 +16,8 @@ export interface Aggregation {
   readonly memory: TaskMemory
 }
 
-const schemaOf = ({ aggregates, keys }: Aggregation): FieldType[] => [...aggregates.flatMap(({ outputs }) => outputs), ...keys.map(key => key.type)]
+const schemaOf = ({ aggregates, keys }: Aggregation): FieldType[] =>
+  [...aggregates.flatMap(({ outputs }) => outputs), ...keys.map(key => key.type)]
 const newGroups = ({ aggregates, keys, memory }: Aggregation): Groups => new Groups(aggregates, keys.length, memory)
 
 /** Reads all its input, then produces the groups. Without keys, all rows are in group 0. */

@@ -42,7 +42,8 @@ export class Groups {
       return undefined
     }
     this.#taken += count
-    const columnOf = (accumulator: Accumulator, part: number): Vector<unknown> => vectorOf(count, row => accumulator.result(first + row, part))
+    const columnOf = (accumulator: Accumulator, part: number): Vector<unknown> =>
+      vectorOf(count, row => accumulator.result(first + row, part))
     const columns = [
       ...this.#accumulators.flatMap((accumulator, at) => this.aggregates[at]!.outputs.map((_, part) => columnOf(accumulator, part))),
       ...this.#keys.map(key => columnOf(key, 0)),

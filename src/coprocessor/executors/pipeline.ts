@@ -104,7 +104,8 @@ export class Pipeline {
       checkCount(expressions, columnsMax, 'expressions in a step').map(expression => compiler.compileOutput(expression, schema))
     switch (step.step) {
       case 'filter':
-        return new FilterExecutor(input, checkCount(step.conditions, columnsMax, 'conditions').map(it => compiler.compileCondition(it, schema)))
+        checkCount(step.conditions, columnsMax, 'conditions')
+        return new FilterExecutor(input, step.conditions.map(condition => compiler.compileCondition(condition, schema)))
       case 'projection': return new ProjectionExecutor(input, outputs(step.expressions))
       case 'limit':
         return step.partitionBy.length === 0 ? new LimitExecutor(input, step.limit)

@@ -21,8 +21,8 @@ export interface FilterStep { readonly step: 'filter'; readonly conditions: read
 export interface ProjectionStep { readonly step: 'projection'; readonly expressions: readonly Expression[] }
 
 /**
- * Produces the aggregates, then the group keys. No input gives no row, even without `groupBy`. As the last step it may produce a group
- * more than once, so the client must merge the partial results.
+ * Produces the aggregates, then the group keys. No input gives no row, even without `groupBy`. A group may appear on several
+ * pages, so the client must merge the partial results.
  */
 export interface AggregationStep {
   readonly step: 'aggregation'
@@ -42,7 +42,7 @@ export interface Aggregate {
 
 export interface OrderItem { readonly expression: Expression; readonly descending: boolean }
 
-/** Keeps the first rows in an order where NULL is smallest. As the last step it may produce several sorted runs, which the client merges. */
+/** Keeps the first rows in an order where NULL is smallest. Each page is sorted on its own, so the client must merge the pages. */
 export interface TopNStep {
   readonly step: 'topN'
   readonly orderBy: readonly OrderItem[]

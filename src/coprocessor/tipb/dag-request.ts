@@ -8,7 +8,9 @@ import { decodeColumnInfo } from './column-types.js'
 import { decodeAggregate, decodeExpression } from './expressions.js'
 import { MessageReader } from './message-reader.js'
 
-export const ExecType = { tableScan: 0, indexScan: 1, selection: 2, aggregation: 3, topN: 4, limit: 5, streamAgg: 6, projection: 11 } as const
+export const ExecType = {
+  tableScan: 0, indexScan: 1, selection: 2, aggregation: 3, topN: 4, limit: 5, streamAgg: 6, projection: 11,
+} as const
 
 /** The field of `tipb.Executor` that holds the message of each type. */
 export const bodyFields: Readonly<Record<number, number>> = { 0: 2, 1: 3, 2: 4, 3: 5, 4: 6, 5: 7, 6: 5, 11: 13 }

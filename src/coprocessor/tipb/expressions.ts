@@ -125,6 +125,6 @@ function realOf(bytes: Bytes): number {
 }
 
 function floatsOf(bytes: Buffer): Float32Array {
-  if (bytes.length < 4 || bytes.length !== 4 + 4 * bytes.readUInt32LE()) throw new DecodeError('the size of a vector does not match its data')
+  if (bytes.length < 4 || bytes.length !== 4 + 4 * bytes.readUInt32LE()) throw new DecodeError('a vector has the wrong length')
   return Float32Array.from({ length: bytes.readUInt32LE() }, (_, at) => bytes.readFloatLE(4 + 4 * at))
 }
