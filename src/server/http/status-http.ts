@@ -43,7 +43,7 @@ export interface StatusRequest {
   readonly query: URLSearchParams
   /** Empty when another member has forwarded the request. */
   readonly headers: IncomingHttpHeaders
-  /** At most `bodyBytesMax`; empty with GET. */
+  /** At most `bodyBytesMax`; empty with GET, except for the one route that needs it. */
   readonly body: string
   readonly trust: Trust
   /** The port that the request came to, which decides the key view. Default: extra. */
@@ -183,7 +183,9 @@ export class StatusServer {
       return sendJson(response, 421, { error: `Host "${headers.host ?? ''}" is not a loopback name: ${advice}` })
     }
     const asked = { path, search, query, headers, trust, port: this.#accepted.get(request.socket)?.port ?? 'extra' }
-    if (method === 'GET' || method === 'HEAD') return this.#route({ ...asked, method: 'GET', body: '' }, response)
+    // PD's client sends the ids of region label rules in the body of a GET.
+    const hasBody = method === 'GET' && trust !== 'none' && path.startsWith('/pd/') && path.endsWith('/region-label/rules/ids')
+    if (!hasBody && (method === 'GET' || method === 'HEAD')) return this.#route({ ...asked, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path)) {
       return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} accepts GET, not ${method}` })
     }
