@@ -19,6 +19,7 @@ import { Lockout } from './core/lockout.js'
 import { newPeersOf, wishPlan } from './core/operator-steps.js'
 import type { OperatorPlan } from './core/operator-steps.js'
 import type { Operators } from './core/operators.js'
+import { RegionLabels } from './core/region-labels.js'
 import { RegionTree } from './core/region-tree.js'
 import { StoreLiveness } from './core/store-liveness.js'
 import { TsoOracle } from './core/tso.js'
@@ -72,6 +73,7 @@ export class Leadership {
   readonly flows = new Flows(store => this.liveness.of(store, this.#nowMs) === 'up')
   readonly scheduler: ReplicaScheduler
   readonly silent: SilentRegions
+  readonly labels: RegionLabels
   readonly merger: RegionMerger
   readonly coordinator: Coordinator
   readonly dispatch: OperatorDispatch
@@ -111,8 +113,9 @@ export class Leadership {
         this.coordinator.onBeat(before, after)
       },
     })
+    this.labels = new RegionLabels(() => state().etcd.history, () => env.clock.wallMs())
     this.merger = new RegionMerger({
-      env, config, tree, operators: this.operators, takeId: () => this.#takeId(),
+      env, config, tree, labels: this.labels, operators: this.operators, takeId: () => this.#takeId(),
       requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
       isOverdue: store => liveness.isOverdue(store, this.#nowMs),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
@@ -127,7 +130,7 @@ export class Leadership {
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
       env, config, tree, liveness, state, propose, notLeader, checker: this.scheduler, merger: this.merger, takeId: () => this.#takeId(),
-      isLed: region => this.health.leaderOf(region) !== undefined, onChanged: () => { this.placement.reconfigure() },
+      isLed: region => this.health.leaderOf(region) !== undefined, onChanged: () => { this.placement.reconfigure() }, labels: this.labels,
     })
     this.features = new FeatureSurvey(port.ownFeatures)
     this.#ids = new IdAllocator(port.config.idWindowIds)

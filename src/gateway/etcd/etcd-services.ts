@@ -5,8 +5,8 @@ import type { GrpcServer } from '../grpc/grpc-server.js'
 import type * as pdpb from '../generated/pdpb.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { etcdFailures } from '../../pd/api.js'
-import { EtcdAccess, etcdCallError } from './etcd-access.js'
-import type { EtcdOptions } from './etcd-access.js'
+import { etcdCallError } from './etcd-access.js'
+import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
 import { kvCalls } from './kv-calls.js'
 import { leaseCalls, leaseStreams } from './lease-calls.js'
 import { metaStorageCalls, metaStorageStreams } from './meta-storage.js'
@@ -22,8 +22,7 @@ export interface EtcdServicesOptions extends EtcdOptions {
 const etcdVersion = '3.5.0'
 
 /** Adds etcd's services, and those of PD that keep their data in the etcd store. */
-export function addEtcdServices(server: GrpcServer, options: EtcdServicesOptions): void {
-  const access = new EtcdAccess(options)
+export function addEtcdServices(server: GrpcServer, access: EtcdAccess, options: EtcdServicesOptions): void {
   server.add<KVService>('etcdserverpb.KV', kvCalls(access, options), {})
   server.add<LeaseService>('etcdserverpb.Lease', leaseCalls(access), leaseStreams(access))
   server.add<WatchService>('etcdserverpb.Watch', {}, watchStreams(access))

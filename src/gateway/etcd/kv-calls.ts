@@ -4,10 +4,10 @@ import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/
 import type { KVService, RangeRequest, TxnRequest } from '../generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { UnaryCalls } from '../grpc/call.js'
-import { savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
+import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
 import { etcdCallError } from './etcd-access.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
-import { isLegacyPut, isLegacyRange, legacyPut, legacyRange } from './legacy-keys.js'
+import { isLegacyPut, isLegacyRange, legacyPut, legacyRange, revisionBytes } from './legacy-keys.js'
 
 const safePointKey = utf8(savedSafePointKey)
 const txnResponseBytesMax = 64 << 20
@@ -17,25 +17,19 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
   const headed = <Response extends Pick<TxnResponse, 'header'>>(response: Response) =>
     ({ ...response, header: access.header(response.header.revision) })
 
-  /** Another member may import the keys while `legacy` runs. The request is then repeated on the store, so that nothing is lost. */
-  const beforeImport = async <Response>(legacy: () => Promise<Response>, current: () => Promise<Response>): Promise<Response> => {
-    if (await access.isOpen()) return await current()
-    const response = await legacy()
-    await etcd.sync()
-    return await access.isOpen() ? await current() : response
-  }
   const failed = (error: unknown): never => { throw etcdCallError(error) }
   const range = (request: RangeRequest): Promise<RangeResponse> => readKeys(etcd, request, request.serializable)
 
   return {
     Range: async request => {
       if (!isLegacyRange(request)) return headed(await access.serve(range)(request))
-      const response = await beforeImport(() => legacyRange(options, request), () => range(request)).catch(failed)
+      const response = await beforeImport(access, () => legacyRange(options, request), () => range(request)).catch(failed)
       return headed(equalBytes(request.key, safePointKey) ? await withSafePoint(options, request, response).catch(failed) : response)
     },
     Put: async request => {
       const put = () => putKey(etcd, request)
-      return headed(await (isLegacyPut(request) ? beforeImport(() => legacyPut(options, request), put).catch(failed) : access.serve(put)()))
+      if (!isLegacyPut(request)) return headed(await access.serve(put)())
+      return headed(await beforeImport(access, () => legacyPut(options, request), put).catch(failed))
     },
     DeleteRange: access.serve(async request => headed(await deleteKeys(etcd, request))),
     Txn: access.serve(async request => {
@@ -48,6 +42,21 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
     Compact: access.serve(async ({ revision }) =>
       ({ header: access.header((await etcd.propose({ kind: 'compact', revision })).revision) })),
   }
+}
+
+/** Another member may import the keys while `legacy` runs. The request is then repeated on the store, so that nothing is lost. */
+async function beforeImport<T>(access: EtcdAccess, legacy: () => Promise<T>, current: () => Promise<T>): Promise<T> {
+  if (await access.isOpen()) return await current()
+  const response = await legacy()
+  await access.etcd.sync()
+  return await access.isOpen() ? await current() : response
+}
+
+/** The safe point that an external collector has written to the store; 0: none. */
+export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): Promise<bigint> {
+  const legacy = async () => (await kept.getEtcd(safePointKey))?.subarray(revisionBytes)
+  const current = async () => (await readKeys(access.etcd, { key: safePointKey })).kvs[0]?.value
+  return beforeImport(access, legacy, current).then(safePointIn, (error: unknown) => { throw etcdCallError(error) })
 }
 
 function isSerializable({ success, failure }: TxnRequest): boolean {

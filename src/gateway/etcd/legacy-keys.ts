@@ -11,7 +11,7 @@ import type { MetadataStore } from '../pd/metadata-store.js'
 
 interface Legacy { readonly pd: PdClient; readonly kept: MetadataStore }
 
-const revisionBytes = 8
+export const revisionBytes = 8
 const valueBytesMax = 64 << 10
 const chunkBytes = 512 << 10
 

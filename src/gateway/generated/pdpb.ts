@@ -23,9 +23,20 @@ export interface PDService {
   GetGCSafePoint: { readonly request: GetGCSafePointRequest; readonly response: GetGCSafePointResponse; readonly kind: 'unary' }
   UpdateGCSafePoint: { readonly request: UpdateGCSafePointRequest; readonly response: UpdateGCSafePointResponse; readonly kind: 'unary' }
   UpdateServiceGCSafePoint: { readonly request: UpdateServiceGCSafePointRequest; readonly response: UpdateServiceGCSafePointResponse; readonly kind: 'unary' }
+  AdvanceTxnSafePoint: { readonly request: AdvanceSafePointRequest; readonly response: AdvanceSafePointResponse; readonly kind: 'unary' }
+  AdvanceGCSafePoint: { readonly request: AdvanceSafePointRequest; readonly response: AdvanceSafePointResponse; readonly kind: 'unary' }
+  SetGCBarrier: { readonly request: SetGCBarrierRequest; readonly response: GCBarrierResponse; readonly kind: 'unary' }
+  DeleteGCBarrier: { readonly request: DeleteGCBarrierRequest; readonly response: GCBarrierResponse; readonly kind: 'unary' }
+  SetGlobalGCBarrier: { readonly request: SetGlobalGCBarrierRequest; readonly response: GCBarrierResponse; readonly kind: 'unary' }
+  DeleteGlobalGCBarrier: { readonly request: DeleteGlobalGCBarrierRequest; readonly response: GCBarrierResponse; readonly kind: 'unary' }
+  GetGCState: { readonly request: GetGCStateRequest; readonly response: GetGCStateResponse; readonly kind: 'unary' }
+  GetAllKeyspacesGCStates: { readonly request: GetAllKeyspacesGCStatesRequest; readonly response: GetAllKeyspacesGCStatesResponse; readonly kind: 'unary' }
+  StoreGlobalConfig: { readonly request: StoreGlobalConfigRequest; readonly response: StoreGlobalConfigResponse; readonly kind: 'unary' }
+  LoadGlobalConfig: { readonly request: LoadGlobalConfigRequest; readonly response: LoadGlobalConfigResponse; readonly kind: 'unary' }
+  WatchGlobalConfig: { readonly request: WatchGlobalConfigRequest; readonly response: WatchGlobalConfigResponse; readonly kind: 'serverStream' }
 }
 
-export const ErrorType = { OK: 0, UNKNOWN: 1, NOT_BOOTSTRAPPED: 2, REGION_NOT_FOUND: 6, ENTRY_NOT_FOUND: 9, INVALID_VALUE: 10, REGIONS_NOT_CONTAIN_ALL_KEY_RANGE: 12 } as const
+export const ErrorType = { OK: 0, UNKNOWN: 1, NOT_BOOTSTRAPPED: 2, REGION_NOT_FOUND: 6, GLOBAL_CONFIG_NOT_FOUND: 7, ENTRY_NOT_FOUND: 9, INVALID_VALUE: 10, DATA_COMPACTED: 11, REGIONS_NOT_CONTAIN_ALL_KEY_RANGE: 12 } as const
 
 export const ServiceMode = { UNKNOWN_SVC_MODE: 0, PD_SVC_MODE: 1, API_SVC_MODE: 2 } as const
 
@@ -291,4 +302,136 @@ export interface UpdateServiceGCSafePointResponse {
   readonly serviceId: Uint8Array
   readonly TTL: bigint
   readonly minSafePoint: bigint
+}
+
+export const EventType = { PUT: 0, DELETE: 1 } as const
+
+export interface GlobalConfigItem {
+  readonly name: string
+  readonly value: string
+  readonly error: Error | undefined
+  readonly kind: number
+  readonly payload: Uint8Array
+}
+
+export interface StoreGlobalConfigRequest {
+  readonly changes: readonly GlobalConfigItem[]
+  readonly configPath: string
+}
+
+export interface StoreGlobalConfigResponse {
+  readonly error: Error | undefined
+}
+
+export interface LoadGlobalConfigRequest {
+  readonly names: readonly string[]
+  readonly configPath: string
+}
+
+export interface LoadGlobalConfigResponse {
+  readonly items: readonly GlobalConfigItem[]
+  readonly revision: bigint
+}
+
+export interface WatchGlobalConfigRequest {
+  readonly configPath: string
+  readonly revision: bigint
+}
+
+export interface WatchGlobalConfigResponse {
+  readonly changes: readonly GlobalConfigItem[]
+  readonly revision: bigint
+  readonly header: ResponseHeader | undefined
+}
+
+export interface KeyspaceScope {
+  readonly keyspaceId: number
+  readonly keyspaceIdentity: Uint8Array
+}
+
+export interface GCBarrierInfo {
+  readonly barrierId: string
+  readonly barrierTs: bigint
+  readonly ttlSeconds: bigint
+}
+
+export interface GCBarriers {
+  readonly barriers: readonly GCBarrierInfo[]
+}
+
+export interface GCState {
+  readonly keyspaceScope: KeyspaceScope | undefined
+  readonly isKeyspaceLevelGc: boolean
+  readonly txnSafePoint: bigint
+  readonly gcSafePoint: bigint
+  readonly gcBarriers: readonly GCBarrierInfo[]
+}
+
+export interface AdvanceSafePointRequest {
+  readonly header: RequestHeader | undefined
+  readonly keyspaceScope: KeyspaceScope | undefined
+  readonly target: bigint
+}
+
+export interface AdvanceSafePointResponse {
+  readonly header: ResponseHeader | undefined
+  readonly oldSafePoint: bigint
+  readonly newSafePoint: bigint
+  readonly blockerDescription: string
+}
+
+export interface SetGCBarrierRequest {
+  readonly header: RequestHeader | undefined
+  readonly keyspaceScope: KeyspaceScope | undefined
+  readonly barrierId: string
+  readonly barrierTs: bigint
+  readonly ttlSeconds: bigint
+}
+
+export interface DeleteGCBarrierRequest {
+  readonly header: RequestHeader | undefined
+  readonly keyspaceScope: KeyspaceScope | undefined
+  readonly barrierId: string
+}
+
+export interface SetGlobalGCBarrierRequest {
+  readonly header: RequestHeader | undefined
+  readonly barrierId: string
+  readonly barrierTs: bigint
+  readonly ttlSeconds: bigint
+}
+
+export interface DeleteGlobalGCBarrierRequest {
+  readonly header: RequestHeader | undefined
+  readonly barrierId: string
+}
+
+export interface GCBarrierResponse {
+  readonly header: ResponseHeader | undefined
+  readonly barrierInfo: GCBarrierInfo | undefined
+}
+
+export interface GetGCStateRequest {
+  readonly header: RequestHeader | undefined
+  readonly keyspaceScope: KeyspaceScope | undefined
+  readonly excludeGcBarriers: boolean
+  readonly includeGlobalGcBarriers: boolean
+}
+
+export interface GetGCStateResponse {
+  readonly header: ResponseHeader | undefined
+  readonly gcState: GCState | undefined
+  readonly globalGcBarriers: GCBarriers | undefined
+}
+
+export interface GetAllKeyspacesGCStatesRequest {
+  readonly header: RequestHeader | undefined
+  readonly excludeGcBarriers: boolean
+  readonly excludeGlobalGcBarriers: boolean
+}
+
+export interface GetAllKeyspacesGCStatesResponse {
+  readonly header: ResponseHeader | undefined
+  readonly gcStates: readonly GCState[]
+  readonly globalGcBarriers: readonly GCBarrierInfo[]
 }

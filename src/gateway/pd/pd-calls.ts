@@ -1,11 +1,10 @@
-import { status } from '@grpc/grpc-js'
 import { InvalidArgumentError, KarstError } from '../../client/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { ErrorType } from '../generated/pdpb.js'
 import type * as pdpb from '../generated/pdpb.js'
-import { CallError } from '../grpc/grpc-server.js'
-import type { Caller } from '../grpc/grpc-server.js'
+import { CallError, Status } from '../grpc/call.js'
+import type { Caller } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 
 export type Header = Sent<pdpb.ResponseHeader>
@@ -16,10 +15,10 @@ export const refusedHeader = (clusterId: bigint, type: keyof typeof ErrorType, m
 
 /** What PD or a store could not do now becomes a status on which clients come again. */
 export function callErrorOf(error: unknown): unknown {
-  if (error instanceof PdUnavailableError) return new CallError(status.UNAVAILABLE, error.message)
-  if (error instanceof PdRefusedError) return new CallError(status.FAILED_PRECONDITION, error.message)
-  if (error instanceof InvalidArgumentError) return new CallError(status.INVALID_ARGUMENT, error.message)
-  if (error instanceof KarstError) return new CallError(error.isUndetermined ? status.UNKNOWN : status.UNAVAILABLE, error.message)
+  if (error instanceof PdUnavailableError) return new CallError(Status.UNAVAILABLE, error.message)
+  if (error instanceof PdRefusedError) return new CallError(Status.FAILED_PRECONDITION, error.message)
+  if (error instanceof InvalidArgumentError) return new CallError(Status.INVALID_ARGUMENT, error.message)
+  if (error instanceof KarstError) return new CallError(error.isUndetermined ? Status.UNKNOWN : Status.UNAVAILABLE, error.message)
   return error
 }
 
@@ -27,7 +26,7 @@ export function callErrorOf(error: unknown): unknown {
 export function checkCluster(pd: Pick<PdClient, 'clusterId'>, header: { readonly clusterId: bigint } | undefined): void {
   const { clusterId = 0n } = header ?? {}
   if (clusterId === pd.clusterId || clusterId === 0n) return
-  throw new CallError(status.FAILED_PRECONDITION, `mismatch cluster id, need ${pd.clusterId} but got ${clusterId}`)
+  throw new CallError(Status.FAILED_PRECONDITION, `mismatch cluster id, need ${pd.clusterId} but got ${clusterId}`)
 }
 
 /** Runs a call of PD's side. The cluster's id is known once PD has answered anything. */

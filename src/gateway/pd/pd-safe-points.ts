@@ -1,7 +1,7 @@
 import { ts as toTs } from '../../common/ids.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
-import type { GcStatus } from '../../wire/messages.js'
+import type { GcBarrier, GcStatus } from '../../wire/messages.js'
 import type { PDService } from '../generated/pdpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { pdCall } from './pd-calls.js'
@@ -9,10 +9,14 @@ import { pdCall } from './pd-calls.js'
 type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafePoint'
 
 /** As TiDB's collector calls itself. PD's own gives way to it. */
-const collector = 'gc_worker'
+export const collector = 'gc_worker'
 /** The TTL of a hold without a time limit. */
 const unlimited = 2n ** 63n - 1n
 const msMax = BigInt(Number.MAX_SAFE_INTEGER)
+
+export const ttlMsOf = (seconds: bigint): number => seconds <= 0n ? 0 : Number(seconds * 1_000n < msMax ? seconds * 1_000n : msMax)
+export const ttlSecondsOf = ({ unmovedMs, leftMs }: GcBarrier): bigint =>
+  unmovedMs === undefined ? BigInt(Math.ceil(leftMs / 1_000)) : unlimited
 
 /** Service safe points are barriers of PD, under the service's name. */
 export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
@@ -24,8 +28,7 @@ export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePo
   }),
   UpdateServiceGCSafePoint: pdCall(pd, async ({ serviceId, TTL, safePoint }, header) => {
     const owner = new TextDecoder().decode(serviceId)
-    const ttlMs = TTL <= 0n ? 0 : Number(TTL * 1_000n < msMax ? TTL * 1_000n : msMax)
-    const lowest = lowestOf(await set(pd, owner, safePoint, ttlMs))
+    const lowest = lowestOf(await set(pd, owner, safePoint, ttlMsOf(TTL)))
     return { header, ...lowest, serviceId: new TextEncoder().encode(lowest.service) }
   }),
 })
@@ -49,8 +52,7 @@ interface Lowest {
 
 function lowestOf({ barriers: [lowest], safePoint }: GcStatus): Lowest {
   if (lowest === undefined) return { service: collector, minSafePoint: safePoint, TTL: unlimited }
-  const TTL = lowest.unmovedMs === undefined ? BigInt(Math.ceil(lowest.leftMs / 1_000)) : unlimited
-  return { service: lowest.owner, minSafePoint: lowest.ts, TTL }
+  return { service: lowest.owner, minSafePoint: lowest.ts, TTL: ttlSecondsOf(lowest) }
 }
 
 /** Where client-go looks before it reads: what is below is refused there already. */
@@ -59,7 +61,11 @@ export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
 /** @param saved  what an external collector wrote to that key @returns the higher of that and PD's safe point; undefined: none yet */
 export async function savedSafePoint(pd: PdClient, saved: Uint8Array | undefined): Promise<Uint8Array | undefined> {
   const { safePoint } = await pd.getGcStatus(true)
-  const text = saved === undefined ? '' : new TextDecoder().decode(saved)
-  const told = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n
-  return told >= safePoint ? saved : new TextEncoder().encode(String(safePoint))
+  return safePointIn(saved) >= safePoint ? saved : new TextEncoder().encode(String(safePoint))
+}
+
+/** @returns 0 unless the value of that key is a timestamp */
+export function safePointIn(saved: Uint8Array | undefined): bigint {
+  const text = new TextDecoder().decode(saved)
+  return /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n ? BigInt(text) : 0n
 }

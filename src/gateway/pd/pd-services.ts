@@ -11,9 +11,13 @@ import { barePdCalls } from '../bare-calls.js'
 import type { BareKeys } from '../bare-keys.js'
 import { bareKeysOf, useV2Advice, viewOf } from '../key-view.js'
 import type { Port } from '../key-view.js'
+import { EtcdAccess } from '../etcd/etcd-access.js'
 import { addEtcdServices } from '../etcd/etcd-services.js'
+import { globalConfigCalls, globalConfigStreams } from '../etcd/global-config.js'
+import { readSavedSafePoint } from '../etcd/kv-calls.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
+import { gcStateCalls } from './gc-states.js'
 import { MetadataStore } from './metadata-store.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
@@ -50,12 +54,15 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
   const { env, client: { pd, raw }, port = 'extra' } = options
   const kept = new MetadataStore(raw)
   const api = new PortKeys(pd, port)
+  const etcdOptions = { env, pd, kept, etcd: options.etcd }
+  const access = new EtcdAccess(etcdOptions)
   const server = new GrpcServer(env)
   server.add<PDService>('pdpb.PD', {
     ...memberCalls(options), ...safePointCalls(pd), ...externalTsCalls(pd, kept), ...scatterCalls(env, pd),
     ...barePdCalls(regionCalls(options, port), () => api.keys()),
+    ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
   }, {
-    Tso: stream => serveTso(env, pd, stream),
+    Tso: stream => serveTso(env, pd, stream), ...globalConfigStreams(access),
   })
   const noNamespaces = (): { readonly header: Header } =>
     ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })
@@ -73,7 +80,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
       return { header, keyspaces: startId === 0 && await api.keys() === undefined ? [defaultKeyspace] : [] }
     }),
   }, {})
-  addEtcdServices(server, { env, pd, kept, etcd: options.etcd, members: async () => (await membersNow(options)).all })
+  addEtcdServices(server, access, { ...etcdOptions, members: async () => (await membersNow(options)).all })
   return { server }
 }
 

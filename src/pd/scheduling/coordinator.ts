@@ -33,7 +33,7 @@ import { pollIntervalMs } from './operator-dispatch.js'
 import type { RegionMerger } from './region-merger.js'
 import type { ReplicaScheduler } from './replica-scheduler.js'
 
-export interface CoordinatorPort extends Pick<Cluster, 'takeId' | 'isLed'> {
+export interface CoordinatorPort extends Pick<Cluster, 'takeId' | 'isLed' | 'labels'> {
   readonly env: Env
   readonly config: PdConfig
   readonly tree: RegionTree
@@ -84,11 +84,11 @@ export class Coordinator {
   #rules: PdConfig['rules']
 
   constructor(port: CoordinatorPort) {
-    const { env, config, tree, liveness, checker, takeId, isLed } = this.#port = port
+    const { env, config, tree, liveness, checker, takeId, isLed, labels } = this.#port = port
     const { operators, limits, priority } = checker
     const settings: Cluster['settings'] = () => port.state().scheduling
     this.cluster = {
-      config, random: env.random, tree, liveness, operators, limits, priority, settings, takeId, isLed, heat: new HotRegions(tree),
+      config, random: env.random, tree, liveness, operators, limits, priority, settings, takeId, isLed, labels, heat: new HotRegions(tree),
       conditions: new StoreConditions(settings, config.slowRecoveryMs), cooldowns: new Cooldowns(config.cooldownMs),
       joiningOn: store => checker.learners.on(store), isPreparing: store => this.progress.isPreparing(store),
       reportedWeight: store => this.#reportedWeights.get(store) ?? tree.byStore.weightOn(store),
@@ -204,8 +204,10 @@ export class Coordinator {
   }
 
   #mergePlan(source: RegionRecord, target: RegionRecord): OperatorPlan | string {
-    const { merger, takeId } = this.#port
+    const { merger, takeId, labels } = this.#port
     const wish = { kind: 'mergeRegion', ...placeOf(source), target: target.regionId } as const
+    const denial = labels.mergeRefusal(source) ?? labels.mergeRefusal(target)
+    if (denial !== undefined) return denial
     const refusal = merger.refusal(source, wish)
     if (refusal !== undefined) return 'reason' in refusal ? refusal.reason : refusal.kind
     const ids = Array.from({ length: merger.newPeersOf(source, wish) }, takeId).filter(id => id !== undefined)

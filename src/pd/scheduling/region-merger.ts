@@ -8,6 +8,7 @@ import type { MergeBounds, MergeConfig, MergeWish } from '../core/merge-checker.
 import { isBegun } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
 import type { Operators } from '../core/operators.js'
+import type { RegionLabels } from '../core/region-labels.js'
 import type { RegionRecord } from '../core/region-record.js'
 import type { RegionTree } from '../core/region-tree.js'
 
@@ -16,6 +17,7 @@ export interface MergerPort {
   readonly config: MergeConfig
   readonly tree: RegionTree
   readonly operators: Operators
+  readonly labels: RegionLabels
   /** undefined: none at hand, soon there will be. */
   readonly takeId: () => number | undefined
   readonly bounds: () => MergeBounds
@@ -96,6 +98,8 @@ export class RegionMerger {
     if (!config.enableRegionMerge) return offText
     if (config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0) return 'automatic merging is disabled'
     if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
+    const denial = this.#port.labels.mergeRefusal(source)
+    if (denial !== undefined) return denial
     if (!isSmall(source, config, this.#port.bounds())) return 'it is too large to merge, or has not reported yet'
     if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'the PD leader was elected less than split-merge-interval ago'
     if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
@@ -163,6 +167,7 @@ export class RegionMerger {
 
   #isFree(region: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
     const { regionId } = region
+    if (this.#port.labels.mergeRefusal(region) !== undefined) return false
     if (this.#port.requestsOf(region) > requestsMax || this.#silence(region) !== undefined) return false
     return !merging.has(regionId) && !this.#splitAtMs.has(regionId) && this.#port.operators.of(regionId) === undefined
   }

@@ -7,6 +7,8 @@ import { mergeMistake, mergePlan, targetFor } from '../../../src/pd/core/merge-c
 import { planOf } from '../../../src/pd/core/operator-steps.js'
 import { Operators } from '../../../src/pd/core/operators.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { KeyHistory } from '../../../src/pd/core/etcd/key-history.js'
+import { RegionLabels } from '../../../src/pd/core/region-labels.js'
 import { RegionTree } from '../../../src/pd/core/region-tree.js'
 import { RegionMerger } from '../../../src/pd/scheduling/region-merger.js'
 import type { RegionBeat } from '../../../src/wire/messages.js'
@@ -37,6 +39,7 @@ class Model {
   readonly requests = new Map<number, number>()
   #id = 500
   readonly merger = new RegionMerger({
+      labels: new RegionLabels(() => new KeyHistory(), () => 0),
     env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
     tree: this.tree, operators: this.operators,
     takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false,

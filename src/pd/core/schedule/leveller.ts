@@ -143,7 +143,7 @@ export class Leveller implements Scheduler {
 
   #regionRefusal(round: Round, measure: Measure, region: RegionRecord, from: StoreSums): string | undefined {
     const { cluster: { cooldowns }, nowMs } = round
-    return this.#move.regionRefusal(round, region) ?? measure.regionRefusal(region, from)
+    return this.#move.regionRefusal(round, region) ?? round.cluster.labels.scheduleRefusal(region) ?? measure.regionRefusal(region, from)
       ?? cooldowns.refusal(region.regionId, 'failure', nowMs)
       ?? (this.#move.of === 'replica' ? cooldowns.refusal(region.regionId, 'replica', nowMs) : undefined)
       ?? (region.leaderStore === from.storeId ? cooldowns.refusal(region.regionId, 'leader', nowMs) : undefined)

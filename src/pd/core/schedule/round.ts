@@ -2,6 +2,7 @@ import type { Random } from '../../../common/env.js'
 import type { RegionId, StoreId } from '../../../common/ids.js'
 import type { OperatorPlan } from '../operator-steps.js'
 import type { Operators } from '../operators.js'
+import type { RegionLabels } from '../region-labels.js'
 import type { RegionRecord } from '../region-record.js'
 import type { RegionTree } from '../region-tree.js'
 import type { RepairPriority } from '../repair-priority.js'
@@ -27,6 +28,7 @@ export interface Cluster {
   readonly liveness: StoreLiveness
   readonly operators: Operators
   readonly heat: HotRegions
+  readonly labels: RegionLabels
   readonly conditions: StoreConditions
   readonly cooldowns: Cooldowns
   readonly limits: StoreLimits

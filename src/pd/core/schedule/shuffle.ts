@@ -30,7 +30,7 @@ export const shuffle = (move: Move): Scheduler => atRandom((round, decisions, re
   const others = move.of === 'leader' ? round.followersOf(region) : round.serving.filter(one => region.peerOn(one.storeId) === undefined)
   const to = pick(round, others)
   if (from === undefined || to === undefined) return 'there is no other store for it'
-  const refusal = move.regionRefusal(round, region) ?? move.refusal(round, region, from, to)
+  const refusal = move.regionRefusal(round, region) ?? round.cluster.labels.scheduleRefusal(region) ?? move.refusal(round, region, from, to)
     ?? move.delay(round, from, 'remove') ?? move.delay(round, to, 'add')
   const plan = refusal === undefined ? move.plan(round, region, from, to) : undefined
   if (plan !== undefined) round.start(decisions, region, plan, reason)

@@ -7,6 +7,7 @@ import { mibOf } from './go-json.js'
 import * as hotspots from './hotspots.js'
 import * as members from './members.js'
 import * as operators from './operators.js'
+import * as labels from './region-labels.js'
 import * as regions from './regions.js'
 import * as rules from './rules.js'
 import * as schedulers from './schedulers.js'
@@ -14,7 +15,7 @@ import * as splits from './splits.js'
 import * as stores from './stores.js'
 
 export interface Route {
-  readonly method: 'GET' | 'POST' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** Under /pd/api/v1/. `{name}` stands for one segment. The first route that matches answers. */
   readonly path: string
   readonly handler: Handler
@@ -31,6 +32,7 @@ const routeOf = (method: Route['method'], role: Route['role']) =>
   (path: string, handler: Handler, doc: string, more: Partial<Route> = {}): Route =>
     ({ method, path, handler, role, follows: 'v8.5', doc, ...more })
 const [get, post, del] = [routeOf('GET', 'anybody'), routeOf('POST', 'admin'), routeOf('DELETE', 'admin')]
+const patch = routeOf('PATCH', 'admin')
 const local = { isLocal: true } as const
 
 export const routes: Readonly<Record<string, readonly Route[]>> = {
@@ -151,6 +153,16 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
     post('config/placement-rule/{group}', rules.setBundle, 'Replaces one bundle.'),
     del('config/placement-rule/{group}', rules.removeBundle, 'Removes one bundle.'),
   ],
+  'Region labels': [
+    get('config/region-label/rules', labels.all, 'All region label rules.'),
+    get('config/region-label/rules/ids', labels.byIds, 'The rules whose ids the body lists. Needs the same trust as a change.'),
+    patch('config/region-label/rules', labels.patch, 'Applies `{"sets": [rules], "deletes": [ids]}`.'),
+    post('config/region-label/rule', labels.set, 'Sets `{"id", "index", "labels": [{"key", "value", "ttl"}], "rule_type": "key-range", '
+      + '"data": [{"start_key", "end_key"}]}`. `merge_option=deny` stops automatic merges; `schedule=deny` also stops balancing.'),
+    get('config/region-label/rule/{id}', labels.one, 'One rule.'),
+    del('config/region-label/rule/{id}', labels.remove, 'Removes one rule.'),
+    get('region/id/{id}/labels', labels.ofRegion, 'The labels of the rules that contain a region.'),
+  ],
   'Admin': [
     post('admin/log', config.setLogLevel, 'Sets the log level of this member (`"debug"`) until it restarts or reloads.', local),
     del('admin/cache/region/{id}', regions.forget, 'Drops a region from the cache of PD until its store reports it again.'),
@@ -164,7 +176,6 @@ export const absent: Readonly<Record<string, string>> = {
   'admin/reset-ts': 'timestamps cannot be set manually; `karst ctl recover-pd` recovers them from the stores',
   'admin/base-alloc-id': 'ids cannot be set manually; `karst ctl recover-pd` recovers them from the stores',
   'checker': 'set `merge-schedule-limit` or `replica-schedule-limit` to 0, or `halt-scheduling` to true',
-  'config/region-label': 'regions have no labels',
   'config/label-property': 'use placement rules, or evict-leader-scheduler',
   'hotspot/regions/history': 'use the heat map of the dashboard for load history',
   'hotspot/buckets': 'regions have no buckets',

@@ -274,4 +274,22 @@ session('configuration and rules', 4, async (ctl, cluster, t) => {
   await shows(cluster, 'GET regions/check/miss-peer', /"count":0/)
 })
 
+session('region label rules', 3, async (ctl, cluster) => {
+  const rule = (id: string, value: string, index: number, start: string) => ({
+    id, index, labels: [{ key: 'merge_option', value }], rule_type: 'key-range', data: [{ start_key: hex(start).toLowerCase(), end_key: '' }],
+  })
+  const [table, partition] = [rule('schema/test/t', 'deny', 2, 'g'), rule('schema/test/t/p0', 'allow', 3, 'm')]
+  await ctl('(ALTER TABLE ATTRIBUTES)', `POST config/region-label/rule ${JSON.stringify(table)}`)
+  await ctl('(one)', 'GET config/region-label/rule/schema%2Ftest%2Ft', table)
+  await ctl('(TRUNCATE)', `PATCH config/region-label/rules ${JSON.stringify({ sets: [partition], deletes: ['unknown'] })}`)
+  await ctl('(by ids)', `GET config/region-label/rules/ids ["unknown","${partition.id}"]`, { length: 1, 0: partition })
+  for (const [key, labels] of [['a', none], ['h', [{ value: 'deny' }]], ['z', { length: 1, 0: { value: 'allow' } }]] as const) {
+    await ctl('(of a region)', `GET region/id/${(await regionAt(cluster, key)).id}/labels`, labels)
+  }
+  await ctl('(DROP)', `PATCH config/region-label/rules {"sets":null,"deletes":["${partition.id}"]}`)
+  await ctl('(all)', 'GET config/region-label/rules', { length: 1, 0: table })
+  await ctl('(delete)', 'DELETE config/region-label/rule/schema%2Ftest%2Ft')
+  await ctl('(all)', 'GET config/region-label/rules', none)
+})
+
 t.test('every route was asked', async t => { t.same([...unasked].map(({ method, path }) => `${method} ${path}`), []) })

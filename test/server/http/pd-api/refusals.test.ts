@@ -46,7 +46,7 @@ t.test('a wrong path or value is told what is allowed, and changes nothing', t =
   const fields = ['name', 'rate', 'labels', 'id', 'group_id', 'rules', 'delay', 'split_keys', 'start_key', 'schedule', 'leader']
   const bodies = [...odd, ...odd.map(value => `{${fields.map(field => `"${field}":${value}`).join()}}`)]
   const lines = all.flatMap(({ method, path }) => [store, 'all', '%FF%'].flatMap(part =>
-    (method === 'POST' ? bodies : ['']).map(body => `${method} ${path.replace(/{\w+}/g, String(part))} ${body}`)))
+    (method === 'POST' || method === 'PATCH' ? bodies : ['']).map(body => `${method} ${path.replace(/{\w+}/g, String(part))} ${body}`)))
   const broken: string[] = []
   for (const line of new Set(lines)) if ((await http(cluster, line)).code >= 500) broken.push(line)
   t.same(broken, [], 'no nonsense breaks a handler')

@@ -1,0 +1,134 @@
+/**
+ * PD's GC state API. All keyspaces share one state, as they do in PD without keyspace-level GC. The transaction safe point is kept as
+ * the external collector's barrier, below which PD accepts no new barrier.
+ */
+import { ts as toTs } from '../../common/ids.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import type { GcBarrier, GcStatus } from '../../wire/messages.js'
+import type { GCBarrierInfo, GCState, KeyspaceScope, PDService, SetGlobalGCBarrierRequest } from '../generated/pdpb.js'
+import type { UnaryCalls } from '../grpc/call.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { pdCall, refusedHeader } from './pd-calls.js'
+import type { Header } from './pd-calls.js'
+import { collector, ttlMsOf, ttlSecondsOf } from './pd-safe-points.js'
+
+type GcStateCalls = 'AdvanceTxnSafePoint' | 'AdvanceGCSafePoint' | 'SetGCBarrier' | 'DeleteGCBarrier' | 'SetGlobalGCBarrier'
+  | 'DeleteGlobalGCBarrier' | 'GetGCState' | 'GetAllKeyspacesGCStates'
+type Request = Pick<SetGlobalGCBarrierRequest, 'header'> & { readonly keyspaceScope?: KeyspaceScope | undefined }
+
+const nullKeyspace = 0xffff_ffff
+/** Global barriers have ids of their own. Their owners get this prefix. */
+const globalPrefix = 'global:'
+/** As after UpdateGCSafePoint, karst's own collector pauses for this long. */
+const holdMs = 30 * 60_000
+
+/** Becomes the error in the response's header. */
+class Refusal extends Error {}
+
+const higher = (left: bigint, right: bigint): bigint => left > right ? left : right
+const ownOf = ({ barriers }: GcStatus): GcBarrier | undefined => barriers.find(({ owner }) => owner === collector)
+const txnSafePointOf = (status: GcStatus): bigint => higher(status.safePoint, ownOf(status) === undefined ? 0n : status.barriers[0]!.ts)
+
+const infoOf = (barrier: GcBarrier, prefix: string): Sent<GCBarrierInfo> =>
+  ({ barrierId: barrier.owner.substring(prefix.length), barrierTs: barrier.ts, ttlSeconds: ttlSecondsOf(barrier) })
+const barriersOf = ({ barriers }: GcStatus, prefix: string): Sent<GCBarrierInfo>[] => barriers
+  .filter(({ owner }) => owner !== collector && owner.startsWith(globalPrefix) === (prefix === globalPrefix))
+  .map(barrier => infoOf(barrier, prefix))
+
+function checkCollectorScope(scope: KeyspaceScope | undefined): void {
+  if (scope === undefined || scope.keyspaceId === nullKeyspace) return
+  throw new Refusal(`keyspace ${scope.keyspaceId} has no GC of its own: advance the safe point without a keyspace`)
+}
+
+async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
+  const before = await pd.getGcStatus(true)
+  const [oldSafePoint, own] = [txnSafePointOf(before), ownOf(before)]
+  const blocker = before.barriers.find(({ owner, ts }) => owner !== collector && ts < target)
+  const ttlMs = Math.ceil(Math.max(holdMs, own?.leftMs ?? 0))
+  // Also for a target that is too low: karst's own collector must wait, or one that keeps more history would never catch up.
+  const ts = toTs(higher(oldSafePoint, blocker?.ts ?? target))
+  const after = await pd.setGcBarrier({ owner: collector, ts, ttlMs, reason: 'the transaction safe point of an external collector' })
+  if (target < oldSafePoint) {
+    throw new Refusal(`[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`)
+  }
+  const blockerDescription = blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`
+  return { oldSafePoint, newSafePoint: txnSafePointOf(after), blockerDescription }
+}
+
+async function advanceGcSafePoint(pd: PdClient, target: bigint) {
+  const before = await pd.getGcStatus(true)
+  if (target < before.safePoint) {
+    throw new Refusal(`[PD:gc:ErrDecreasingGCSafePoint]the GC safe point is ${before.safePoint}, and cannot go back to ${target}`)
+  }
+  if (target > txnSafePointOf(before)) {
+    throw new Refusal(`[PD:gc:ErrGCSafePointExceedsTxnSafePoint]${target} is above the txn safe point ${txnSafePointOf(before)}: `
+      + 'call AdvanceTxnSafePoint first')
+  }
+  return { oldSafePoint: before.safePoint, newSafePoint: (await pd.raiseSafePoint(toTs(target))).safePoint }
+}
+
+function ownerOf(prefix: string, id: string): string {
+  if (id !== '' && (prefix !== '' || (id !== collector && !id.startsWith(globalPrefix)))) return prefix + id
+  throw new Refusal(`the barrier id is "${id}", and must not be empty, be "${collector}" or start with "${globalPrefix}"`)
+}
+
+async function setBarrier(pd: PdClient, prefix: string, { barrierId, barrierTs, ttlSeconds }: SetGlobalGCBarrierRequest) {
+  const owner = ownerOf(prefix, barrierId)
+  if (ttlSeconds <= 0n) throw new Refusal(`ttl_seconds is ${ttlSeconds}, and must be positive`)
+  const { barriers } = await pd.setGcBarrier({ owner, ts: toTs(barrierTs), ttlMs: ttlMsOf(ttlSeconds), reason: 'a GC barrier' })
+  return { barrierInfo: barriers.filter(one => one.owner === owner).map(one => infoOf(one, prefix))[0] }
+}
+
+async function deleteBarrier(pd: PdClient, prefix: string, id: string) {
+  const owner = ownerOf(prefix, id)
+  const known = (await pd.getGcStatus()).barriers.find(one => one.owner === owner)
+  await pd.dropGcBarrier(owner)
+  return { barrierInfo: known && infoOf(known, prefix) }
+}
+
+/** @param savedSafePoint  what older collectors publish in the etcd store. Clients that have this API do not look there. */
+export function gcStateCalls(pd: PdClient, savedSafePoint: () => Promise<bigint>): Pick<UnaryCalls<PDService>, GcStateCalls> {
+  const call = <Asked extends Request, Response>(run: (request: Asked) => Promise<Response>) =>
+    pdCall(pd, async (request: Asked, header): Promise<{ readonly header: Header } & Partial<Response> | { readonly header: Header }> => {
+      try {
+        if (request.keyspaceScope?.keyspaceIdentity.length) throw new Refusal('keyspace_identity (API V3) is not supported')
+        return { header, ...await run(request) }
+      } catch (error) {
+        if (!(error instanceof Refusal || error instanceof PdRefusedError)) throw error
+        const isBehind = error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint'
+        const code = isBehind ? '[PD:gc:ErrGCBarrierTSBehindTxnSafePoint]' : ''
+        return { header: refusedHeader(pd.clusterId, 'UNKNOWN', code + error.message) }
+      }
+    })
+  const read = async (excludeBarriers: boolean): Promise<{ readonly state: Sent<GCState>; readonly global: Sent<GCBarrierInfo>[] }> => {
+    const [status, saved] = await Promise.all([pd.getGcStatus(true), savedSafePoint()])
+    const state = {
+      keyspaceScope: { keyspaceId: nullKeyspace }, txnSafePoint: higher(txnSafePointOf(status), saved), gcSafePoint: status.safePoint,
+      gcBarriers: excludeBarriers ? [] : barriersOf(status, ''),
+    }
+    return { state, global: barriersOf(status, globalPrefix) }
+  }
+  return {
+    AdvanceTxnSafePoint: call(({ keyspaceScope, target }) => {
+      checkCollectorScope(keyspaceScope)
+      return advanceTxnSafePoint(pd, target)
+    }),
+    AdvanceGCSafePoint: call(({ keyspaceScope, target }) => {
+      checkCollectorScope(keyspaceScope)
+      return advanceGcSafePoint(pd, target)
+    }),
+    SetGCBarrier: call(request => setBarrier(pd, '', request)),
+    DeleteGCBarrier: call(({ barrierId }) => deleteBarrier(pd, '', barrierId)),
+    SetGlobalGCBarrier: call(request => setBarrier(pd, globalPrefix, request)),
+    DeleteGlobalGCBarrier: call(({ barrierId }) => deleteBarrier(pd, globalPrefix, barrierId)),
+    GetGCState: call(async ({ excludeGcBarriers, includeGlobalGcBarriers }) => {
+      const { state, global } = await read(excludeGcBarriers)
+      return { gcState: state, globalGcBarriers: includeGlobalGcBarriers ? { barriers: global } : undefined }
+    }),
+    GetAllKeyspacesGCStates: call(async ({ excludeGcBarriers, excludeGlobalGcBarriers }) => {
+      const { state, global } = await read(excludeGcBarriers)
+      return { gcStates: [state], globalGcBarriers: excludeGlobalGcBarriers ? [] : global }
+    }),
+  }
+}
