@@ -11,12 +11,16 @@ export class ModelBoard {
   readonly dashboard: Dashboard
   /** What each store says of its gets. */
   gets = new Histogram()
+  /** Those of `gets` that failed. */
+  failedGets = new Histogram()
   /** By address. */
   readonly vitalsAsked: string[] = []
   channelsOpen = 0
 
   constructor(readonly model: PdModel) {
-    this.dashboard = new Dashboard({ env: model.pd.env, pd: model.pd, members: () => [], tsoBuckets: () => [], openChannel: this.#open })
+    this.dashboard = new Dashboard({
+      env: model.pd.env, pd: model.pd, members: () => [], tsoBuckets: () => [], openChannel: this.#open, sampleMember: async () => undefined,
+    })
   }
 
   readonly #open = (address: string): StoreChannel => {
@@ -25,7 +29,8 @@ export class ModelBoard {
       if (!store.isAlive) return { answered: false }
       if (name !== 'StoreVitals') return { answered: true, result: ok({ queues: [] }) }
       this.vitalsAsked.push(address)
-      return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests: [{ kind: 'RawGet', ...this.gets.read() }], slow: [] }) }
+      const requests = [{ kind: 'RawGet', ...this.gets.read(), failedBuckets: this.failedGets.read().buckets }]
+      return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests, slow: [] }) }
     }
     this.channelsOpen++
     return { call: call as StoreChannel['call'], close: () => { this.channelsOpen-- } }

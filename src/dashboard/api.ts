@@ -24,6 +24,10 @@ export interface StoreRow extends StoreStatus {
   readonly availableBytes: number
   /** Incoming and outgoing Raft snapshots in progress. */
   readonly snapshots: number
+  /** The age of its last heartbeat, which is the source of the figures above. */
+  readonly silentMs: number
+  /** Reads and writes per second. Null if the store does not respond or has not been polled twice. */
+  readonly served: { readonly ok: number; readonly failed: number } | null
 }
 
 export interface MemberRow { readonly name: string; readonly address: string; readonly role: string; readonly answers: boolean }
@@ -51,12 +55,31 @@ export interface SlowRow {
   readonly waterfall: Waterfall
 }
 
-/** Requests per second, and server-side latency quantiles in ms. */
-export const seriesNames = ['reads', 'writes', 'readP50', 'readP99', 'writeP50', 'writeP99', 'tsoP50', 'tsoP99'] as const
+/**
+ * Requests per second, and server-side latency quantiles in ms. The first line includes failed requests; the names with `Ok` do not.
+ * `coprocessorThreads` is worker time per second, and `coprocessorRows` the rows scanned per second.
+ */
+export const seriesNames = [
+  'reads', 'writes', 'readP50', 'readP99', 'writeP50', 'writeP99', 'tsoP50', 'tsoP99',
+  'readsOk', 'readsFailed', 'writesOk', 'writesFailed', 'readOkP50', 'readOkP99', 'writeOkP50', 'writeOkP99',
+  'coprocessorOk', 'coprocessorFailed', 'coprocessorThreads', 'coprocessorRows',
+] as const
 export type SeriesName = (typeof seriesNames)[number]
 /** One sample of each series. A value is null if there was nothing to measure. */
 export type Reading = Readonly<Record<SeriesName, number | null>>
 export type Series = { readonly atMs: readonly number[] } & Readonly<Record<SeriesName, readonly (number | null)[]>>
+
+/** All problems with one cause. */
+export interface Cause {
+  readonly kind: string
+  /** The number of regions, stores or members that are affected. */
+  readonly count: number
+  readonly text: string
+  /** Some keys cannot be read or written. */
+  readonly isOutage: boolean
+  /** A few of the affected regions. */
+  readonly regionIds: readonly number[]
+}
 
 export interface Overview {
   readonly clusterId: string
@@ -69,6 +92,12 @@ export interface Overview {
   /** The first few problems; `problemCount` is the total. */
   readonly problems: readonly string[]
   readonly problemCount: number
+  /** The same problems grouped by cause, worst first. */
+  readonly causes: readonly Cause[]
+  /** Regions without a responding leader or majority. */
+  readonly unavailableRegions: number
+  /** Regions with fewer live voters than their rules require. */
+  readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
   readonly stores: readonly StoreRow[]
   readonly latest: Reading
@@ -104,11 +133,66 @@ export interface RegionTile {
   /** The leader's store id, or 0 if there is no leader. */
   readonly leader: number
   readonly stores: readonly number[]
+  readonly isAvailable: boolean
 }
 
 export interface RegionMap { readonly tiles: readonly RegionTile[]; readonly end: KeyLabel }
 
 export interface Explained extends Explanation { readonly range?: RangeLabel }
+
+export interface Disk { readonly capacityBytes: number; readonly availableBytes: number }
+
+/** Rates are per second, measured over the last second. Latencies are in ms, of successful requests. */
+export interface NodeFigures {
+  readonly uptimeMs: number
+  /** Null for a node in memory. */
+  readonly disk: Disk | null
+  /** Null for a store of release 290b2f5. */
+  readonly process: Readonly<Record<'coresBusy' | 'cores' | 'residentBytes' | 'memoryBytes', number>> | null
+  readonly coprocessor: Readonly<Record<Extract<SeriesName, `coprocessor${string}`> | 'tasks', number>> | null
+  readonly requests: readonly RequestRow[]
+}
+
+export interface RequestRow extends Readonly<Record<'p50' | 'p99' | 'p99SinceStart', number | null>> {
+  readonly kind: string
+  readonly ok: number
+  readonly failed: number
+}
+
+export interface NodeView {
+  readonly role: 'store' | 'pd'
+  /** A store's id or a member's name. */
+  readonly name: string
+  readonly address: string
+  readonly version: string
+  readonly labels: Readonly<Record<string, string>>
+  /** Null if the node does not respond. */
+  readonly figures: NodeFigures | null
+}
+
+/** How a search reads its text. `tidb` is for TiDB on the standard port (API V1), and `engine` is an engine key in hex. */
+export const keyKinds = ['raw', 'txn', 'raw-v1', 'txn-v1', 'tidb', 'tidb-v2', 'engine', 'region'] as const
+export type KeyKind = (typeof keyKinds)[number]
+
+export interface ReplicaRow {
+  readonly storeId: number
+  readonly peerId: number
+  readonly role: string
+  /** `leader`, `follower`, `catching up`, `down` (according to its leader), `no leader`, `missing` or `no answer`. */
+  readonly state: string
+  readonly raft: { readonly term: number; readonly committed: number; readonly applied: number } | null
+}
+
+export interface Located extends RangeLabel {
+  /** The key that was searched for. Null in a search by region id. */
+  readonly key: KeyLabel | null
+  readonly regionId: number
+  /** As of the region's last heartbeat. */
+  readonly approximateBytes: number
+  readonly approximateKeys: number
+  readonly isAvailable: boolean
+  readonly replicas: readonly ReplicaRow[]
+}
 
 export const faults = ['kill', 'pause', 'slow', 'cut'] as const
 export type Fault = (typeof faults)[number]
@@ -142,5 +226,7 @@ export interface Answers {
   heat: HeatMap
   regions: RegionMap
   explain: Explained
+  node: NodeView
+  locate: Located
   playground: PlaygroundState | null
 }

@@ -3,8 +3,10 @@ import { notFound } from '../common/http/api-error.js'
 import type { Timer } from '../common/env.js'
 import { stepMs } from '../pd/core/heat/heat-history.js'
 import type { Overview } from './api.js'
+import { nodeViewOf } from './node-view.js'
 import { overviewOf } from './overview.js'
 import { Readings } from './readings.js'
+import { locate } from './region-view.js'
 import { Survey } from './survey.js'
 import type { DashboardPort } from './survey.js'
 import { explanationOf, heatMapOf, periodOf, regionMapOf } from './views.js'
@@ -14,6 +16,8 @@ const refreshMsMin = 1_500
 const refreshMsPerStore = 15
 /** Different questions whose answers are kept. */
 const answersMax = 16
+/** How long a response about one node or region is shared. */
+const liveMs = 500
 
 /** The data of the page and of `karst top`. Viewers share answers, so a second one costs PD little more than its HTTP. */
 export class Dashboard {
@@ -47,9 +51,11 @@ export class Dashboard {
         return this.#readings.series(fromMs, toMs)
       })
       case 'heat': return await this.#shared(`${question}@${leadership.heat.history.untilMs}`, () => heatMapOf(leadership, query), stepMs)
-      case 'regions': return await this.#shared(question, () => regionMapOf(leadership, query))
+      case 'regions': return await this.#shared(question, () => regionMapOf(leadership, survey.silentStores(), query))
       case 'explain': return await this.#shared(question, () => explanationOf(leadership, query))
-      default: throw notFound('unknown path; there are overview, series, heat, regions, explain and playground')
+      case 'node': return await this.#shared(question, () => nodeViewOf(this.#port, leadership, query), liveMs)
+      case 'locate': return await this.#shared(question, () => locate(this.#port, leadership, query), liveMs)
+      default: throw notFound('unknown path; there are overview, series, heat, regions, explain, node, locate and playground')
     }
   }
 

@@ -1,5 +1,5 @@
-/** Figures and strangers' texts for people, the same on the page and in a terminal. */
-import type { KeyLabel, RangeLabel, SlowRow, StoreRow } from './api.js'
+/** Formats figures and untrusted text, the same way on the page and in a terminal. */
+import type { KeyLabel, Overview, RangeLabel, SlowRow, StoreRow } from './api.js'
 
 /** To three digits. */
 export const rounded = (value: number): number => value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
@@ -9,10 +9,10 @@ function scaled(value: number, base: number, units: readonly string[]): string {
   return `${rounded(value / base ** power)}${units[power]}`
 }
 
-export const countText = (count: number | null): string => count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
+export const countText = (count: number | null = null): string => count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
 export const bytesText = (bytes: number): string => scaled(bytes, 1_024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB'])
 
-export function durationText(ms: number | null): string {
+export function durationText(ms: number | null = null): string {
   if (ms === null) return '–'
   if (ms < 1) return ms <= 0 ? '0' : `${Math.round(1_000 * ms)} µs`
   return ms < 1_000 ? `${rounded(ms)} ms` : ms < 120_000 ? `${Number((ms / 1_000).toFixed(1))} s` : `${Math.round(ms / 60_000)} min`
@@ -43,6 +43,28 @@ export function movingText({ state, progress, snapshots }: StoreRow): string {
   const life = progress === undefined ? state : `${state} ${progress.percent} %`
   const parts = [life, left, snapshots > 0 ? plural(snapshots, 'snapshot') : '']
   return parts.filter(text => text !== '' && text !== 'serving').join(', ') || '–'
+}
+
+/** The figures of such a store are those of its last heartbeat, and must not be shown as current. */
+export const isSilent = ({ condition }: Pick<StoreRow, 'condition'>): boolean => ['no answer', 'disconnected', 'down'].includes(condition)
+
+export const verdictOf = ({ causes }: Overview): 'Healthy' | 'Degraded' | 'Outage' =>
+  causes.length === 0 ? 'Healthy' : causes.some(one => one.isOutage) ? 'Outage' : 'Degraded'
+
+/** An overview that is older than this is no longer shown as current. */
+export const staleAfterMs = ({ refreshMs }: Overview): number => 2 * refreshMs + 4_000
+
+/** A PD leader of release 290b2f5 can serve the data during an upgrade. It lacks the newer fields, whose figures then show as unknown. */
+export function withNewerFields(overview: Overview): Overview {
+  if ((overview.causes as Overview['causes'] | undefined) !== undefined) return overview
+  const causes = overview.problems.map(text => ({ kind: 'other', count: 1, text, isOutage: false, regionIds: [] }))
+  return { ...overview, causes, stores: overview.stores.map(one => ({ ...one, served: null })) }
+}
+
+export function uptimeText(ms: number): string {
+  const [days = 0, hours = 0, minutes = 0] = [ms / 86_400_000, ms / 3_600_000 % 24, ms / 60_000 % 60].map(Math.floor)
+  if (days + hours > 0) return days > 0 ? `${days} d ${hours} h` : `${hours} h ${minutes} min`
+  return minutes > 0 ? `${minutes} min` : `${Math.floor(ms / 1_000)} s`
 }
 
 const troubleOf = ({ condition, state }: StoreRow): number => condition !== 'up' ? 2 : state !== 'serving' ? 1 : 0

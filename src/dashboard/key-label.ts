@@ -1,5 +1,5 @@
 import { equalBytes, toHex } from '../common/bytes.js'
-import { decodeBytes, encodeBytes } from '../common/memcomparable.js'
+import { ceilDecoded, decodeBytes, encodeBytes } from '../common/memcomparable.js'
 import { afterAllKeys, keyBytes } from '../pd/core/key-text.js'
 import type { RegionRecord } from '../pd/core/region-record.js'
 import { ceilWireKey, rawMode, sharedSpace, wirePrefixBytes } from '../rawkv/codec.js'
@@ -29,15 +29,33 @@ export const keyLabel = (key: Uint8Array): KeyLabel => borderLabel(String.fromCh
 
 function decode(key: Uint8Array): Omit<KeyLabel, 'hex'> {
   const [mode, high = 0, middle = 0, low] = key
+  // Without a keyspace, TiDB's keys are stored as they are (common/key-codec.ts).
+  const unprefixed = tableText(key) ?? metaText(key)
+  if (unprefixed !== undefined) return { space: 'TiDB', text: unprefixed }
   if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: escaped(key) }
   const rest = key.subarray(wirePrefixBytes)
   // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/bare-keys.ts).
   const isBare = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
-  const ofTxn = isBare ? decodeBytes(rest)?.plain : mode === txnMode ? rest : undefined
+  const ofTxn = isBare ? decodeBytes(rest)?.plain ?? clippedTableKey(rest) : mode === txnMode ? rest : undefined
   const keyspace = isBare ? 0 : high << 16 | middle << 8 | low
-  const ofTable = ofTxn && tableText(ofTxn)
+  const ofTable = ofTxn && (tableText(ofTxn) ?? metaText(ofTxn))
   const kind = ofTable !== undefined ? 'TiDB' : ofTxn === undefined ? 'raw' : 'txn'
   return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? escaped(ofTxn ?? rest) }
+}
+
+/** A label holds only the beginning of a long key, which no longer decodes. */
+function clippedTableKey(encoded: Uint8Array): Uint8Array | undefined {
+  const key = encoded.length > labelBytesMax / 2 ? ceilDecoded(encoded) : undefined
+  return key !== undefined && tableText(key) !== undefined ? key : undefined
+}
+
+/** TiDB's schema and counters: `m`, a memcomparable name, then a type flag in 8 bytes and a field. */
+function metaText(key: Uint8Array): string | undefined {
+  const end = key.findIndex((byte, at) => at > 0 && at % 9 === 0 && byte !== 0xff) + 1
+  const name = key[0] === 0x6d && end > 0 && key.length >= end + 8 ? decodeBytes(key.subarray(1, end))?.plain : undefined
+  if (name === undefined) return undefined
+  const field = key.subarray(end + 8)
+  return `meta ${escaped(name)} ${escaped(decodeBytes(field)?.plain ?? field)}`.trimEnd()
 }
 
 /** TiDB: `t` ‖ table, then `_r` ‖ handle or `_i` ‖ index ‖ values. Numbers have 8 bytes, big-endian, with the sign flipped. */
@@ -46,7 +64,9 @@ function tableText(key: Uint8Array): string | undefined {
   const numberAt = (at: number): bigint => new DataView(key.buffer, key.byteOffset).getBigUint64(at) - 2n ** 63n
   const from = (at: number): string => at < key.length ? ` ${escaped(key.subarray(at))}` : ''
   const [table, marker] = [`table ${numberAt(1)}`, String.fromCharCode(...key.subarray(9, 11))]
-  if (marker === '_r') return `${table} row${key.length === 19 ? ` ${numberAt(11)}` : from(11)}`
+  // A boundary just after a row ends in a zero byte. A clustered key with one integer column is as long, but starts with a type flag.
+  const isIntHandle = key.length === 19 || (key.length === 20 && key[19] === 0 && key[11]! > 9)
+  if (marker === '_r') return `${table} row${isIntHandle ? ` ${numberAt(11)}${from(19)}` : from(11)}`
   return marker === '_i' && key.length >= 19 ? `${table} index ${numberAt(11)}${from(19)}` : table + from(9)
 }
 

@@ -4,6 +4,9 @@ import { hotRegions, schedulingStatus } from '../pd/scheduling/schedule-views.js
 import type { StoreHealth } from '../wire/messages.js'
 import type { OperatorRecord, StoreStatus } from '../wire/schedule-messages.js'
 import type { Overview, StoreRow, TransactionRow } from './api.js'
+import { availabilityOf, isAvailable } from './availability.js'
+import { causesOf } from './causes.js'
+import { rounded } from './format.js'
 import { keyLabel, rangeLabel } from './key-label.js'
 import { ageOf, rowsMax } from './store-probe.js'
 import type { DashboardPort, Survey } from './survey.js'
@@ -12,7 +15,7 @@ const operatorsMax = 20
 
 const top = <T>(all: readonly T[], by: (one: T) => number): T[] => [...all].sort((left, right) => by(right) - by(left)).slice(0, rowsMax)
 
-/** The cluster as it is now, from the sources of `karst ctl`. It visits stores and hot regions, never all regions. */
+/** The cluster as it is now, from the sources of `karst ctl`. */
 export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 'refreshMs' | 'latest'> {
   const { leadership, leadership: { heat, tree, operators } } = survey
   const health = leadership.health.asCounted()
@@ -24,13 +27,17 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
     ...members.filter(one => !one.answers).map(one => `PD member ${one.name} does not answer`),
     ...stores.filter(one => one.condition === 'no answer').map(one => `store ${one.storeId} does not answer at ${one.address}`),
   ]
+  const silentStores = survey.silentStores()
+  const availability = availabilityOf(leadership, health, silentStores)
+  stores.sort((left, right) => left.storeId - right.storeId)
   return {
     clusterId: String(port.pd.state.clusterId), atMs: heat.nowMs, heatUntilMs: heat.history.untilMs, regions: tree.size,
     problems: [...silent, ...health.problems.map(one => one.text)].slice(0, rowsMax), problemCount: silent.length + health.problemCount,
-    members, stores: stores.sort((left, right) => left.storeId - right.storeId), hottest: hottest(leadership),
+    causes: causesOf({ health, availability, stores, members }), unavailableRegions: availability.unavailable,
+    underReplicatedRegions: availability.underReplicated, members, stores, hottest: hottest(leadership, silentStores),
     schedulers: scheduling.schedulers, operatorsRunning: operators.size, operators: operatorsOf(leadership),
     storesAsked: survey.storesAsked, lockWaits: top(survey.lockWaits, one => one.waiting),
-    transactions: oldestTransactions(survey, health.stores),
+    transactions: oldestTransactions(survey, health.stores.filter(one => !silentStores.has(one.storeId))),
     slowest: top([...survey.probes.values()].flatMap(probe => probe.slowest), one => one.waterfall.totalMs),
   }
 }
@@ -39,7 +46,12 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
   const { address, labels } = pd.state.stores.get(status.storeId)!
   const { capacityBytes, availableBytes, snapshotsReceiving, snapshotsSending } = health.stats
   const condition = conditionOf(survey, health)
-  return { ...status, address, labels, condition, capacityBytes, availableBytes, snapshots: snapshotsReceiving + snapshotsSending }
+  const rates = survey.probes.get(status.storeId)?.rates
+  const served = rates && { ok: rounded(rates.readsOk + rates.writesOk), failed: rounded(rates.readsFailed + rates.writesFailed) }
+  return {
+    ...status, address, labels, condition, capacityBytes, availableBytes, snapshots: snapshotsReceiving + snapshotsSending,
+    silentMs: health.silentMs, served: served ?? null,
+  }
 }
 
 function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowSpace, stats }: StoreHealth): string {
@@ -50,11 +62,12 @@ function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowS
   return isLowSpace ? 'low space' : liveness
 }
 
-function hottest(leadership: Leadership): Overview['hottest'] {
-  return hotRegions(leadership).slice(0, rowsMax).flatMap(flow => {
+/** The last rates of a region that has stopped serving are not current. */
+function hottest(leadership: Leadership, silent: ReadonlySet<number>): Overview['hottest'] {
+  return hotRegions(leadership).filter(flow => !silent.has(flow.storeId)).slice(0, 4 * rowsMax).flatMap(flow => {
     const region = leadership.routes.tree.byId(flow.regionId)
-    return region === undefined ? [] : { ...flow, ...rangeLabel(region) }
-  })
+    return region === undefined || !isAvailable(leadership, region, silent) ? [] : { ...flow, ...rangeLabel(region) }
+  }).slice(0, rowsMax)
 }
 
 function operatorsOf({ operators, coordinator: { history, nowMs } }: Leadership): readonly OperatorRecord[] {

@@ -1,5 +1,4 @@
 import type { Clock } from '../common/env.js'
-import { bucketsSince, mergeBuckets } from '../common/histogram.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { afterKey } from '../common/key-range.js'
@@ -8,6 +7,8 @@ import type { Leadership } from '../pd/leadership.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
 import type { StoreVitals } from '../wire/vitals-messages.js'
+import { coprocessorRates, outcomesSince, perSecond } from './activity.js'
+import type { CoprocessorRates, Outcomes, Sample } from './activity.js'
 import type { LockWaitRow, SlowRow, TxnAge } from './api.js'
 import { keyLabel } from './key-label.js'
 
@@ -16,13 +17,16 @@ export type StoreChannel = Pick<RpcChannel, 'call' | 'close'>
 /** Of each list on the page. */
 export const rowsMax = 8
 /** As `karst ctl status` has it. */
-const answerMsMax = 1_500
+export const answerMsMax = 1_500
 export const slowWithinMs = 300_000
 
 /** Requests that may wait for a lock are in neither: their time says nothing of the store. */
 const kinds = { reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/, writes: /^Raw.*(Put|Delete|DeleteRange|Cas)$|^Kv(Prewrite|Commit|Flush)$/ }
 type Pair<T> = { readonly reads: T; readonly writes: T }
 const both = <T>(of: (kind: keyof typeof kinds) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })
+
+/** Per second. */
+export interface Rates extends CoprocessorRates, Readonly<Record<`${keyof typeof kinds}${'' | 'Ok' | 'Failed'}`, number>> {}
 
 export const ageOf = (txn: Ts, nowMs: number): TxnAge => ({ txn: String(txn), ageMs: Math.max(0, nowMs - physicalOf(txn)) })
 
@@ -31,13 +35,13 @@ export class StoreProbe {
   readonly #clock: Clock
   readonly #open: () => StoreChannel
   #channel: StoreChannel | undefined
-  #last: { readonly buckets: Pair<readonly number[]>; readonly uptimeMs: number; atMs: number } | undefined
+  #last: { readonly sample: Sample; readonly atMs: number; idleAtMs: number } | undefined
   #slowest: { readonly rows: readonly SlowRow[]; readonly atMs: number } = { rows: [], atMs: 0 }
   /** On the clock of timestamps; for who takes turns. */
   askedAtMs = -Infinity
   answers = true
-  /** Per second, between its last two answers. */
-  rates = both(() => 0)
+  /** Between its last two responses. undefined: unknown, or the store was idle. */
+  rates: Rates | undefined
 
   constructor(clock: Clock, readonly store: Pick<StoreMeta, 'storeId' | 'address'>, open: (address: string) => StoreChannel) {
     this.#clock = clock
@@ -49,25 +53,34 @@ export class StoreProbe {
     return this.#slowest.rows.map(row => ({ ...row, msAgo: row.msAgo + sinceMs })).filter(row => row.msAgo <= slowWithinMs)
   }
 
-  /** @returns the buckets of what it has served since its last answer; undefined: not known */
-  async askVitals(): Promise<Pair<readonly number[]> | undefined> {
-    const vitals = await this.#ask('StoreVitals', { slowMax: rowsMax, slowWithinMs })
-    this.rates = both(() => 0)
-    if (vitals === undefined) return undefined
-    const [before, atMs] = [this.#last, this.#clock.monotonicMs()]
-    const buckets = both(of => mergeBuckets(vitals.requests.filter(({ kind }) => kinds[of].test(kind)).map(one => one.buckets)))
-    this.#last = { buckets, uptimeMs: vitals.uptimeMs, atMs }
-    this.#slowest = { rows: slowRows(this.store.storeId, vitals), atMs }
-    if (before === undefined) return undefined
-    const added = vitals.uptimeMs < before.uptimeMs ? buckets : both(of => bucketsSince(buckets[of], before.buckets[of]))
-    this.rates = both(of => 1_000 * added[of].reduce((sum, count) => sum + count, 0) / Math.max(1, atMs - before.atMs))
+  /** @returns what it has served since its last response; undefined: not known */
+  async askVitals(): Promise<Pair<Outcomes> | undefined> {
+    const sample = await this.#ask('StoreVitals', { slowMax: rowsMax, slowWithinMs })
+    const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
+    this.rates = undefined
+    // After a gap, the difference would be an average over the gap and not a current rate.
+    this.#last = sample && { sample, atMs, idleAtMs: atMs }
+    if (sample === undefined) return undefined
+    this.#slowest = { rows: slowRows(this.store.storeId, sample), atMs }
+    if (last === undefined) return undefined
+    const before = sample.uptimeMs < last.sample.uptimeMs ? undefined : last.sample
+    const added = both(of => outcomesSince(sample, before, kind => kinds[of].test(kind)))
+    // Heartbeats show that nothing succeeded while the store was idle, but they say nothing about failures.
+    const ok = both(of => perSecond(added[of].okCount, atMs - last.idleAtMs))
+    const failed = both(of => perSecond(added[of].failedCount, atMs - last.atMs))
+    this.rates = {
+      reads: ok.reads + failed.reads, writes: ok.writes + failed.writes, readsOk: ok.reads, writesOk: ok.writes, readsFailed: failed.reads,
+      writesFailed: failed.writes, ...coprocessorRates(sample.coprocessor, before?.coprocessor, atMs - last.idleAtMs),
+    }
     return added
   }
 
-  /** In place of a question: by its heartbeats it has served nothing. */
+  get isFailing(): boolean { return this.rates !== undefined && this.rates.readsFailed + this.rates.writesFailed > 0 }
+
+  /** Replaces a request when its heartbeats show that it has served nothing. */
   noteIdle(): void {
-    this.rates = both(() => 0)
-    if (this.#last !== undefined) this.#last.atMs = this.#clock.monotonicMs()
+    this.rates = undefined
+    if (this.#last !== undefined) this.#last.idleAtMs = this.#clock.monotonicMs()
   }
 
   async askLockWaits(leadership: Leadership): Promise<LockWaitRow[]> {

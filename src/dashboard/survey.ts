@@ -1,13 +1,15 @@
 import type { Env } from '../common/env.js'
-import { bucketsSince, mergeBuckets, quantileMs } from '../common/histogram.js'
+import { bucketsSince, mergeBuckets } from '../common/histogram.js'
 import type { StoreId } from '../common/ids.js'
 import type { ClusterState } from '../pd/core/cluster-state.js'
 import type { Leadership } from '../pd/leadership.js'
+import { quantile, sum } from './activity.js'
 import type { LockWaitRow, MemberRow } from './api.js'
 import { rounded } from './format.js'
+import type { MemberSample } from './node-view.js'
 import type { Readings } from './readings.js'
 import { StoreProbe } from './store-probe.js'
-import type { StoreChannel } from './store-probe.js'
+import type { Rates, StoreChannel } from './store-probe.js'
 
 /** What the dashboard needs of a member of PD. */
 export interface DashboardPort {
@@ -17,6 +19,8 @@ export interface DashboardPort {
   /** Of all requests for timestamps that this member has answered. */
   readonly tsoBuckets: () => readonly number[]
   readonly openChannel: (address: string) => StoreChannel
+  /** undefined: the member does not respond, or runs an older version. */
+  readonly sampleMember: (name: string) => Promise<MemberSample | undefined>
 }
 
 /** More stores take turns. */
@@ -49,25 +53,45 @@ export class Survey {
     this.lockWaits = waits.flat()
     this.storesAsked = asked.length
     const known = served.filter(one => one !== undefined)
-    const [reads, writes] = [mergeBuckets(known.map(one => one.reads)), mergeBuckets(known.map(one => one.writes))]
+    const latency = (of: 'reads' | 'writes', which: 'all' | 'ok', share: number): number | null =>
+      quantile(mergeBuckets(known.map(one => one[of][which])), share)
     const tsoBefore = this.#tsoBuckets
     const tso = bucketsSince(this.#tsoBuckets = this.#port.tsoBuckets(), tsoBefore)
-    const rate = (of: 'reads' | 'writes'): number | null => asked.length > 0 && known.length === 0 ? null
-      : rounded([...this.probes.values()].reduce((sum, { rates }) => sum + rates[of], 0))
+    const rate = (of: keyof Rates): number | null => asked.length > 0 && known.length === 0 ? null
+      : rounded(sum([...this.probes.values()].map(({ rates }) => rates?.[of] ?? 0)))
     this.#readings.add(leadership.heat.nowMs, {
-      reads: rate('reads'), writes: rate('writes'), readP50: quantile(reads, 0.5), readP99: quantile(reads, 0.99),
-      writeP50: quantile(writes, 0.5), writeP99: quantile(writes, 0.99), tsoP50: quantile(tso, 0.5), tsoP99: quantile(tso, 0.99),
+      reads: rate('reads'), readsOk: rate('readsOk'), readsFailed: rate('readsFailed'),
+      writes: rate('writes'), writesOk: rate('writesOk'), writesFailed: rate('writesFailed'),
+      readP50: latency('reads', 'all', 0.5), readP99: latency('reads', 'all', 0.99),
+      readOkP50: latency('reads', 'ok', 0.5), readOkP99: latency('reads', 'ok', 0.99),
+      writeP50: latency('writes', 'all', 0.5), writeP99: latency('writes', 'all', 0.99),
+      writeOkP50: latency('writes', 'ok', 0.5), writeOkP99: latency('writes', 'ok', 0.99),
+      tsoP50: quantile(tso, 0.5), tsoP99: quantile(tso, 0.99),
+      coprocessorOk: rate('coprocessorOk'), coprocessorFailed: rate('coprocessorFailed'),
+      coprocessorThreads: rate('coprocessorThreads'), coprocessorRows: rate('coprocessorRows'),
     })
+  }
+
+  /** The stores that missed their heartbeats or did not respond to the last poll. */
+  silentStores(): ReadonlySet<StoreId> {
+    return new Set([...this.probes].filter(([id, probe]) => !probe.answers || this.#hasMissedHeartbeats(id)).map(([id]) => id))
+  }
+
+  #hasMissedHeartbeats(id: StoreId): boolean {
+    return ['disconnected', 'down'].includes(this.leadership.liveness.of(id, this.#port.env.clock.monotonicMs()))
   }
 
   /** Those that were asked longest ago. No connection stays open to the others. */
   #choose(purpose: 'viewer' | 'history'): readonly StoreProbe[] {
     this.#followStores()
-    const { liveness, heat, heat: { nowMs } } = this.leadership
+    const { liveness, health, heat, heat: { nowMs } } = this.leadership
     const asked: StoreProbe[] = []
+    // Refused requests are not in the heartbeats, so in an outage no store counts as idle.
+    const isCalm = purpose === 'history' && health.counts.withoutLeader === 0
     for (const probe of [...this.probes.values()].sort((left, right) => left.askedAtMs - right.askedAtMs || 0)) {
-      const isIdle = purpose === 'history' && heat.busyAtMs(probe.store.storeId) <= probe.askedAtMs
+      const isIdle = isCalm && !probe.isFailing && heat.busyAtMs(probe.store.storeId) <= probe.askedAtMs
       if (isIdle) probe.noteIdle()
+      else if (this.#hasMissedHeartbeats(probe.store.storeId)) probe.rates = undefined
       // Its next turn may be minutes away; a heartbeat since its last one shows that it is back.
       if (liveness.silentMs(probe.store.storeId, this.#port.env.clock.monotonicMs()) < nowMs - probe.askedAtMs) probe.answers = true
       if (isIdle || asked.length === roundStoresMax) probe.hangUp()
@@ -91,9 +115,4 @@ export class Survey {
   }
 
   close(): void { for (const probe of this.probes.values()) probe.hangUp() }
-}
-
-function quantile(buckets: readonly number[], share: number): number | null {
-  const ms = quantileMs(buckets, share)
-  return ms === undefined ? null : rounded(ms)
 }

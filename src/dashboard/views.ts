@@ -9,6 +9,7 @@ import { afterAllKeys, keyBytes, keyText } from '../pd/core/key-text.js'
 import type { Leadership } from '../pd/leadership.js'
 import { explain } from '../pd/scheduling/schedule-views.js'
 import type { Explained, HeatMap, RegionMap } from './api.js'
+import { isAvailable } from './availability.js'
 import { borderLabel, rangeLabel } from './key-label.js'
 
 const heatRowsMax = 128
@@ -43,11 +44,12 @@ export function heatMapOf({ heat, routes: { tree } }: Leadership, query: URLSear
   }
 }
 
-export function regionMapOf({ tree, health }: Leadership, query: URLSearchParams): RegionMap {
+export function regionMapOf(leadership: Leadership, silent: ReadonlySet<number>, query: URLSearchParams): RegionMap {
+  const { tree, health } = leadership
   const { start, end } = keysOf(query)
   const tiles = tree.sample(start, end, tilesMax).map(({ first, count }) => ({
     regionId: first.regionId, count, start: borderLabel(first.start), leader: health.leaderOf(first)?.storeId ?? 0,
-    stores: first.peers().map(peer => peer.storeId),
+    stores: first.peers().map(peer => peer.storeId), isAvailable: isAvailable(leadership, first, silent),
   }))
   return { tiles, end: borderLabel(end) }
 }

@@ -352,7 +352,12 @@ export interface StoreDependencies {
   /** If omitted, disk latencies are not measured. */
   readonly diskTimes?: DiskTimes | undefined
   /** The space on the store's disk, polled about once a second. If omitted, the disk is never considered full. */
-  readonly diskSpace?: () => { readonly capacityBytes: number; readonly availableBytes: number; readonly heldBackBytes?: number }
+  readonly diskSpace?: () => {
+    readonly capacityBytes: number
+    readonly availableBytes: number
+    readonly heldBackBytes?: number
+    readonly raftLog?: { readonly capacityBytes: number; readonly availableBytes: number }
+  }
   /** Returns why a key is not a valid region boundary. Default: every key is valid. */
   readonly boundaryMistake?: (key: Uint8Array) => string | undefined
   /** Converts a row's key to a region boundary by removing its timestamp; undefined if it cannot be one. Default: the key itself. */

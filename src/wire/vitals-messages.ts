@@ -12,6 +12,23 @@ export interface RequestLatencies extends Latencies {
   readonly kind: string
   /** How many of `count` returned a ServerError. */
   readonly errors: number
+  /** Those of `buckets` that failed, with a ServerError or a key error. Absent from release 290b2f5. */
+  readonly failedBuckets?: readonly number[] | undefined
+}
+
+export interface ProcessLoad {
+  readonly cpuMs: number
+  readonly cores: number
+  readonly residentBytes: number
+  readonly memoryBytes: number
+}
+
+export interface CoprocessorLoad {
+  readonly succeeded: number
+  readonly failed: number
+  readonly processMs: number
+  readonly rows: number
+  readonly tasks: number
 }
 
 export interface SlowRequest {
@@ -36,6 +53,8 @@ export interface StoreVitals {
   readonly requests: readonly RequestLatencies[]
   /** Slowest first. */
   readonly slow: readonly SlowRequest[]
+  readonly process?: ProcessLoad | undefined
+  readonly coprocessor?: CoprocessorLoad | undefined
 }
 
 /** Reads and writes of clients. A watch is none: it waits on purpose. */

@@ -7,11 +7,11 @@ import type { Command } from 'commander'
 import { ignore } from '../../common/assert.js'
 import { apiPrefix } from '../../dashboard/api.js'
 import type { Overview } from '../../dashboard/api.js'
-import { printable } from '../../dashboard/format.js'
+import { printable, staleAfterMs } from '../../dashboard/format.js'
 import { readSecretFile } from '../../server/network/cluster-secret.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { CommandError, printJson, printLine } from '../output.js'
-import { screenOf } from './top-screen.js'
+import { screenOf, staleScreenOf } from './top-screen.js'
 
 interface TopOptions {
   readonly statusAddr: readonly string[]
@@ -42,7 +42,10 @@ export function register(program: Command): void {
     .action(async (options: TopOptions) => {
       const token = options.tokenFile === undefined ? undefined : readSecretFile(options.tokenFile, 'the status token')
       const fetchNext = (signal?: AbortSignal): Promise<Overview> => fetchOverview(options.statusAddr, token, signal)
-      const first = await fetchNext()
+      let first = await fetchNext()
+      // Rates need two polls of the stores, and the first look at an idle PD starts only the first.
+      const isOneScreen = !process.stdout.isTTY && !options.json
+      if (isOneScreen && first.latest.reads === null) first = await sleep(first.refreshMs).then(() => fetchNext())
       if (options.json) printJson(first)
       else if (process.stdout.isTTY) await refresh(first, fetchNext, options.interval)
       else printLine(screenOf(first, { columns: Infinity, rows: Infinity }).join('\n'))
@@ -69,14 +72,14 @@ async function fetchOverview(addresses: readonly string[], token: string | undef
   throw new CommandError('PdUnreachable', printable(`${failures.join('; ')}. Pass the dashboard's address to --status-addr`))
 }
 
-/** Until a key or a signal ends it. While PD is away the last screen stays, under a line that says so. */
+/** Redraws until a key or a signal ends it. */
 async function refresh(first: Overview, fetchNext: (signal: AbortSignal) => Promise<Overview>, intervalMs: number): Promise<void> {
   const { stdin, stdout } = process
   const end = new AbortController()
-  let shown = { overview: first, failure: [] as string[] }
+  let shown = { overview: first, failure: '' }
   const draw = (): void => {
-    const size = { columns: stdout.columns || 80, rows: (stdout.rows || 24) - shown.failure.length }
-    const lines = [...shown.failure, ...screenOf(shown.overview, size)]
+    const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 }
+    const lines = shown.failure === '' ? screenOf(shown.overview, size) : staleScreenOf(shown.overview, shown.failure)
     const styled = (line: string, at: number): string => lines[at - 1] === '' || line.startsWith('!') ? `\x1b[1m${line}\x1b[0m` : line
     stdout.write(terminal.home + lines.map(styled).join('\n'))
   }
@@ -86,8 +89,14 @@ async function refresh(first: Overview, fetchNext: (signal: AbortSignal) => Prom
   try {
     while (!end.signal.aborted) {
       draw()
+      // A PD that hangs fails the request only after its timeout.
+      const overdue = setTimeout(() => {
+        shown = { ...shown, failure: shown.failure || 'waiting for PD' }
+        draw()
+      }, Math.min(2 ** 31 - 1, intervalMs + staleAfterMs(shown.overview)))
       shown = await sleep(intervalMs, end.signal, { signal: end.signal }).then(fetchNext)
-        .then(overview => ({ overview, failure: [] }), (error: unknown) => ({ ...shown, failure: [`! ${(error as Error).message}`] }))
+        .then(overview => ({ overview, failure: '' }), (error: unknown) => ({ ...shown, failure: (error as Error).message }))
+      clearTimeout(overdue)
     }
   } finally {
     stdout.off('resize', draw).write(terminal.leave)

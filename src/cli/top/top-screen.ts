@@ -1,10 +1,12 @@
-import type { Overview } from '../../dashboard/api.js'
+import type { Overview, StoreRow } from '../../dashboard/api.js'
 import {
-  agoText, bytesText, clipped, countText, durationText, labelText, movingText, plural, printable, rangeText, stagesText, troubledFirst,
+  agoText, bytesText, clipped, countText, durationText, isSilent, labelText, movingText, plural, printable, rangeText, stagesText,
+  troubledFirst, verdictOf, withNewerFields,
 } from '../../dashboard/format.js'
 import { tableLines } from '../output.js'
 
 const cellLengthMax = 64
+const causesMax = 3
 
 interface Section {
   readonly title: string
@@ -12,10 +14,15 @@ interface Section {
   readonly rows: readonly (readonly (string | number)[])[]
 }
 
+/** The last figures of a store that does not respond are not current, and are left out. */
+const storeCells = (one: StoreRow): readonly (string | number)[] => isSilent(one) ? ['–', one.regions, '–', '–', '–', '–', '–', '–'] : [
+  one.leaders, one.regions, countText(one.served?.ok), countText(one.served?.failed), one.slowScore || '–', bytesText(one.regionBytes),
+  one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes), movingText(one),
+]
+
 const sectionsOf = ({ stores, hottest, slowest, lockWaits }: Overview): readonly Section[] => [{
-  title: 'STORES', head: ['condition', 'leaders', 'regions', 'req/s', 'slow', 'data', 'free', 'moving'],
-  rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, one.leaders, one.regions, countText(one.requests),
-    one.slowScore || '–', bytesText(one.regionBytes), one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes), movingText(one)]),
+  title: 'STORES', head: ['condition', 'leaders', 'regions', 'ok/s', 'failed/s', 'slow', 'data', 'free', 'moving'],
+  rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, ...storeCells(one)]),
 }, {
   title: 'HOTTEST', head: ['on', 'reads/s', 'writes/s', 'keys'],
   rows: hottest.map(one => [`region ${one.regionId}`, `store ${one.storeId}`, countText(one.reads), countText(one.writes), rangeText(one)]),
@@ -28,19 +35,32 @@ const sectionsOf = ({ stores, hottest, slowest, lockWaits }: Overview): readonly
   rows: lockWaits.map(one => [labelText(one.key), one.waiting, durationText(one.waitedMs), one.holder?.txn ?? '–']),
 }]
 
-function headOf({ atMs, members, stores, regions, operatorsRunning, latest, problems, problemCount }: Overview): string[] {
-  const time = new Date(atMs).toTimeString().substring(0, 8)
+const clockText = (ms: number): string => new Date(ms).toTimeString().substring(0, 8)
+
+function headOf(overview: Overview): string[] {
+  const { atMs, members, stores, regions, operatorsRunning, latest, causes, unavailableRegions, underReplicatedRegions } = overview
   const counts = [plural(stores.length, 'store'), plural(regions, 'region'), plural(operatorsRunning, 'operator')]
+  const rates = (ok: number | null, failed: number | null): string => `${countText(ok)} ok/s, ${countText(failed)} failed/s`
+  const more = causes.length > causesMax ? `; ${plural(causes.length - causesMax, 'more problem')} not shown` : ''
   return [
-    `karst ${time}  ${counts.join(', ')}; ${members.find(one => one.role === 'leader')?.name} leads PD`,
-    `reads ${countText(latest.reads)}/s, p99 ${durationText(latest.readP99)}   writes ${countText(latest.writes)}/s, `
-      + `p99 ${durationText(latest.writeP99)}   TSO p99 ${durationText(latest.tsoP99)}`,
-    problemCount === 0 ? 'healthy' : `! ${problems[0]}${problemCount > 1 ? ` (and ${problemCount - 1} more)` : ''}`,
+    `karst ${clockText(atMs)}  ${counts.join(', ')}; ${members.find(one => one.role === 'leader')?.name} leads PD`,
+    `reads  ${rates(latest.readsOk, latest.readsFailed)}, p99 ${durationText(latest.readOkP99)}   TSO p99 ${durationText(latest.tsoP99)}`,
+    `writes ${rates(latest.writesOk, latest.writesFailed)}, p99 ${durationText(latest.writeOkP99)}`,
+    ...latest.coprocessorOk || latest.coprocessorFailed
+      ? [`coprocessor ${rates(latest.coprocessorOk, latest.coprocessorFailed)}, ${countText(latest.coprocessorRows)} rows/s`] : [],
+    causes.length === 0 ? 'healthy' : `! ${verdictOf(overview).toUpperCase()}  regions: ${countText(unavailableRegions)} unavailable, `
+      + `${countText(underReplicatedRegions)} under-replicated${more}`,
+    ...causes.slice(0, causesMax).map(one => `! ${one.text}`),
   ]
 }
 
+/** Replaces the whole screen while PD does not respond, because none of the last figures is known to be true. */
+export const staleScreenOf = ({ atMs }: Overview, reason: string): string[] =>
+  [`! NO CURRENT DATA  PD last responded at ${clockText(atMs)}`, `! ${printable(reason)}`]
+
 /** One screen, without any control character. Where it is too low, the longest table gives way. */
-export function screenOf(overview: Overview, { columns, rows: height }: { readonly columns: number; readonly rows: number }): string[] {
+export function screenOf(received: Overview, { columns, rows: height }: { readonly columns: number; readonly rows: number }): string[] {
+  const overview = withNewerFields(received)
   const [top, sections] = [headOf(overview).map(printable), sectionsOf(overview)]
   const shown = sections.map(({ rows }) => rows.length)
   for (let over = shown.reduce((sum, count) => sum + count + 2, top.length - height); over > 0 && Math.max(...shown) > 1; over--) {

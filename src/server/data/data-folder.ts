@@ -1,7 +1,8 @@
-import { mkdirSync, readdirSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { existsSync, mkdirSync, readdirSync, realpathSync } from 'node:fs'
+import { join, relative, resolve, sep } from 'node:path'
 import { refuseNewerFolder } from './data-version.js'
 import { LockFile } from './lock-file.js'
+import { ownLogFiles } from '../process/log-output.js'
 import { StartupError } from '../process/startup-error.js'
 
 /** What a node of one kind keeps in its folder. The first name is the file that says so. */
@@ -35,6 +36,17 @@ export function claimFolder(kind: FolderKind, path: string): LockFile {
   }
 }
 
+/** The node opens its log first. The log file, its rotated copies and the folder that contains it are therefore not foreign. */
+function isOwnLog(folder: string, name: string): boolean {
+  return ownLogFiles().some(file => {
+    const [top, ...below] = relative(realpathSync(folder), file).split(sep)
+    if (name === top || (below.length === 0 && [`${top}.`, `${top}-`].some(rotated => name.startsWith(rotated)))) return true
+    const path = join(folder, name)
+    // A link to a log folder on another volume.
+    return existsSync(path) && `${file}${sep}`.startsWith(`${realpathSync(path)}${sep}`)
+  })
+}
+
 function refuseForeign(kind: FolderKind, folder: string, names: readonly string[]): void {
   const own: readonly string[] = folderNames[kind]
   const other = kind === 'store' ? 'pd' : 'store'
@@ -43,7 +55,7 @@ function refuseForeign(kind: FolderKind, folder: string, names: readonly string[
     throw new StartupError('dataDirForeign', `${folder} belongs to ${whose}: give this ${kind} a --data-dir of its own`)
   }
   if (names.some(name => own.includes(name))) return
-  const foreign = names.filter(name => !anybodys.test(name))
+  const foreign = names.filter(name => !anybodys.test(name) && !isOwnLog(folder, name))
   if (foreign.length === 0) return
   throw new StartupError('dataDirForeign', `${folder} contains other files (${foreign.slice(0, 3).join(', ')}${foreign.length > 3
     ? ', …' : ''}) and no data of a ${kind}: give it an empty folder, or a new path`)

@@ -1,5 +1,6 @@
-import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statfsSync, writeSync } from 'node:fs'
+import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { ignore } from '../../common/assert.js'
 
 /** Whole or not at all, and durable when it returns: temporary file, fsync, rename, fsync of the folder. */
 export function writeFileDurably(path: string, text: string): void {
@@ -51,6 +52,18 @@ export interface DiskSpace {
   readonly availableBytes: number
   /** Of these, not for writes: a placeholder was given back. */
   readonly heldBackBytes?: number
+  /** The Raft log's volume, if it has one of its own. */
+  readonly raftLog?: DiskSpace
+}
+
+/** The device that holds a path, following links. undefined: the path does not exist or cannot be read. */
+export function deviceOf(path: string): number | undefined {
+  try {
+    return statSync(path).dev
+  } catch (error) {
+    ignore(error, 'opening the path reports what is wrong with it')
+    return undefined
+  }
 }
 
 export function diskSpace(path: string): DiskSpace {

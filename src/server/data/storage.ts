@@ -1,4 +1,4 @@
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { NewerFormatError } from '../../common/byte-codec.js'
 import type { Env } from '../../common/env.js'
@@ -13,7 +13,7 @@ import { Closers } from '../process/closers.js'
 import { claimFolder, folderNames } from './data-folder.js'
 import type { FolderKind } from './data-folder.js'
 import { tooNewError } from './data-version.js'
-import { diskSpace, ensureFolder } from './files.js'
+import { deviceOf, diskSpace, ensureFolder } from './files.js'
 import type { DiskSpace } from './files.js'
 import { refuseForeignFiles } from './foreign-files.js'
 import { Placeholder } from '../store/placeholder.js'
@@ -81,7 +81,7 @@ export async function openLogOnDisk(
 /** @throws StartupError */
 export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskError: OnDiskError): Promise<StoreStorage> {
   const placeholder = new Placeholder(resolve(path), sizes.reserveDiskBytes ?? 0)
-  const space = (): DiskSpace => placeholder.watch(diskSpace(resolve(path)))
+  const space = (): DiskSpace => storeSpace(resolve(path), placeholder)
   // A full disk has room again before anything is written.
   const { raftLog, folder = path, close } = await openLogOnDisk('store', path, sizes, space)
   try {
@@ -104,12 +104,37 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
   }
 }
 
-/** What an operator is told when a folder cannot be used. */
+/** `db` and `raft` may each be a mount point or a link to another volume. The placeholder is on the volume of the folder itself. */
+function storeSpace(folder: string, placeholder: Placeholder): DiskSpace {
+  const [db, raft] = [join(folder, 'db'), join(folder, 'raft')]
+  const ofFolder = placeholder.watch(diskSpace(folder))
+  const device = deviceOf(folder)
+  const [dbDevice = device, raftDevice = device] = [deviceOf(db), deviceOf(raft)]
+  const data = dbDevice === device ? ofFolder : diskSpace(db)
+  return raftDevice === dbDevice ? data : { ...data, raftLog: diskSpace(raft) }
+}
+
+/** How the Raft log and RocksDB report a lock that is held. Anchored, because the paths in a message can contain any word. */
+const lockHeld = /^raft log is in use by another opener|^(IO error: )?(While lock file: |lock hold by current process)/
+
+const fileProblems: Readonly<Record<string, string>> = {
+  EACCES: 'check its owner and permissions', EPERM: 'check its owner and permissions', EROFS: 'its file system is read-only',
+  ENOENT: 'it is missing, or a link whose target is missing (is its volume mounted?)', EIO: 'the disk reports an error',
+  EEXIST: 'it must be a folder', ENOTDIR: 'it must be a folder', EISDIR: 'it must be a file', ELOOP: 'its links form a loop',
+}
+
+/** Turns a failure to use a data folder into a message for the operator. Other errors are returned as they are. */
 export function startupErrorOf(error: unknown, folder: string): unknown {
-  if (!(error instanceof StorageError)) return error
-  if (error instanceof NewerFormatError) return tooNewError(error)
   const options = { cause: error }
-  if (/lock/i.test(error.message)) {
+  if (!(error instanceof StorageError)) {
+    if (!(error instanceof Error) || !('syscall' in error)) return error
+    const { code = '', path = folder, message } = error as NodeJS.ErrnoException
+    if (code === 'ENOSPC' || code === 'EDQUOT') return startupErrorOf(new StorageError('noSpace', message, options), folder)
+    const problem = fileProblems[code]
+    return problem === undefined ? error : new StartupError('dataDirDamaged', `${path} cannot be used: ${problem} (${message})`, options)
+  }
+  if (error instanceof NewerFormatError) return tooNewError(error)
+  if (error.code === 'io' && lockHeld.test(error.message)) {
     return new StartupError('dataDirInUse', `${folder} is in use by another process (${error.message}). Nodes cannot share a `
       + 'folder: give this node its own --data-dir.', options)
   }

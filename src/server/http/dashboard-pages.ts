@@ -1,16 +1,24 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { packageRoot } from '#package'
+import { fromUtf8 } from '../../common/bytes.js'
 import { ApiError } from '../../common/http/api-error.js'
 import { parameter } from '../../common/http/input.js'
 import { actions, apiPrefix } from '../../dashboard/api.js'
 import type { Playground } from '../../dashboard/api.js'
 import { Dashboard } from '../../dashboard/dashboard.js'
+import type { MemberSample } from '../../dashboard/node-view.js'
+import { answerMsMax } from '../../dashboard/store-probe.js'
+import type { DashboardPort } from '../../dashboard/survey.js'
 import type { PdNode } from '../../pd/pd-node.js'
+import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/rpc-channel.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import { withoutScheme } from '../config/fields.js'
+import { diskSpace } from '../data/files.js'
+import { processLoad } from '../metrics/node-load.js'
+import { karstVersion } from '../version.js'
 import { askLeader } from './leader-pages.js'
 import type { RequestTimings } from '../metrics/request-timings.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
@@ -28,24 +36,56 @@ const headers = {
     + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
 }
 
-export function openDashboard(node: PdNode, timings: RequestTimings): Dashboard {
+/** Each member serves this about itself. The leader requests it for the member's page. */
+const samplePath = `${apiPrefix}member-sample`
+
+export interface DashboardHost {
+  /** undefined: the member is in memory. */
+  readonly folder: string | undefined
+  readonly channelTo: (memberId: number) => RpcChannel | undefined
+}
+
+export class MemberDashboard extends Dashboard {
+  constructor(port: DashboardPort, readonly sample: () => MemberSample) { super(port) }
+}
+
+async function sampleFrom(channel: RpcChannel | undefined): Promise<MemberSample | undefined> {
+  const request = { method: 'GET', path: samplePath, search: '', body: '', trust: 'token', cursor: '' }
+  const answer = await channel?.call('ForwardHttp', request, { timeoutMs: answerMsMax })
+  const page = answer?.answered === true && answer.result.ok ? answer.result.value : undefined
+  return page?.code === 200 ? JSON.parse(fromUtf8(page.body)) as MemberSample : undefined
+}
+
+export function openDashboard(node: PdNode, timings: RequestTimings, host?: DashboardHost): MemberDashboard {
   const { env } = node
+  const startedAtMs = env.clock.monotonicMs()
   const hello = (): Hello => ({ protocolVersion, clusterId: node.clusterId, role: 'client', nodeId: 0 })
-  return new Dashboard({
+  const sample = (): MemberSample => ({
+    uptimeMs: Math.round(env.clock.monotonicMs() - startedAtMs), requests: timings.read(), process: processLoad(), version: karstVersion(),
+    disk: host?.folder === undefined ? null : diskSpace(host.folder),
+  })
+  return new MemberDashboard({
     env, pd: node, openChannel: address => openChannel({ env, address, hello }),
     tsoBuckets: () => timings.read().find(({ kind }) => kind === 'Tso')?.buckets ?? [],
     members: () => node.members().map(({ name, memberId, clientUrls, isLeader, role = '' }) =>
       ({ name, address: withoutScheme(clientUrls[0] ?? ''), role: isLeader ? 'leader' : role, answers: node.group.answers(memberId) })),
-  })
+    sampleMember: async name => {
+      const member = node.members().find(one => one.name === name)
+      return member === undefined ? undefined : member.isLeader ? sample() : await sampleFrom(host?.channelTo(member.memberId))
+    },
+  }, sample)
 }
 
 /** The files of the page are for anybody; its data is for this machine, and for who has the status token. */
-export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playground: Playground | undefined): StatusPages => ({
+export const withDashboard = (pages: StatusPages, dashboard: MemberDashboard, playground: Playground | undefined): StatusPages => ({
   ...pages,
   page: async request => {
     const file = request.method === 'GET' ? files.get(request.path) : undefined
     if (file !== undefined) {
-      return { kind: 'bytes', body: await readFile(join(bundle, file[0])), contentType: `${file[1]}; charset=utf-8`, headers }
+      const stored = await readFile(join(bundle, file[0]))
+      // The page's links are relative, so that a reverse proxy can serve it under any path prefix.
+      const body = file === index && request.path !== '/dashboard/' ? Buffer.from(String(stored).replaceAll('"./', '"dashboard/')) : stored
+      return { kind: 'bytes', body, contentType: `${file[1]}; charset=utf-8`, headers }
     }
     if (!request.path.startsWith(apiPrefix)) return await pages.page?.(request)
     try {
@@ -57,7 +97,7 @@ export const withDashboard = (pages: StatusPages, dashboard: Dashboard, playgrou
   },
 })
 
-async function data(request: StatusRequest, dashboard: Dashboard, playground: Playground | undefined): Promise<StatusPage> {
+async function data(request: StatusRequest, dashboard: MemberDashboard, playground: Playground | undefined): Promise<StatusPage> {
   const [path, query] = [request.path.substring(apiPrefix.length), request.query]
   if (request.trust !== 'loopback' && request.trust !== 'token') {
     throw new ApiError('Unauthenticated', 'open the dashboard on a PD host over loopback, or use the token in security.status-token-file')
@@ -69,6 +109,7 @@ async function data(request: StatusRequest, dashboard: Dashboard, playground: Pl
     throw new ApiError('MethodNotAllowed', `the dashboard accepts only GET; only a playground accepts POST ${apiPrefix}playground`)
   }
   if (path === 'playground') return { kind: 'json', body: await playground?.state() ?? null }
+  if (request.path === samplePath) return { kind: 'json', body: dashboard.sample() }
   const body = await dashboard.answer(path, query)
   return body === undefined ? askLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }
 }

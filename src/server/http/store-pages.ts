@@ -78,10 +78,12 @@ function storeReady(face: StoreFace): readonly ReadyCheck[] {
   const { freeBytes } = face
   if (freeBytes !== undefined) {
     const { reserveDiskBytes } = settings.raft
-    checks.push({
-      name: 'disk', ok: freeBytes >= reserveDiskBytes,
-      detail: `${Math.round(freeBytes / 2 ** 20)} MiB free, ${reserveDiskBytes / 2 ** 20} MiB reserved`,
-    })
+    const { isDiskFull, availableBytes } = store.stats()
+    const hasReserve = freeBytes >= reserveDiskBytes
+    const free = `${Math.round(freeBytes / 2 ** 20)} MiB free, ${reserveDiskBytes / 2 ** 20} MiB reserved`
+    // The Raft log's volume can be full while the data's volume is not.
+    const full = `; writes are refused, because a volume of the store has only ${Math.round(availableBytes / 2 ** 20)} MiB free`
+    checks.push({ name: 'disk', ok: hasReserve && !isDiskFull, detail: hasReserve && isDiskFull ? free + full : free })
   }
   return checks
 }

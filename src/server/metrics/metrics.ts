@@ -2,6 +2,7 @@ import { mergeFigures } from '../../common/figures.js'
 import { turnCpu } from '../process/boot-clock.js'
 import { exposition } from './exposition.js'
 import type { Figures, SeriesLabels } from './exposition.js'
+import { logLinesDropped } from '../process/log-output.js'
 import { timerDelays } from '../process/real-env.js'
 
 export type MetricsSource = () => Figures
@@ -78,6 +79,6 @@ function processFigures(): Record<string, number> {
     process_resident_memory_bytes: memory.rss, process_heap_used_bytes: memory.heapUsed,
     process_heap_total_bytes: memory.heapTotal, process_external_memory_bytes: memory.external,
     process_cpu_user_seconds_total: cpu.user / 1e6, process_cpu_system_seconds_total: cpu.system / 1e6,
-    process_uptime_seconds: process.uptime(),
+    process_uptime_seconds: process.uptime(), log_lines_dropped_total: logLinesDropped(),
   }
 }

@@ -13,24 +13,27 @@ export const keyErrorOf = (answer: object): KeyError | undefined => (answer as {
 /** Latency and errors of the requests of one node, by kind, from arrival to answer. */
 export class RequestTimings {
   readonly #clock: Clock
-  readonly #kinds = new Map<RpcName, { readonly histogram: Histogram; errors: number }>()
+  readonly #kinds = new Map<RpcName, { readonly histogram: Histogram; readonly failed: Histogram; errors: number }>()
   readonly #errors = new Counters()
 
   constructor(clock: Clock) { this.#clock = clock }
 
   /** @returns what counts one answer of this kind */
   recorder(name: RpcName): (ms: number, result: RpcResult<RpcName>) => void {
-    const kind = this.#kinds.get(name) ?? { histogram: new Histogram(), errors: 0 }
+    const kind = this.#kinds.get(name) ?? { histogram: new Histogram(), failed: new Histogram(), errors: 0 }
     this.#kinds.set(name, kind)
     const isTransactional = name.startsWith('Kv')
     return (ms, result) => {
       kind.histogram.observe(ms)
       if (!result.ok) {
         kind.errors++
+        kind.failed.observe(ms)
         this.#errors.add(`request_errors_total{error="${result.error.kind}"}`)
       } else if (isTransactional) {
         const error = keyErrorOf(result.value)
-        if (error !== undefined) this.#errors.add(`txn_errors_total{error="${error.kind}"}`)
+        if (error === undefined) return
+        kind.failed.observe(ms)
+        this.#errors.add(`txn_errors_total{error="${error.kind}"}`)
       }
     }
   }
@@ -47,7 +50,8 @@ export class RequestTimings {
 
   /** Of the kinds that were asked at least once. */
   read(): RequestLatencies[] {
-    return Array.from(this.#kinds, ([kind, { histogram, errors }]) => ({ kind, ...histogram.read(), errors })).filter(one => one.count > 0)
+    return Array.from(this.#kinds, ([kind, { histogram, failed, errors }]) =>
+      ({ kind, ...histogram.read(), errors, failedBuckets: failed.read().buckets })).filter(one => one.count > 0)
   }
 
   metrics(): Record<string, number> {

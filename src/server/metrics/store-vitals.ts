@@ -10,6 +10,7 @@ import type { DiskTimes } from '../../store/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { isDataRequest, slowRequestsMax, worstOf } from '../../wire/vitals-messages.js'
+import type { StoreVitals } from '../../wire/vitals-messages.js'
 import { firstKeyOf } from './first-key.js'
 import { RequestGroup } from './request-group.js'
 import { keyErrorOf, RequestTimings } from './request-timings.js'
@@ -33,6 +34,8 @@ export class VitalsRecorder implements DiskTimes {
   #lastPuts: RequestGroup | undefined
   /** `server.time-requests`. Requests under way end as they began. */
   isOn = true
+  /** Set by the node that owns the process and the coprocessor. */
+  load: () => Pick<StoreVitals, 'process' | 'coprocessor'> = () => ({})
 
   constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {
     this.#clock = env.clock
@@ -110,7 +113,7 @@ export class VitalsRecorder implements DiskTimes {
     respond(ok({
       storeId: this.#storeId(), uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),
       slowThresholdMs: this.#slow.settings.thresholdMs, requests: this.#timings.read(),
-      slow: worstOf(slow, Math.min(slowMax, slowRequestsMax)),
+      slow: worstOf(slow, Math.min(slowMax, slowRequestsMax)), ...this.load(),
     }))
   }
 

@@ -1,9 +1,7 @@
-import { closeSync, mkdirSync, openSync, writeSync } from 'node:fs'
-import { dirname } from 'node:path'
 import { pino } from 'pino'
 import type { LogFields, LogLevel } from '../../common/env.js'
-import { isCode } from '../data/files.js'
-import { StartupError } from './startup-error.js'
+import { openLogOutput } from './log-output.js'
+import type { LogOutput } from './log-output.js'
 
 export interface LogOptions {
   readonly level: LogLevel
@@ -39,59 +37,21 @@ export function createLog(options: LogOptions): NodeLog {
 }
 
 /** @throws StartupError when the file cannot be opened */
-function openSink({ level, format, file }: LogOptions): { readonly lines: Lines; readonly sink: LogSink } {
-  const lines = new Lines(file)
+function openSink({ level, format, file }: LogOptions): { readonly lines: LogOutput; readonly sink: LogSink } {
+  const lines = openLogOutput(file)
   const write = (line: string): void => { lines.write(format === 'json' ? line : textOf(line)) }
   const logger = pino({
     level, base: null, messageKey: 'event', timestamp: pino.stdTimeFunctions.isoTime, formatters: { level: label => ({ level: label }) },
   }, { write })
-  return { lines, sink: (node, at, event, fields) => { logger[at]({ node, ...plain(fields) }, event) } }
+  let lastNode = ''
+  lines.onResumed = count => { logger.error({ node: lastNode, count }, 'log.lines-dropped') }
+  return { lines, sink: (node, at, event, fields) => { logger[at]({ node: lastNode = node, ...plain(fields) }, event) } }
 }
 
 /** The same line for people. */
 function textOf(json: string): string {
   const { time, level, node, event, ...fields } = JSON.parse(json) as Record<string, string> & { readonly level: LogLevel }
   return `${formatLine(time!, node!, level, event!, fields)}\n`
-}
-
-function openLogFile(file: string): number {
-  try {
-    mkdirSync(dirname(file), { recursive: true })
-    return openSync(file, 'a')
-  } catch (error) {
-    throw new StartupError('config', `log.file.filename ${file} cannot be opened: ${(error as Error).message}`, { cause: error })
-  }
-}
-
-const standardError = 2
-const writeAttemptsMax = 100
-
-class Lines {
-  readonly isFile: boolean
-  readonly #fd: number
-
-  /** @throws StartupError when the file cannot be opened */
-  constructor(file: string) {
-    this.isFile = file !== ''
-    this.#fd = this.isFile ? openLogFile(file) : standardError
-  }
-
-  close(): void { if (this.isFile) closeSync(this.#fd) }
-
-  write(line: string): void {
-    const bytes = Buffer.from(line)
-    let at = 0
-    for (let attempt = 0; at < bytes.length && attempt < writeAttemptsMax;) {
-      try {
-        at += writeSync(this.#fd, bytes, at)
-      } catch (error) {
-        // A pipe whose reader is slow may be tried again; one without a reader, or a full disk, must not end a node.
-        if (!isCode(error, 'EAGAIN')) return
-        attempt++
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
-      }
-    }
-  }
 }
 
 /** `2026-01-02T03:04:05.678Z INFO  store-1 peer.split region=1 new=4` */

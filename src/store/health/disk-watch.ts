@@ -10,12 +10,15 @@ export interface DiskSpace {
   readonly availableBytes: number
   /** Of these, not for writes. */
   readonly heldBackBytes?: number
+  /** The Raft log's volume, if it has one of its own. */
+  readonly raftLog?: DiskSpace
 }
 
 /** Below this part of the reserve a follower takes no more entries: what is left is for deletes, compactions and a restart. */
 const criticalShare = 4
 /** … and never more than this, however large a reserve somebody asks for. */
 const criticalBytesMax = 2 ** 30
+const criticalBytesOf = (reserveBytes: number): number => Math.min(reserveBytes / criticalShare, criticalBytesMax)
 /** With less than so many reserves free a store tells PD of it each second, and asks about the others. */
 const nearReserves = 8
 
@@ -39,14 +42,24 @@ export class DiskWatch {
     this.#reserveBytes = reserveBytes
   }
 
+  /** The data's volume, unless only the Raft log's volume is full: then that one explains why writes are refused. */
   get space(): { readonly capacityBytes: number; readonly availableBytes: number } {
-    return { capacityBytes: this.#own?.capacityBytes ?? 0, availableBytes: this.#own?.availableBytes ?? 0 }
+    const shown = this.#isOnlyLogFull ? this.#own?.raftLog : this.#own
+    return { capacityBytes: shown?.capacityBytes ?? 0, availableBytes: shown?.availableBytes ?? 0 }
   }
-  get isFull(): boolean { return this.#isEngineFull || this.#isBelow(this.#reserveBytes + (this.#own?.heldBackBytes ?? 0)) }
-  get isCritical(): boolean { return this.#isBelow(Math.min(this.#reserveBytes / criticalShare, criticalBytesMax)) }
+  get isFull(): boolean { return this.#isDataFull || this.#isLogBelow(this.#logReserveBytes) }
+  get isCritical(): boolean {
+    return this.#isBelow(criticalBytesOf(this.#reserveBytes)) || this.#isLogBelow(criticalBytesOf(this.#logReserveBytes))
+  }
   /** Things may change within seconds. */
-  get isUrgent(): boolean { return this.#isAnyLow || this.#isEngineFull || this.#isBelow(this.#reserveBytes * nearReserves) }
+  get isUrgent(): boolean { return this.#isAnyLow || this.isFull || this.#isBelow(this.#reserveBytes * nearReserves) }
 
+  get #isDataFull(): boolean { return this.#isEngineFull || this.#isBelow(this.#reserveBytes + (this.#own?.heldBackBytes ?? 0)) }
+  get #isOnlyLogFull(): boolean { return this.isFull && !this.#isDataFull }
+  /** A volume for the Raft log alone may be smaller than the reserve, and must not count as full while it is empty. */
+  get #logReserveBytes(): number { return Math.min(this.#reserveBytes, Math.floor((this.#own?.raftLog?.capacityBytes ?? 0) / 2)) }
+
+  #isLogBelow(bytes: number): boolean { return (this.#own?.raftLog?.availableBytes ?? Infinity) < bytes }
   #isBelow(bytes: number): boolean { return this.#own !== undefined && this.#own.availableBytes < bytes }
 
   /** @returns did it become full, or ceased to be? */
@@ -74,6 +87,7 @@ export class DiskWatch {
     const isOwn = this.isFull
     if ((!isOwn && voters - full.length > voters / 2) || isAllDeletes(records)) return undefined
     const reason = this.#isEngineFull ? 'the disk is full; free some space, and writes resume automatically'
+      : this.#isOnlyLogFull ? `the Raft log's volume has ${this.space.availableBytes} bytes free, ${this.#logReserveBytes} are reserved`
       : isOwn ? `${this.space.availableBytes} bytes are free, ${this.#reserveBytes} are kept in reserve`
       : `${full.length} of the ${voters} stores with a voter of this region are down to their disk reserve`
     return { kind: 'DiskFull', storeIds: full, reason }
