@@ -1,4 +1,7 @@
 import type { Task, TaskEnvironment } from '../plan/task.js'
+import { analyzeCollector } from '../statistics/analyze.js'
+import { checksumCollector } from '../statistics/checksum.js'
+import { collect } from '../statistics/collector.js'
 import { PlanError } from '../types/errors.js'
 import { runDag } from './dag.js'
 
@@ -11,5 +14,7 @@ export const RequestType = { dag: 103, analyze: 104, checksum: 105 } as const
  */
 export function* runRequest(type: number, data: Uint8Array, environment: TaskEnvironment): Task {
   if (type === RequestType.dag) return yield* runDag(data, environment)
+  if (type === RequestType.analyze) return yield* collect(environment, resources => analyzeCollector(data, resources))
+  if (type === RequestType.checksum) return yield* collect(environment, () => checksumCollector(data))
   throw new PlanError(`coprocessor request type ${type} is not supported`)
 }

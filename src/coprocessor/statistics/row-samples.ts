@@ -1,0 +1,87 @@
+import type { Rows } from '../executors/executor.js'
+import type { Scan } from '../plan/scan.js'
+import type { ValueWriter } from '../tipb/datum-writer.js'
+import type { MessageWriter } from '../tipb/message-writer.js'
+import { collationOf } from '../types/collation.js'
+import { kindOf } from '../types/field-type.js'
+import { arrayOf } from '../types/values.js'
+import type { Bytes } from '../types/values.js'
+import type { ColumnsRequest } from './analyze-request.js'
+import { randomNumbers } from './collector.js'
+import type { Collector, Resources } from './collector.js'
+import { encodeColumn, nullDatum, storedDatumWriter } from './datums.js'
+import { Heaviest } from './heaviest.js'
+import { FmSketch, hashOf } from './sketches.js'
+
+/** Exact totals and a sketch over all rows, for one column or one group of columns. */
+interface Totals { readonly offsets: readonly number[]; readonly sketch: FmSketch; nullCount: number; bytes: number }
+
+/** ANALYZE version 2: a sample of whole rows, from which TiDB builds the histograms. */
+export class RowSampleCollector implements Collector {
+  readonly scan: Scan
+  readonly #writers: readonly ValueWriter[]
+  readonly #sortKeys: readonly (((text: Bytes) => Bytes) | undefined)[]
+  /** The columns, then the groups. A group of one column shares that column's entry. */
+  readonly #totals: readonly Totals[]
+  readonly #samples: Heaviest
+  readonly #random: () => number
+  #rowCount = 0
+
+  constructor(readonly request: ColumnsRequest, readonly resources: Resources) {
+    const { scan, groups, fmSizeMax, sampleSize } = request
+    const newTotals = (offsets: readonly number[]): Totals => {
+      resources.held.add(512)
+      return { offsets, sketch: new FmSketch(fmSizeMax, resources.held), nullCount: 0, bytes: 0 }
+    }
+    const columns = scan.columns.map((_, offset) => newTotals([offset]))
+    this.scan = scan
+    this.#writers = scan.columns.map(({ type }) => storedDatumWriter(type, true))
+    this.#sortKeys = scan.columns.map(({ type }) => kindOf(type) === 'string' ? collationOf(type.collation).sortKey : undefined)
+    this.#totals = [...columns, ...groups.map(offsets => offsets.length === 1 ? columns[offsets[0]!]! : newTotals(offsets))]
+    this.#samples = new Heaviest(sampleSize > 0 ? sampleSize : Infinity, resources.held)
+    this.#random = randomNumbers(resources.host)
+  }
+
+  add(rows: Rows): void {
+    const { host } = this.resources
+    const { count } = rows.selection
+    const datums = this.#writers.map((write, offset) => encodeColumn(rows, offset, write, host))
+    const hashed = this.#sortKeys.map((sortKey, offset) => {
+      if (sortKey === undefined) return datums[offset]!
+      const { values, nulls } = rows.batch.column(offset, rows.selection)
+      return datums[offset]!.map((datum, row) => nulls[row] === 1 ? datum : sortKey(values[row] as Bytes))
+    })
+    for (const totals of new Set(this.#totals)) {
+      host.checkpoint()
+      const { offsets } = totals
+      for (let row = 0, previous; row < count; row++) {
+        let value = ''
+        for (const offset of offsets) {
+          totals.bytes += datums[offset]![row]!.length - 1
+          value += hashed[offset]![row]!
+        }
+        if (offsets.length === 1 && datums[offsets[0]!]![row] === nullDatum) totals.nullCount++
+        else if (value !== previous) totals.sketch.add(hashOf(arrayOf(previous = value)))
+      }
+    }
+    const { sampleSize, sampleRate } = this.request
+    for (let row = 0; row < count; row++) {
+      const draw = this.#random()
+      const weight = sampleSize > 0 ? draw * 2 ** 53 : 0
+      if (sampleSize > 0 ? this.#samples.accepts(weight) : draw < sampleRate) this.#samples.add(weight, datums.map(column => column[row]!))
+    }
+    this.#rowCount += count
+  }
+
+  /** `tipb.AnalyzeColumnsResp` with its `row_collector`. */
+  write(out: MessageWriter): void {
+    out.message(3, collector => {
+      for (const { weight, values } of this.#samples.items()) {
+        collector.message(1, sample => values.reduce((row, value) => row.bytes(1, value), sample).int(2, weight))
+      }
+      collector.ints(2, this.#totals.map(({ nullCount }) => nullCount)).int(3, this.#rowCount)
+      for (const { sketch } of this.#totals) collector.message(4, message => sketch.write(message))
+      collector.ints(5, this.#totals.map(({ bytes }) => bytes))
+    })
+  }
+}
