@@ -28,6 +28,7 @@ export async function printSlowly(text: string): Promise<void> {
     process.stdout.on('drain', go).on('close', go).on('error', go)
   })
 }
+export const printNote = (text: string): void => { process.stderr.write(`karst: ${text}\n`) }
 export const printJson = (value: unknown): void => { printLine(toJson(value)) }
 
 export const printTable = (...table: Parameters<typeof tableLines>): void => { printLine(tableLines(...table).join('\n')) }

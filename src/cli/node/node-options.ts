@@ -1,12 +1,13 @@
-import { readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { nearest } from '../../server/config/did-you-mean.js'
 import type { Field, Schema, Value } from '../../server/config/fields.js'
 import { LiveConfig } from '../../server/config/live.js'
-import { describeSchema, loadConfig, written } from '../../server/config/load.js'
+import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../server/config/load.js'
 import type { ConfigInput, ConfigMistake, ConfigValues } from '../../server/config/load.js'
-import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { readLines, TextFileError } from '../../server/data/text-file.js'
+import { CommandError, exitCodes, printJson, printLine, printNote } from '../output.js'
 
 export interface NodeOptions {
   readonly config?: string
@@ -27,7 +28,13 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
     if (field.flag === undefined) continue
     command.addOption(new Option(`--${field.flag} <${placeholder(field)}>`, `${field.doc} [${field.key}${defaultText(field)}]`))
   }
+  for (const flag of Object.keys(schema.upstream.flags)) {
+    if (schema.fields.some(field => field.flag === flag)) continue
+    const isSwitch = schema.upstream.fixed[flag]?.accepted[0] === false
+    command.addOption(new Option(`${flagText(flag)} ${isSwitch ? '[value]' : '<value>'}`).hideHelp())
+  }
   return command
+    .addOption(new Option('-C <file>').argParser(file => command.setOptionValue('config', file) && file).hideHelp())
     .option('--config <file>', 'TOML configuration file; flags override it')
     .option('--set <key=value>', 'set any configuration key; may be repeated', collect)
     .option('--config-check', 'validate the file and flags, report all errors, and exit')
@@ -80,12 +87,17 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   const mistakes: ConfigMistake[] = [...unknownWords(command), ...badSets(options.set ?? [])]
   const loaded = loadConfig(schema, {
     ...await readConfigFile(options.config, mistakes), flags: flagsOf(command, schema), keys: setsOf(options.set ?? []),
+    exists: existsSync,
   })
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
   if (options.configCheck === undefined) return loaded.values
-  if (options.json) printJson({ ok: true, mistakes: [], config: loaded.values.all() })
-  else printLine(`${options.config ?? 'flags'}: no errors`)
+  const { warnings } = loaded.values
+  if (options.json) printJson({ ok: true, mistakes: [], warnings, config: loaded.values.all() })
+  else {
+    for (const warning of warnings) printNote(`warning: ${warning}`)
+    printLine(`${options.config ?? 'flags'}: no errors`)
+  }
   return undefined
 }
 
@@ -96,19 +108,19 @@ export function liveConfig(values: ConfigValues, command: Command, schema: Schem
 
 function mistakesError(mistakes: readonly ConfigMistake[]): CommandError {
   const count = mistakes.length === 1 ? '1 error' : `${mistakes.length} errors`
-  const lines = mistakes.map(({ where, text }) => text.startsWith(where) ? `  ${text}` : `  ${where}: ${text}`)
+  const lines = mistakes.map(mistake => `  ${mistakeText(mistake)}`)
   return new CommandError('config', `${count} in the configuration:\n${lines.join('\n')}`, exitCodes.usage, { mistakes })
 }
 
 async function readConfigFile(path: string | undefined, mistakes: ConfigMistake[]): Promise<Pick<ConfigInput, 'file'>> {
   if (path === undefined) return {}
   try {
-    const text = readFileSync(path, 'utf8')
-    const { readToml } = await import('../../server/config/toml.js')
-    return { file: { path, toml: readToml(text) } }
+    const lines = readLines(path)
+    const { readTomlLines } = await import('../../server/config/toml.js')
+    return { file: { path, toml: readTomlLines(lines) } }
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    mistakes.push({ where: '--config', text: `--config ${path}: ${code === 'ENOENT' ? 'there is no such file' : message}` })
+    const { message } = error as Error
+    mistakes.push({ where: '--config', text: `--config ${error instanceof TextFileError ? message : `${path}: ${message}`}` })
     return {}
   }
 }
@@ -117,7 +129,7 @@ async function readConfigFile(path: string | undefined, mistakes: ConfigMistake[
 function flagsOf(command: Command, schema: Schema): Record<string, unknown> {
   const options = command.opts<Record<string, unknown>>()
   const flags: Record<string, unknown> = {}
-  for (const { flag } of schema.fields) {
+  for (const flag of [...schema.fields.map(field => field.flag), ...Object.keys(schema.upstream.flags)]) {
     if (flag !== undefined) flags[flag] = options[flag.replace(/-([a-z])/g, (_all, letter: string) => letter.toUpperCase())]
   }
   return flags
@@ -133,7 +145,7 @@ const setsOf = (sets: readonly string[]): Record<string, string> => Object.fromE
 
 /** What commander did not know: it leaves such words in `args`. */
 function unknownWords(command: Command): ConfigMistake[] {
-  const known = command.options.flatMap(option => option.hidden ? [] : option.long ?? [])
+  const known = command.options.flatMap(option => option.hidden && option.description !== '' ? [] : option.long ?? [])
   const mistakes: ConfigMistake[] = []
   let isValue = false
   for (const word of command.args) {

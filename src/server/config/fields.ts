@@ -1,4 +1,5 @@
 import { parseBytes, parseDurationMs } from './units.js'
+import type { Upstream } from './upstream.js'
 
 /** A configuration value, already in inner units: durations are ms, sizes are bytes. */
 export type Value = string | number | boolean | readonly string[] | Readonly<Record<string, string>>
@@ -23,6 +24,8 @@ export interface Field {
   readonly flag?: string
   /** HUP is enough: a change is in force without a restart. */
   readonly isLive?: true
+  /** A cache may take at most this share of a cgroup's memory limit. A larger value is lowered, with a warning. */
+  readonly memoryShareMax?: number
 }
 
 /** The values in force, by key. */
@@ -37,12 +40,17 @@ export interface Rule {
   readonly keys: readonly string[]
   /** @returns what is wrong, or undefined */
   readonly check: (values: Values) => string | undefined
+  /** An earlier release accepted this, so a node that already has data only gets a warning. */
+  readonly isForNewData?: true
 }
 
 export interface Schema {
   readonly program: string
   readonly fields: readonly Field[]
   readonly rules: readonly Rule[]
+  readonly upstream: Upstream
+  /** The file that a node has once it has data. */
+  readonly identityFile: (values: Values) => string
 }
 
 export type Parsed = { readonly value: Value } | { readonly mistake: string }

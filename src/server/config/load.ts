@@ -1,15 +1,11 @@
-import { nearest } from './did-you-mean.js'
-import { parseField } from './fields.js'
-import type { Field, Schema, Value } from './fields.js'
 import { StartupError } from '../process/startup-error.js'
+import { ConfigReader } from './config-reader.js'
+import type { ConfigMistake, Given, Machine } from './config-reader.js'
+import type { Field, Schema, Value } from './fields.js'
+import type { TomlFile } from './toml.js'
 import { formatBytes, formatDuration } from './units.js'
-import type { TomlEntry, TomlFile } from './toml.js'
 
-export interface ConfigMistake {
-  /** `karst.toml:12:3`, `--addr`, or the key for relations between defaults. */
-  readonly where: string
-  readonly text: string
-}
+export type { ConfigMistake }
 
 export interface ConfigInput {
   /** Read with config/toml, which is loaded only when there is a file. */
@@ -18,19 +14,20 @@ export interface ConfigInput {
   readonly flags: Readonly<Record<string, unknown>>
   /** Values by their outside name, from a program. They win over both. */
   readonly keys?: Readonly<Record<string, unknown>>
-}
-
-interface Given {
-  readonly value: Value
-  readonly where: string
+  /** Whether this file exists. Absent: every node counts as one that has data. */
+  readonly exists?: (path: string) => boolean
+  readonly machine?: Machine
 }
 
 /** All values of a schema, typed on the way out. */
 export class ConfigValues {
   readonly #fields: ReadonlyMap<string, Field>
   readonly #given: ReadonlyMap<string, Given>
+  /** What the node should log when it starts. */
+  readonly warnings: readonly string[]
 
-  constructor(fields: readonly Field[], given: ReadonlyMap<string, Given>) {
+  constructor(fields: readonly Field[], given: ReadonlyMap<string, Given>, warnings: readonly string[] = []) {
+    this.warnings = warnings
     this.#fields = new Map(fields.map(field => [field.key, field]))
     this.#given = given
   }
@@ -74,107 +71,29 @@ export type Loaded =
 
 /** Reads the file, then the flags over it; checks every key, value and relation; reports all mistakes together. */
 export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
-  const mistakes: ConfigMistake[] = []
-  const given = new Map<string, Given>()
-  const broken = new Set<string>()
-  if (input.file !== undefined) readFile(schema, input.file, given, broken, mistakes)
-  const take = (field: Field, raw: unknown, where: string): void => {
-    const parsed = parseField(field, raw)
-    if ('value' in parsed) {
-      given.set(field.key, { value: parsed.value, where })
-      broken.delete(field.key)
-    } else {
-      mistakes.push({ where, text: `${where} ${parsed.mistake}` })
-      broken.add(field.key)
-    }
+  const reader = new ConfigReader(schema, input.machine)
+  if (input.file !== undefined) reader.takeFile(input.file.path, input.file.toml)
+  const ownFlags = schema.fields.flatMap(({ flag, key }) => flag === undefined ? [] : [[flag, key] as const])
+  for (const [flag, key] of new Map([...Object.entries(schema.upstream.flags), ...ownFlags])) {
+    if (input.flags[flag] !== undefined) reader.take(key, input.flags[flag], flagText(flag))
   }
-  for (const field of schema.fields) {
-    if (field.flag !== undefined && input.flags[field.flag] !== undefined) take(field, input.flags[field.flag], `--${field.flag}`)
-  }
-  for (const [key, raw] of Object.entries(input.keys ?? {})) {
-    const field = schema.fields.find(one => one.key === key)
-    if (field === undefined) mistakes.push({ where: key, text: unknownKey(schema, key) })
-    else take(field, raw, key)
-  }
+  for (const [key, raw] of Object.entries(input.keys ?? {})) reader.take(key, raw, key)
+  const { given, mistakes, newDataMistakes } = reader
   const values = new ConfigValues(schema.fields, given)
-  checkRules(schema, values, given, broken, mistakes)
-  mistakes.sort((left, right) => lineOf(left) - lineOf(right))
-  return mistakes.length === 0 ? { ok: true, values } : { ok: false, mistakes }
-}
-
-function readFile(
-  schema: Schema, file: NonNullable<ConfigInput['file']>, given: Map<string, Given>,
-  broken: Set<string>, mistakes: ConfigMistake[],
-): void {
-  const { toml } = file
-  for (const { place, text } of toml.mistakes) {
-    mistakes.push({ where: `${file.path}:${place.line}:${place.column}`, text: `not TOML: ${text}` })
-  }
-  for (const entry of toml.entries.flatMap(entry => flatten(schema, entry))) {
-    const key = entry.path.join('.')
-    const where = `${file.path}:${entry.place.line}:${entry.place.column}`
-    const field = schema.fields.find(one => one.key === key)
-    if (field === undefined) {
-      mistakes.push({ where, text: unknownKey(schema, key) })
-      continue
-    }
-    const parsed = parseField(field, entry.value)
-    if ('value' in parsed) given.set(key, { value: mergeLabels(given.get(key)?.value, parsed.value), where })
-    else {
-      mistakes.push({ where, text: `${key} ${parsed.mistake}` })
-      broken.add(key)
-    }
-  }
-}
-
-const lineOf = (mistake: ConfigMistake): number => Number(/:(\d+):\d+$/.exec(mistake.where)?.[1] ?? 0)
-
-/** `server.labels.zone = "a"` belongs to the field `server.labels`; an inline table of another name is its keys. */
-function flatten(schema: Schema, entry: TomlEntry): TomlEntry[] {
-  const labels = schema.fields.find(field => field.kind === 'labels' && isPrefix(field.key.split('.'), entry.path))
-  if (labels !== undefined) return [entry.path.length === labels.key.split('.').length ? entry : wrap(entry, labels)]
-  if (!isTable(entry.value)) return [entry]
-  return Object.entries(entry.value).flatMap(([name, value]) =>
-    flatten(schema, { path: [...entry.path, name], value, place: entry.place }))
-}
-
-const isTable = (value: unknown): value is object =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Date)
-
-const isPrefix = (prefix: readonly string[], path: readonly string[]): boolean =>
-  prefix.length <= path.length && prefix.every((part, at) => path[at] === part)
-
-function wrap(entry: TomlEntry, field: Field): TomlEntry {
-  const depth = field.key.split('.').length
-  return { path: entry.path.slice(0, depth), value: { [entry.path.slice(depth).join('.')]: entry.value }, place: entry.place }
-}
-
-function unknownKey(schema: Schema, key: string): string {
-  const known = schema.fields.map(field => field.key)
-  const last = key.substring(key.lastIndexOf('.') + 1)
-  const elsewhere = known.filter(one => one.endsWith(`.${last}`) || one === last)
-  const meant = elsewhere.length === 1 ? elsewhere[0] : nearest(key, known)
-  return `unknown key ${key}${meant === undefined ? '' : `; did you mean ${meant}?`}`
-}
-
-function checkRules(
-  schema: Schema, values: ConfigValues, given: ReadonlyMap<string, Given>, broken: ReadonlySet<string>,
-  mistakes: ConfigMistake[],
-): void {
   for (const rule of schema.rules) {
-    if (rule.keys.some(key => broken.has(key))) continue
-    const text = rule.check(values)
-    if (text === undefined) continue
-    const wheres = rule.keys.flatMap(key => given.get(key)?.where ?? [])
-    mistakes.push({ where: wheres[0] ?? rule.keys[0] ?? '', text })
+    const text = rule.keys.some(key => reader.broken.has(key)) ? undefined : rule.check(values)
+    const where = rule.keys.flatMap(key => given.get(key)?.where ?? [])[0] ?? rule.keys[0] ?? ''
+    if (text !== undefined) (rule.isForNewData ? newDataMistakes : mistakes).push({ where, text })
   }
+  const hasData = input.exists?.(schema.identityFile(values)) ?? true
+  if (!hasData) mistakes.push(...newDataMistakes)
+  if (mistakes.length > 0) return { ok: false, mistakes: mistakes.sort((left, right) => lineOf(left) - lineOf(right)) }
+  return { ok: true, values: new ConfigValues(schema.fields, given, [...reader.warnings(), ...newDataMistakes.map(mistakeText)]) }
 }
 
-/** Several label entries of one table make one value. */
-function mergeLabels(left: Value | undefined, right: Value): Value {
-  return typeof left === 'object' && !Array.isArray(left) && typeof right === 'object' && !Array.isArray(right)
-    ? { ...left, ...right } : right
-}
+export const flagText = (flag: string): string => flag.length === 1 ? `-${flag}` : `--${flag}`
+export const mistakeText = ({ where, text }: ConfigMistake): string => text.startsWith(where) ? text : `${where}: ${text}`
+const lineOf = (mistake: ConfigMistake): number => Number(/:(\d+):\d+$/.exec(mistake.where)?.[1] ?? 0)
 
 /** `20000` → `20s`, `1048576` → `1MiB`. */
 export function written(field: Field, value: Value): Value {

@@ -1,14 +1,17 @@
+import { join } from 'node:path'
 import { defaultPdConfig, parseInitialCluster } from '../../pd/config.js'
-import type { PdConfig } from '../../pd/config.js'
+import type { PdConfig, PdMember } from '../../pd/config.js'
 import type { ListenerLimits } from '../../transport/admission.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { isAnyHost } from '../network/advertise.js'
+import { reachableRule } from './advertised-addresses.js'
 import { logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { isAddress, withoutScheme } from './fields.js'
-import type { Field, Rule, Schema } from './fields.js'
+import type { Field, Rule, Schema, Values } from './fields.js'
 import { parseNetwork } from '../network/host-list.js'
 import type { ConfigValues } from './load.js'
+import { pdUpstream } from './pd-upstream.js'
 import { scheduleFields, scheduleSettings } from './schedule-schema.js'
 
 const second = 1_000
@@ -28,6 +31,10 @@ const memberFields: readonly Field[] = [
   {
     key: 'peer-urls', kind: 'urls', default: ['http://127.0.0.1:2380'], flag: 'peer-urls',
     doc: 'URLs to listen on for other PD members. Not used for that while PD has a single member.',
+  },
+  {
+    key: 'advertise-peer-urls', kind: 'urls', default: [], flag: 'advertise-peer-urls',
+    doc: 'Peer URLs to advertise to other PD members. Empty: this member\'s URLs in initial-cluster, or else peer-urls.',
   },
   {
     key: 'status-addr', kind: 'address', default: '', flag: 'status-addr',
@@ -70,7 +77,8 @@ const stateFields: readonly Field[] = [
   },
   {
     key: 'lease', kind: 'duration', default: initial.leaseMs, min: 10, max: minute,
-    doc: 'Leader lease: how long the leader serves requests without confirming its leadership with a quorum.',
+    doc: 'Leader lease: how long the leader serves requests without confirming its leadership with a quorum. A number without a unit '
+      + 'is PD\'s key of the same name, and is not used.',
   },
   {
     key: 'tso-save-interval', kind: 'duration', default: initial.saveIntervalMs, min: 100, max: minute,
@@ -99,7 +107,8 @@ const stateFields: readonly Field[] = [
   },
   {
     key: 'schedule.max-merge-region-size', kind: 'size', default: initial.maxMergeRegionBytes, min: 0, max: 64 * sizes.gib,
-    doc: 'PD merges a region of at most this size into an adjacent one. Keep it far below the stores\' coprocessor.region-split-size.',
+    doc: 'PD merges a region of at most this size into an adjacent one. Keep it far below the stores\' coprocessor.region-split-size. '
+      + 'A number up to 65536 without a unit is MiB, as in PD.',
   },
   {
     key: 'schedule.max-merge-region-keys', kind: 'integer', default: initial.maxMergeRegionKeys, min: 0, max: 1e12,
@@ -146,6 +155,33 @@ const stateFields: readonly Field[] = [
 ]
 
 const rules: readonly Rule[] = [
+  reachableRule('advertise-client-urls'), reachableRule('advertise-peer-urls'),
+  reachableRule('initial-cluster', values => initialMembers(values).flatMap(member => member.peerUrls)),
+  {
+    keys: ['peer-urls', 'advertise-peer-urls', 'join'], isForNewData: true,
+    check: values => {
+      const any = values.list('peer-urls').find(url => isAnyHost(withoutScheme(url)))
+      return any === undefined || values.list('join').length === 0 || values.list('advertise-peer-urls').length > 0 ? undefined
+        : `peer-urls ${any} is a wildcard address; set advertise-peer-urls to an address that the other members can reach`
+    },
+  },
+  {
+    keys: ['advertise-peer-urls', 'initial-cluster', 'name'],
+    check: values => {
+      const [members, advertised] = [initialMembers(values), values.list('advertise-peer-urls')]
+      const listed = members.find(member => member.name === values.text('name'))?.peerUrls.map(withoutScheme)
+      const other = members.length > 1 ? advertised.find(url => listed?.includes(withoutScheme(url)) === false) : undefined
+      return other && `advertise-peer-urls has ${other}, but initial-cluster lists this member at ${listed?.join(', ')}; make them equal`
+    },
+  },
+  {
+    keys: ['schedule.low-space-ratio', 'schedule.high-space-ratio'], isForNewData: true,
+    check: values => {
+      const [low, high] = [values.number('schedule.low-space-ratio'), values.number('schedule.high-space-ratio')]
+      return low >= high ? undefined : `schedule.low-space-ratio (${low}) is below schedule.high-space-ratio (${high}). Both are shares `
+        + 'of the disk in use, and space is low when more is used: raise the first or lower the second'
+    },
+  },
   {
     keys: ['client-urls', 'advertise-client-urls'],
     check: values => {
@@ -203,6 +239,11 @@ const rules: readonly Rule[] = [
   },
 ]
 
+function initialMembers(values: Values): readonly PdMember[] {
+  const parsed = parseInitialCluster(values.text('initial-cluster'))
+  return parsed.ok ? parsed.value : []
+}
+
 function initialClusterMistake(text: string, name: string): string | undefined {
   if (text === '') return undefined
   const parsed = parseInitialCluster(text)
@@ -215,6 +256,7 @@ function initialClusterMistake(text: string, name: string): string | undefined {
 
 export const pdSchema: Schema = {
   program: 'karst pd', fields: [...memberFields, ...connectionFields(''), ...stateFields, ...securityFields, ...logFields], rules,
+  upstream: pdUpstream, identityFile: values => join(values.text('data-dir'), 'PD.json'),
 }
 
 export interface PdSettings {
@@ -222,6 +264,8 @@ export interface PdSettings {
   readonly clientUrls: readonly string[]
   readonly advertiseClientUrls: readonly string[]
   readonly peerUrls: readonly string[]
+  /** `peerUrls` unless others are configured. */
+  readonly advertisePeerUrls: readonly string[]
   readonly join: readonly string[]
   readonly statusAddress: string
   /** '': no extra gRPC listener. */
@@ -243,6 +287,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
   return {
     name: values.text('name'), clientUrls: values.list('client-urls'), advertiseClientUrls: values.list('advertise-client-urls'),
     peerUrls: values.list('peer-urls'), join: values.list('join'), statusAddress: values.text('status-addr'),
+    advertisePeerUrls: values.list(values.list('advertise-peer-urls').length > 0 ? 'advertise-peer-urls' : 'peer-urls'),
     grpcAddress: values.text('grpc-addr'), initialCluster: values.text('initial-cluster'), dataDir: values.text('data-dir'),
     clusterSecretFile: values.text('security.cluster-secret-file'), statusTokenFile: values.text('security.status-token-file'),
     tidbHosts: values.list('security.tidb-hosts'),

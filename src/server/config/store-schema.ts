@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import type { CoprocessorSettings } from '../../coprocessor/api.js'
 import type { BareApi } from '../../gateway/bare-keys.js'
 import type { KeyView } from '../../gateway/key-view.js'
@@ -8,14 +9,15 @@ import type { ServerBudgets } from '../../transport/limits.js'
 import { defaultLeaderLockLimits } from '../../txn/leader-locks.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
 import { advanceMsDefault } from '../../txn/resolved-ts/safe-ts-rounds.js'
-import { isAnyHost } from '../network/advertise.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { coprocessorFields, coprocessorSettings } from './coprocessor-fields.js'
-import type { Field, Rule, Schema } from './fields.js'
+import type { Field, Schema } from './fields.js'
 import type { ConfigValues } from './load.js'
+import { storeRules } from './store-rules.js'
+import { tikvUpstream } from './tikv-upstream.js'
 
 const { kib, mib, gib } = sizes
 const second = 1_000
@@ -107,6 +109,11 @@ const storageFields: readonly Field[] = [
       + 'continue. 0: no reserve.',
   },
   {
+    key: 'raftstore.capacity', kind: 'size', default: 0, min: mib, mayBeZero: true, flag: 'capacity',
+    doc: 'Disk space that the store may use and reports to PD. storage.reserve-space counts toward it, with at most a quarter of it. '
+      + '0: the whole disk.',
+  },
+  {
     key: 'storage.ttl-check-poll-interval', kind: 'duration', default: initial.ttlCheckMs, min: 100, max: 24 * 60 * minute,
     doc: 'How often the store checks whether a region has enough expired rows to be worth sweeping.',
   },
@@ -120,12 +127,12 @@ const storageFields: readonly Field[] = [
       + 'that are older than twice this interval.',
   },
   {
-    key: 'storage.block-cache.capacity', kind: 'size', default: 0, min: mib, mayBeZero: true, max: 1024 * gib,
+    key: 'storage.block-cache.capacity', kind: 'size', default: 0, min: mib, mayBeZero: true, max: 1024 * gib, memoryShareMax: 1 / 2,
     doc: 'Size of the block cache, of which a quarter caches single rows. A larger cache saves disk reads, and is most of a busy store\'s '
-      + 'memory. 0: a tenth of the available memory, between 64 MiB and 1 GiB.',
+      + 'memory. 0: a tenth of the available memory, between 64 MiB and 1 GiB. "45%" is a share of the available memory.',
   },
   {
-    key: 'rocksdb.write-buffer-size', kind: 'size', default: 32 * mib, min: mib, max: 4 * gib,
+    key: 'rocksdb.write-buffer-size', kind: 'size', default: 32 * mib, min: mib, max: 4 * gib, memoryShareMax: 1 / 8,
     doc: 'Total memtable size of all column families before a flush. It bounds what a restart replays. Larger memtables make each put '
       + 'slower; smaller ones make large values wait for flushes.',
   },
@@ -139,7 +146,7 @@ const storageFields: readonly Field[] = [
     doc: 'Size of a Raft log segment file.',
   },
   {
-    key: 'raft-engine.cache-size', kind: 'size', default: 32 * mib, min: mib, max: 4 * gib,
+    key: 'raft-engine.cache-size', kind: 'size', default: 32 * mib, min: mib, max: 4 * gib, memoryShareMax: 1 / 8,
     doc: 'Memory for the newest Raft entries of all regions, cached for replication to followers.',
   },
 ]
@@ -306,59 +313,13 @@ const timingFields: readonly Field[] = [
   },
 ]
 
-const rules: readonly Rule[] = [
-  {
-    keys: ['server.addr', 'server.advertise-addr'],
-    check: values => !isAnyHost(values.text('server.addr')) || values.text('server.advertise-addr') !== '' ? undefined
-      : `server.addr ${values.text('server.addr')} is a wildcard address; set server.advertise-addr to an address that others can reach`,
-  },
-  {
-    keys: ['server.advertise-addr'],
-    check: values => isAnyHost(values.text('server.advertise-addr')) || values.text('server.advertise-addr').endsWith(':0')
-      ? 'server.advertise-addr must be an address that others can reach' : undefined,
-  },
-  {
-    keys: ['server.addr'], check: values => values.text('server.addr') === '' ? 'server.addr must not be empty' : undefined,
-  },
-  {
-    keys: ['storage.data-dir'],
-    check: values => values.text('storage.data-dir') === '' ? 'storage.data-dir must not be empty' : undefined,
-  },
-  {
-    keys: ['pd.endpoints'], check: values => values.list('pd.endpoints').length === 0 ? 'pd.endpoints must name a PD member' : undefined,
-  },
-  {
-    keys: ['raftstore.raft-election-timeout-ticks', 'raftstore.raft-heartbeat-ticks'],
-    check: values => values.number('raftstore.raft-election-timeout-ticks') > values.number('raftstore.raft-heartbeat-ticks') ? undefined
-      : 'raftstore.raft-election-timeout-ticks must exceed raftstore.raft-heartbeat-ticks',
-  },
-  {
-    keys: ['raftstore.vote-guard-ticks', 'raftstore.raft-election-timeout-ticks'],
-    check: values => values.number('raftstore.vote-guard-ticks') < values.number('raftstore.raft-election-timeout-ticks') ? undefined
-      : 'raftstore.vote-guard-ticks must be less than raftstore.raft-election-timeout-ticks',
-  },
-  {
-    keys: ['raftstore.vote-guard-ticks', 'raftstore.raft-heartbeat-ticks'],
-    check: values => values.number('raftstore.vote-guard-ticks') > values.number('raftstore.raft-heartbeat-ticks') ? undefined
-      : 'raftstore.vote-guard-ticks must exceed raftstore.raft-heartbeat-ticks',
-  },
-  {
-    keys: ['raftstore.raft-store-max-leader-lease', 'raftstore.vote-guard-ticks', 'raftstore.raft-base-tick-interval'],
-    check: values => {
-      const guardMs = (values.number('raftstore.vote-guard-ticks') - 1) * values.number('raftstore.raft-base-tick-interval')
-      return values.number('raftstore.raft-store-max-leader-lease') * 1.1 <= guardMs ? undefined
-        : `raftstore.raft-store-max-leader-lease must be 10 % shorter than (vote-guard-ticks - 1) ticks, which is ${guardMs}ms`
-    },
-  },
-]
-
 export const storeSchema: Schema = {
   program: 'karst store', fields: [
     ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...beatFields,
     ...coprocessorFields, ...timingFields, ...securityFields,
     ...logFields,
   ],
-  rules,
+  rules: storeRules, upstream: tikvUpstream, identityFile: values => join(values.text('storage.data-dir'), 'STORE.json'),
 }
 
 /** What a store node needs to know, in inner units. */
@@ -389,6 +350,8 @@ export interface StoreSettings {
   readonly shutdownMsMax: number
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
+  /** 0: the whole disk. */
+  readonly capacityBytes: number
   readonly blockCacheBytes: number
   readonly memtableBytes: number
   readonly backgroundJobs: number
@@ -414,7 +377,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     dataDir: values.text('storage.data-dir'),
     clusterSecretFile: values.text('security.cluster-secret-file'),
     shutdownMsMax: values.number('server.graceful-shutdown-timeout'), connections: connectionSettings(values, 'server.'),
-    budgets: budgetSettings(values, 'server.'),
+    budgets: budgetSettings(values, 'server.'), capacityBytes: values.number('raftstore.capacity'),
     blockCacheBytes: values.number('storage.block-cache.capacity'), memtableBytes: values.number('rocksdb.write-buffer-size'),
     backgroundJobs: values.number('rocksdb.max-background-jobs'), logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values), coprocessor: coprocessorSettings(values),
@@ -465,7 +428,8 @@ function raftConfig(values: ConfigValues): StoreConfig {
     snapshotConcurrencyMax: values.number('server.concurrent-send-snap-limit'),
     regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'), storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),
     hibernateAfterMs: values.boolean('raftstore.hibernate-regions') ? raftstore('hibernate-timeout') : Number.MAX_SAFE_INTEGER,
-    peerStaleMs: raftstore('peer-stale-state-check-interval'), reserveDiskBytes: values.number('storage.reserve-space'),
+    peerStaleMs: raftstore('peer-stale-state-check-interval'),
+    reserveDiskBytes: Math.min(values.number('storage.reserve-space'), Math.floor(raftstore('capacity') / 4) || Infinity),
     ...splitConfig(values), stopQuietMs: values.number('server.graceful-shutdown-quiet-time'),
     ttlCheckMs: values.number('storage.ttl-check-poll-interval'), gcCheckMs: values.number('gc.check-interval'),
   }

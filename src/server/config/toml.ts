@@ -1,5 +1,6 @@
 import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
 import type { AST } from 'toml-eslint-parser'
+import type { TextLine } from '../data/text-file.js'
 
 export interface Place {
   readonly line: number
@@ -16,6 +17,8 @@ export interface TomlEntry {
 export interface TomlFile {
   readonly entries: readonly TomlEntry[]
   readonly mistakes: readonly { readonly place: Place; readonly text: string }[]
+  /** Lines with invalid bytes. `isInValue`: the bytes are part of a key or value, and not only of a comment. */
+  readonly garbled?: readonly { readonly place: Place; readonly text: string; readonly isInValue: boolean }[]
 }
 
 const syntaxMistakesMax = 100
@@ -39,6 +42,19 @@ export function readToml(text: string): TomlFile {
       lines[at - 1] = ''
     }
   }
+}
+
+export function readTomlLines(lines: readonly TextLine[]): TomlFile {
+  const toml = readToml(lines.map(line => line.text).join('\n'))
+  const garbledAt = toml.entries.filter(({ path, value }) => JSON.stringify([path, value]).includes('\ufffd')).map(one => one.place.line)
+  const garbled = lines.flatMap(({ number, text, mistake }) => {
+    if (mistake === undefined) return []
+    // A value may span lines, so the line belongs to the last entry that starts at or before it.
+    const owner = toml.entries.findLast(entry => entry.place.line <= number)?.place.line ?? 0
+    const isInValue = garbledAt.includes(owner) && !text.trimStart().startsWith('#')
+    return [{ place: { line: number, column: text.indexOf('\ufffd') + 1 }, text: mistake, isInValue }]
+  })
+  return { ...toml, garbled }
 }
 
 function entriesOf(program: AST.TOMLProgram): TomlEntry[] {

@@ -39,9 +39,10 @@ t.test('every wrong kind of value is refused, by file and by flag, with its plac
     addresses: ['"nowhere"', '["127.0.0.1"]', '[1]', '7'], urls: ['["http://"]', '"http://host"', '3'],
     labels: ['"zone"', '{ zone = 1 }', '"=a"', '["a"]', '{ "a b" = "c" }'], list: ['[1]', '5', 'true'],
   }
+  const inPdNotation: Readonly<Record<string, readonly string[]>> = { lease: ['5', '"5"'], 'schedule.tolerant-size-ratio': ['1.5'] }
   for (const schema of [storeSchema, pdSchema]) {
     for (const field of schema.fields) {
-      for (const value of wrong[field.kind]) {
+      for (const value of wrong[field.kind].filter(one => !inPdNotation[field.key]?.includes(one))) {
         const [table, key] = field.key.includes('.') ? [field.key.replace(/\.[^.]+$/, ''), field.key.replace(/^.*\./, '')] : ['', field.key]
         const lines = [...(table === '' ? [] : [`[${table}]`]), `${key} = ${value}`]
         const mistakes = mistakesOf(schema, fileOf(`# a comment\n${lines.join('\n')}\n`))

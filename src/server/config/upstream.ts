@@ -1,0 +1,60 @@
+/** How a schema reads the files and command lines of TiKV or PD. */
+
+/** What a value in TiKV's or PD's notation means here. */
+export type Translation =
+  | { readonly raw: unknown; readonly warning?: string }
+  /** `default`: as if the key were absent. `unused`: the same, and it is listed among the unused keys. */
+  | 'default' | 'unused'
+
+/** A security or durability setting that karst has in one form only. Any other value is an error. */
+export interface FixedSetting {
+  readonly accepted: readonly unknown[]
+  /** Why, and what to do instead. */
+  readonly advice: string
+}
+
+export interface Upstream {
+  readonly name: 'TiKV' | 'PD'
+  /** Keys without meaning here: names separated by white space, by table. The name `*` stands for everything in the table. */
+  readonly unused: Readonly<Record<string, string>>
+  readonly fixed: Readonly<Record<string, FixedSetting>>
+  /** Other names of a key. */
+  readonly aliases: Readonly<Record<string, string>>
+  /** Further flags without their dashes, and the key that each sets. One letter is a short flag. */
+  readonly flags: Readonly<Record<string, string>>
+  /** By key. undefined: the value needs no translation. */
+  readonly translations: Readonly<Record<string, (raw: unknown, memoryBytes: number) => Translation | undefined>>
+}
+
+export const unusedKeys = ({ unused }: Upstream): string[] =>
+  Object.entries(unused).flatMap(([table, names]) => names.split(/\s+/).map(name => table === '' ? name : `${table}.${name}`))
+
+export const isListed = (names: readonly string[], key: string): boolean =>
+  names.some(name => name === key || (name.endsWith('.*') && `${key}.`.startsWith(name.slice(0, -1))))
+
+/** A number without a unit: in a file a number, in a flag its digits. */
+export const bareNumber = (raw: unknown): number | undefined =>
+  typeof raw === 'number' ? raw : typeof raw === 'string' && /^\d+(\.\d+)?$/.test(raw.trim()) ? Number(raw) : undefined
+
+/** For a limit that 0 turns off upstream. */
+export const zeroMeans = (value: unknown) => (raw: unknown): Translation | undefined =>
+  /^0+(\.0+)? *([KMGTP]i?B?|B)?$/.test(String(raw)) ? { raw: value } : undefined
+
+const logLevels = new Map([
+  ['trace', 'debug'], ['warning', 'warn'], ['critical', 'error'], ['fatal', 'error'], ['panic', 'error'], ['dpanic', 'error'],
+])
+
+export const logAliases = { 'log-level': 'log.level', 'log-file': 'log.file.filename', 'log-format': 'log.format' } as const
+
+export const logTranslations: Upstream['translations'] = {
+  'log.level': raw => typeof raw === 'string' ? { raw: logLevels.get(raw.toLowerCase()) ?? raw.toLowerCase() } : undefined,
+  'log.format': raw => raw === 'console' ? { raw: 'text' } : undefined,
+}
+
+const noEncryption = 'karst does not encrypt data at rest. Use an encrypted volume, and remove this key'
+
+export const encryptionSettings: Upstream['fixed'] = Object.fromEntries([
+  ['security.encryption.data-encryption-method', { accepted: ['plaintext'], advice: noEncryption }],
+  ...['master-key', 'previous-master-key'].flatMap(table => ['type', 'path', 'key-id', 'region', 'endpoint', 'vendor'].map(name =>
+    [`security.encryption.${table}.${name}`, { accepted: [name === 'type' ? 'plaintext' : ''], advice: noEncryption }] as const)),
+])
