@@ -34,7 +34,7 @@ const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
   'SPLIT TABLE, partitions, TRUNCATE and RENAME': async sql => {
     await sql.query(`create table s (id int primary key); create table p (id int primary key) partition by hash (id) partitions 3;
       insert into s ${countUp(900)} select i from n; insert into p select * from s`)
-    assert.equal(await scalar(sql, 'split table s between (0) and (1000) regions 4'), '3')
+    assert.equal(await scalar(sql, 'split table s by (250), (500), (750)'), '3')
     await waitFor('four regions', patienceMs, async () => (await rows(sql, 'show table s regions')).length >= 4 || undefined)
     await sql.query('alter table p truncate partition p0; rename table s to t')
     assert.deepEqual(await rows(sql, 'select (select sum(id) from t), (select count(*) from p)'), [['405450', '600']])

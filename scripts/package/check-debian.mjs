@@ -1,0 +1,121 @@
+// @ts-check
+// Usage, as root: npm run check:deb [-- FOLDER]
+// Boots a fresh Debian under systemd-nspawn with no network, and follows docs/install.md: install, start, put, upgrade, purge.
+// Then it runs the commands of compose.yaml on loopback, as the image's user. FOLDER keeps the bootstrapped system for the next run.
+import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parse } from 'yaml'
+import { packageRoot } from '../install/package-root.mjs'
+import { SetupError } from '../install/setup-error.mjs'
+import { run, runScript, withProgress } from '../install/steps.mjs'
+import { hasCommand } from '../install/system-packages.mjs'
+
+/** @typedef {(command: string) => string} Shell */
+
+/** @param {string} command @param {readonly string[]} args */
+const output = (command, args) => execFileSync(command, args, { encoding: 'utf8', stdio: 'pipe' }).trim()
+
+/** @param {Shell} shell @param {string} command */
+async function untilItSucceeds(shell, command) {
+  for (const untilMs = Date.now() + 120_000; ; await sleep(500)) {
+    try {
+      return shell(command)
+    } catch (error) {
+      if (Date.now() > untilMs) throw error
+    }
+  }
+}
+
+/** @param {string} root @param {(shell: Shell) => Promise<void>} work */
+async function withBootedSystem(root, work) {
+  const machine = spawn('systemd-nspawn', ['--quiet', '--boot', '--private-network', '--register=no', '--keep-unit', '--console=passive',
+    '--link-journal=no', '--directory', root], { stdio: ['ignore', 'ignore', 'inherit'] })
+  const ended = once(machine, 'exit')
+  /** @type {Shell} */
+  const shell = command => {
+    const init = readFileSync(`/proc/${machine.pid}/task/${machine.pid}/children`, 'utf8').trim()
+    return output('nsenter', ['--all', '--root', '--wd', '--target', init, '/usr/bin/env', '-i', 'PATH=/usr/sbin:/usr/bin', 'sh', '-ec', command])
+  }
+  try {
+    await untilItSucceeds(shell, 'systemctl is-active multi-user.target')
+    await work(shell)
+  } finally {
+    machine.kill('SIGTERM')
+    await ended
+  }
+}
+
+/** @param {Shell} shell */
+async function checkServices(shell) {
+  const guide = readFileSync(join(packageRoot, 'docs/install.md'), 'utf8')
+  shell(/^systemctl enable --now .*/m.exec(guide)?.[0] ?? 'false')
+  await untilItSucceeds(shell, 'karst ctl status')
+  shell('karst kv put hello world')
+  console.log('ok - PD and three stores start and take a write')
+
+  const pid = 'systemctl show --property MainPID karst-store@store-1'
+  const before = shell(pid)
+  shell('echo "# edited" >> /etc/karst/store-1.toml; logrotate --force /etc/logrotate.d/karst; dpkg --install /packages/*-2_*.deb')
+  assert.notEqual(shell(pid), before)
+  assert.equal(shell('grep -c edited /etc/karst/store-1.toml; karst kv get hello'), '1\nworld')
+  console.log('ok - an upgrade restarts the nodes, and keeps data and configuration')
+  shell('systemctl stop "karst-*"')
+}
+
+/** @param {Shell} shell @param {string} root */
+async function checkCompose(shell, root) {
+  /** @type {Record<string, { command: string, profiles?: string[] }>} */
+  const services = parse(readFileSync(join(packageRoot, 'compose.yaml'), 'utf8'), { merge: true }).services
+  const nodes = Object.entries(services).filter(([, { profiles }]) => profiles === undefined)
+  appendFileSync(join(root, 'etc/hosts'), nodes.map(([name], at) => `127.0.1.${at + 2} ${name}\n`).join(''))
+  for (const [name, { command }] of nodes) {
+    shell(`install -d -o karst /srv/home /srv/${name}; systemd-run --quiet --unit compose-${name} --remain-after-exit --uid karst \\
+      --setenv HOME=/srv/home --working-directory /srv/${name} --property LimitNOFILE=65536 karst ${command}`)
+    if (name === 'pd') await untilItSucceeds(shell, 'curl -fsS http://pd:20180/ready')
+  }
+  for (const [name] of nodes) await untilItSucceeds(shell, `curl -fsS http://${name}:20180/ready`)
+  assert.match(shell('karst kv put hello compose --pd pd:2379; karst kv get hello --pd pd:2379'), /compose$/)
+  shell('systemctl kill --kill-whom main compose-store-3')
+  await untilItSucceeds(shell, 'systemctl show compose-store-3 | grep -qx ExecMainCode=1')
+  assert.equal(shell('systemctl show --value --property ExecMainStatus compose-store-3'), '0')
+  shell('systemctl stop "compose-*"')
+  console.log('ok - the commands of compose.yaml form a cluster, pass the health check and stop cleanly on SIGTERM')
+}
+
+await runScript(async () => {
+  if (process.getuid?.() !== 0 || !hasCommand('debootstrap') || !hasCommand('systemd-nspawn')) {
+    throw new SetupError('this check needs root, debootstrap and systemd-container')
+  }
+  const folder = mkdtempSync(join(tmpdir(), 'karst-check-deb-'))
+  const [base, root] = [resolve(process.argv[2] ?? join(folder, 'base')), join(folder, 'root')]
+  try {
+    const release = /^VERSION_CODENAME=(\w+)/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? 'stable'
+    if (!existsSync(base)) {
+      await withProgress(`bootstrapping ${release}`,
+        () => run('debootstrap', 'debootstrap', ['--variant=minbase', '--include=systemd,systemd-sysv,dbus', release, base], folder))
+    }
+    await run('copying the system', 'cp', ['--archive', base, root], folder)
+    for (const revision of ['1', '2']) {
+      await run('building the package', process.execPath, ['scripts/package/debian.mjs', join(root, 'packages'), revision], packageRoot)
+    }
+    // Only this step has the network, for the package's dependencies.
+    await withProgress('installing', () => run('apt-get', 'chroot',
+      [root, 'sh', '-ec', 'apt-get update; apt-get install -y --no-install-recommends curl logrotate /packages/*-1_*.deb'], folder))
+    await withBootedSystem(root, async shell => {
+      assert.equal(shell('command -v cc g++ make node || true'), '')
+      await checkServices(shell)
+      await checkCompose(shell, root)
+      shell('systemctl start karst-pd@pd-1; apt-get purge -y karst')
+      assert.equal(shell('ls -d /opt/karst /usr/bin/karst /etc/karst/*.toml 2>/dev/null || true'), '')
+      assert.equal(shell('systemctl list-units --state=active --no-legend "karst-*@*"; ls /var/lib/karst'), 'pd-1\nstore-1\nstore-2\nstore-3')
+      console.log('ok - purging stops the nodes, removes the program and keeps the data')
+    })
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+})

@@ -1,0 +1,89 @@
+// @ts-check
+// Usage: npm run pack:deb [-- FOLDER [REVISION]]
+// Builds karst_VERSION-REVISION_ARCH.deb for the Debian release that it runs on. The package holds the compiled addon and this Node.
+import { execFileSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, relative, resolve } from 'node:path'
+import { manifest, packageRoot } from '../install/package-root.mjs'
+import { SetupError } from '../install/setup-error.mjs'
+import { run, runScript, withProgress } from '../install/steps.mjs'
+import { hasCommand } from '../install/system-packages.mjs'
+
+const programFiles = ['package.json', 'LICENSE', 'README.md', 'bin', 'dist/src', 'dist/bench', 'dist/dashboard', 'bench/native', 'docs', 'ops',
+  'packaging/systemd', 'packaging/tidb', 'schemas', 'scripts/install', 'build/Release/karst.node']
+/** They build the program, and the package is already built. */
+const buildTools = ['esbuild', 'node-gyp', 'node-addon-api']
+
+/** @param {string} program @param {readonly string[]} args @param {string} [cwd] */
+const output = (program, args, cwd = packageRoot) => execFileSync(program, args, { cwd, encoding: 'utf8', maxBuffer: 64 << 20 }).trim()
+
+/** @returns {string[]} the folders of the packages that a node needs, relative to the package root */
+function runtimeDependencies() {
+  const direct = Object.keys(manifest.dependencies).filter(name => !buildTools.includes(name)).map(name => `[path$="/node_modules/${name}"]`)
+  const selector = direct.map(one => `:root > ${one}, :root > ${one} *`).join(', ')
+  return JSON.parse(output('npm', ['query', selector])).map((/** @type {{ location: string }} */ found) => found.location)
+}
+
+/** @param {string} folder  becomes /opt/karst */
+function copyProgram(folder) {
+  const ownBinary = `uws_${process.platform}_${process.arch}_${process.versions.modules}.node`
+  const isNeeded = (/** @type {string} */ path) => !/\/uws_\w+\.node$/.test(path) || path.endsWith(ownBinary)
+  for (const path of [...programFiles, ...runtimeDependencies()]) {
+    cpSync(join(packageRoot, path), join(folder, path), { recursive: true, verbatimSymlinks: true, filter: isNeeded })
+  }
+  const node = realpathSync(process.execPath)
+  cpSync(node, join(folder, 'node/node'))
+  const license = ['../LICENSE', '../share/doc/nodejs/copyright', '../share/doc/nodejs/LICENSE']
+    .map(path => join(dirname(node), path)).find(existsSync)
+  if (license !== undefined) cpSync(license, join(folder, 'node/LICENSE'))
+}
+
+/** @param {string} root @returns {string[]} the configuration files */
+function copySystemFiles(root) {
+  const [debian, systemd] = [join(packageRoot, 'packaging/debian'), join(packageRoot, 'packaging/systemd')]
+  cpSync(join(debian, 'karst'), join(root, 'usr/bin/karst'))
+  cpSync(join(debian, 'logrotate'), join(root, 'etc/logrotate.d/karst'))
+  cpSync(join(systemd, 'example'), join(root, 'etc/karst'), { recursive: true })
+  cpSync(join(packageRoot, 'LICENSE'), join(root, 'usr/share/doc/karst/copyright'))
+  for (const script of ['postinst', 'prerm', 'postrm']) cpSync(join(debian, script), join(root, 'DEBIAN', script))
+  const units = join(root, 'usr/lib/systemd/system')
+  mkdirSync(units, { recursive: true })
+  for (const name of readdirSync(systemd).filter(file => /\.(service|target)$/.test(file))) {
+    writeFileSync(join(units, name), readFileSync(join(systemd, name), 'utf8').replace('/opt/karst/bin/karst.mjs', '/usr/bin/karst'))
+  }
+  return ['/etc/logrotate.d/karst', ...readdirSync(join(root, 'etc/karst')).map(name => `/etc/karst/${name}`)]
+}
+
+/** @param {string} folder @param {string} root @returns {string} the Debian packages that the binaries link against */
+function libraryDependencies(folder, root) {
+  // dpkg-shlibdeps insists on a source package's control file.
+  mkdirSync(join(folder, 'debian'))
+  writeFileSync(join(folder, 'debian/control'), '')
+  const binaries = ['node/node', 'build/Release/karst.node'].map(path => relative(folder, join(root, 'opt/karst', path)))
+  return output('dpkg-shlibdeps', ['-O', '--warnings=0', ...binaries], folder).replace('shlibs:Depends=', '')
+}
+
+await runScript(async () => {
+  if (!hasCommand('dpkg-shlibdeps')) throw new SetupError('building a Debian package needs dpkg-dev: apt-get install dpkg-dev')
+  const [destination = '.', revision = '1'] = process.argv.slice(2)
+  const folder = mkdtempSync(join(tmpdir(), 'karst-deb-'))
+  process.on('exit', () => { rmSync(folder, { recursive: true, force: true }) })
+  const root = join(folder, 'root')
+  copyProgram(join(root, 'opt/karst'))
+  const configuration = copySystemFiles(root)
+  const [version, architecture] = [`${manifest.version}-${revision}`, output('dpkg', ['--print-architecture'])]
+  writeFileSync(join(root, 'DEBIAN/conffiles'), `${configuration.join('\n')}\n`)
+  writeFileSync(join(root, 'DEBIAN/control'), Object.entries({
+    Package: 'karst', Version: version, Architecture: architecture, Maintainer: 'The karst authors', Section: 'database', Priority: 'optional',
+    'Installed-Size': parseInt(output('du', ['-sk', root])), Depends: `passwd, ${libraryDependencies(folder, root)}`, Suggests: 'logrotate',
+    Description: `distributed transactional key-value database\n Raft-replicated regions on RocksDB, for TiDB and TiKV's clients.\n`
+      + ` Includes Node.js ${process.versions.node}.`,
+  }).map(([field, value]) => `${field}: ${value}\n`).join(''))
+  // The builder's umask must not decide who can run the program.
+  await run('setting modes', 'chmod', ['-R', 'u+rwX,go+rX,go-w', root], folder)
+  const path = resolve(process.env['INIT_CWD'] ?? '.', destination, `karst_${version}_${architecture}.deb`)
+  mkdirSync(dirname(path), { recursive: true })
+  await withProgress('compressing', () => run('dpkg-deb', 'dpkg-deb', ['--root-owner-group', '-Zzstd', '-z6', '--build', root, path], folder))
+  console.log(path)
+})
