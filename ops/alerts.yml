@@ -117,3 +117,19 @@ groups:
         annotations:
           summary: 'A GC hold without a time limit has not moved for {{ $value | humanizeDuration }}'
           runbook: 'karst ctl gc lists the holds. If the owner, such as gc_worker, is gone, remove its hold with karst ctl gc drop OWNER.'
+
+      - alert: KarstCertificateExpiring
+        expr: karst_tls_certificate_expiry_seconds < 14 * 86400
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}'
+          runbook: 'Replace the files that security.cert-path, key-path and ca-path name. The node reloads them without a restart.'
+
+      - alert: KarstCertificateReloadFailing
+        expr: karst_tls_reload_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.node }} cannot use its TLS files, and would not start with them'
+          runbook: 'The log names the cause under security.reload-failed. Correct the files before the node restarts.'

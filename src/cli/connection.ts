@@ -4,6 +4,7 @@ import { KarstError } from '../client/errors.js'
 import { PdUnavailableError } from '../pd/api.js'
 import { openConnection } from '../server/connection.js'
 import type { Connection } from '../server/connection.js'
+import { commandTls } from '../server/network/command-tls.js'
 import { quietLog } from '../server/process/logging.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
@@ -29,7 +30,7 @@ export interface ConnectOptions {
 /** Opens a connection for one command, closes it whatever happens. */
 export async function withConnection<T>(options: ConnectOptions, run: (connection: Connection) => Promise<T>): Promise<T> {
   const { keyspace, timeoutMs, secret } = options
-  const connection = openConnection({ name: 'cli', log: quietLog(), pdAddresses: options.pd, timeoutMs,
+  const connection = openConnection({ name: 'cli', log: quietLog(), pdAddresses: options.pd, timeoutMs, tls: commandTls(),
     ...(keyspace !== undefined && { keyspace }), ...(secret && { secret }) })
   if (options.isTotal === true) startTimeLimit(timeoutMs)
   let storeAddress: Promise<string | undefined> | undefined

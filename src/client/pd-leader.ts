@@ -55,8 +55,8 @@ export class PdLeader {
   #search: Promise<boolean> | undefined
   /** Members that answered the last search, whatever they said. */
   #answering = new Set<string>()
-  /** Set when a member rejected this node's cluster secret, until a member responds. */
-  #secretFailure: string | undefined
+  /** Set when a member rejected this node's cluster secret or TLS failed, until a member responds. */
+  #authFailure: string | undefined
   #hasSearched = false
   #requestsOpen = 0
   #requestsAnswered = 0
@@ -80,7 +80,7 @@ export class PdLeader {
   get #nowMs(): number { return this.#env.clock.monotonicMs() }
 
   get whyNone(): string {
-    if (this.#secretFailure !== undefined) return this.#secretFailure
+    if (this.#authFailure !== undefined) return this.#authFailure
     return this.#answering.size === 0 ? 'no PD member answers' : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
   }
 
@@ -177,8 +177,8 @@ export class PdLeader {
       for (const address of asked) {
         this.#ask(address, (named, answer) => {
           if (answer.answered) answering.add(address)
-          if (answer.answered) this.#secretFailure = undefined
-          else if (answer.failure.reason.includes('cluster secret')) this.#secretFailure = `${address}: ${answer.failure.reason}`
+          if (answer.answered) this.#authFailure = undefined
+          else if (/cluster secret|TLS/.test(answer.failure.reason)) this.#authFailure = `${address}: ${answer.failure.reason}`
           if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
           if (--left === 0) this.#hasSearched = true
           if (this.#leader !== undefined || left === 0) {

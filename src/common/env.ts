@@ -5,6 +5,8 @@
  *
  * When a node is killed, its timers and deferred calls never run, and its connections close.
  */
+import type { Identity } from './roles.js'
+
 export interface Env {
   /** The node's name in logs and traces, such as `store-1`. */
   readonly name: string
@@ -66,6 +68,8 @@ export interface Connection {
   readonly remote: string
   /** Accepted over loopback, from a program that is neither a browser nor a proxy. */
   readonly isLocal?: boolean
+  /** Accepted over TLS: the client's certificate. */
+  readonly identity?: Identity | undefined
   /** The handler owns the bytes passed to `onMessage` and may keep them. */
   readonly isGiving?: boolean
   /**

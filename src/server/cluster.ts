@@ -7,14 +7,16 @@ import type { Playground } from '../dashboard/api.js'
 import { pdSchema, pdSettings } from './config/pd-schema.js'
 import { drawClusterSecret, openClusterSecret } from './network/cluster-secret.js'
 import { mustLoadConfig } from './config/load.js'
+import { tlsSettings } from './config/security-fields.js'
 import { storeSchema, storeSettings } from './config/store-schema.js'
-import { openConnection } from './connection.js'
+import { clientTls, openConnection } from './connection.js'
 import type { Connection } from './connection.js'
 import { noLog } from './process/logging.js'
 import type { LogSink } from './process/logging.js'
 import { loopbackPorts } from './network/loopback-ports.js'
 import { PdProcess } from './pd/pd-member.js'
 import type { ClusterSecret } from '../transport/handshake.js'
+import type { TlsOptions } from '../transport/ws-network-credentials.js'
 import { untilSettled } from './settled.js'
 import { StartupError } from './process/startup-error.js'
 import { MemoryLogDisk, MemoryStoreDisk, openLogOnDisk, openStoreOnDisk } from './data/storage.js'
@@ -33,6 +35,11 @@ export interface ClusterOptions {
   /** Configuration keys for every store, such as `{ 'raftstore.raft-base-tick-interval': '20ms' }`. */
   readonly storeConfig?: Readonly<Record<string, unknown>>
   readonly pdConfig?: Readonly<Record<string, unknown>>
+  /**
+   * Turns on mutual TLS with these PEM files. All nodes use the certificate, which must name 127.0.0.1, and so do clients by default.
+   * Give roles to other certificates with the `security.*-cn` keys, in both `storeConfig` and `pdConfig`.
+   */
+  readonly tls?: { readonly caPath: string; readonly certPath: string; readonly keyPath: string }
   /** Preferred ports. If one is in use, a free port is chosen instead. */
   readonly ports?: { readonly pd?: readonly number[]; readonly stores?: readonly number[]; readonly status?: readonly number[] }
   /** The time limit for startup. Default 60 s. */
@@ -60,6 +67,8 @@ export interface ClientSettings {
   readonly timeoutMs?: number
   readonly readFrom?: ReadFrom
   readonly labels?: Labels
+  /** Default: the nodes' certificate, if the cluster has TLS. */
+  readonly tls?: TlsOptions
 }
 
 /** A cluster that runs in this process. Stores and PD members are selected by their index, from 0. */
@@ -127,6 +136,11 @@ class LocalCluster implements Cluster {
   get pdGrpcAddresses(): readonly string[] { return this.#pd.map(slot => slot.node?.grpcAddress ?? '') }
   get stores(): readonly ClusterStore[] { return this.#stores }
 
+  get #tlsKeys(): Readonly<Record<string, string>> {
+    const { tls } = this.#options
+    return tls === undefined ? {} : { 'security.ca-path': tls.caPath, 'security.cert-path': tls.certPath, 'security.key-path': tls.keyPath }
+  }
+
   async start(): Promise<void> {
     const { stores = 3, timeoutMs = startMsMax, ports = {} } = this.#options
     await this.#startMembers()
@@ -136,7 +150,7 @@ class LocalCluster implements Cluster {
         'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,
         'server.standard-grpc-addr': `127.0.0.1:${storePorts[stores + at] ?? 0}`,
         'pd.register-after': String(at), 'pd.serve-after': String(stores),
-        ...this.#options.storeConfig,
+        ...this.#tlsKeys, ...this.#options.storeConfig,
       }, this.#folder(`store-${at + 1}`), this.#secret, this.#options.playground?.faults[at]))
     }
     await Promise.all(this.#stores.map(slot => slot.start(this.#log, this.#onFatal)))
@@ -152,7 +166,7 @@ class LocalCluster implements Cluster {
       const initialCluster = peers.map((port, at) => `pd-${at + 1}=http://127.0.0.1:${port}`).join(',')
       this.#pd = clients.map((port, at) => new PdSlot(`pd-${at + 1}`, {
         'client-urls': [`http://127.0.0.1:${port}`], 'peer-urls': [`http://127.0.0.1:${peers[at]}`],
-        'status-addr': `127.0.0.1:${pages[at]}`, 'initial-cluster': initialCluster, ...this.#options.pdConfig,
+        'status-addr': `127.0.0.1:${pages[at]}`, 'initial-cluster': initialCluster, ...this.#tlsKeys, ...this.#options.pdConfig,
       }, this.#folder(`pd-${at + 1}`), this.#secret, this.#options.playground?.control))
       try {
         await Promise.all(this.#pd.map(slot => slot.start(this.#log, this.#onFatal)))
@@ -176,7 +190,8 @@ class LocalCluster implements Cluster {
   }
 
   connection(settings: ClientSettings = {}): Connection {
-    const connection = openConnection({ name: 'client', log: this.#log, pdAddresses: this.pdAddresses, ...settings })
+    const tls = clientTls(settings.tls ?? this.#options.tls)
+    const connection = openConnection({ name: 'client', log: this.#log, pdAddresses: this.pdAddresses, ...settings, tls })
     this.#connections.add(connection)
     return connection
   }
@@ -261,6 +276,7 @@ class StoreSlot implements ClusterStore {
     const settings = storeSettings(values)
     const node: StoreNode = new StoreNode({
       name: this.name, settings, log, secret: secretOf(settings, this.secret), config: () => values.all(), faults: this.faults,
+      tls: tlsSettings(values),
       openStorage: async (env, onDiskError) => this.folder === undefined ? this.#disk.open(env)
         : await openStoreOnDisk(settings.dataDir, settings, onDiskError),
       onFatal: error => { if (this.#node === node) onFatal(this.name, error) },
@@ -316,6 +332,7 @@ class PdSlot {
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({
       settings, log, secret: secretOf(settings, this.secret), config: () => values.all(), playground: this.playground,
+      tls: tlsSettings(values),
       openStorage: async env => this.folder === undefined ? this.#disk.open(env) : await openLogOnDisk('pd', settings.dataDir, {}),
       onFatal: error => { if (this.node === node) onFatal(this.name, error) },
     })

@@ -9,6 +9,8 @@ import { AbortWatch } from '../transport/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/handshake.js'
 import { openChannel } from '../transport/rpc-channel.js'
+import { TlsConfigError, TlsCredentials } from '../transport/ws-network-credentials.js'
+import type { TlsOptions } from '../transport/ws-network-credentials.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { openClientEnv } from './process/client-env.js'
@@ -30,6 +32,8 @@ export interface ConnectionOptions {
   readonly labels?: Labels
   /** With it PD takes administrative requests from another machine. */
   readonly secret?: ClusterSecret
+  /** Absent: plaintext. */
+  readonly tls?: TlsCredentials | undefined
 }
 
 /** A client, a PD client, and channels to individual stores for administrative requests. */
@@ -45,7 +49,7 @@ export interface Connection {
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
   const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret } = options
-  const node = openClientEnv({ name: options.name, log: options.log })
+  const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()
@@ -89,7 +93,7 @@ export function openConnection(options: ConnectionOptions): Connection {
 }
 
 export interface ConnectOptions {
-  /** The client addresses of PD members, as `host:port` or `http://host:port`. One reachable member is enough. */
+  /** The client addresses of PD members, as `host:port` or as URLs. One reachable member is enough. */
   readonly pd: string | readonly string[]
   /** The timeout of `connect`, and of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
@@ -99,9 +103,21 @@ export interface ConnectOptions {
   readonly readFrom?: ReadFrom
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
+  /** The CA, the client certificate and its key, for a cluster with TLS. Default: plaintext. */
+  readonly tls?: TlsOptions
 }
 
 const defaultTimeoutMs = 10_000
+
+/** @throws InvalidArgumentError */
+export function clientTls(options: TlsOptions | undefined): TlsCredentials | undefined {
+  const onReloadFailed = (reason: string): void => { process.emitWarning(`${reason}. The earlier files stay in use`, 'KarstWarning') }
+  try {
+    return options && new TlsCredentials(options, { onReloadFailed })
+  } catch (error) {
+    throw error instanceof TlsConfigError ? new InvalidArgumentError(error.message) : error
+  }
+}
 
 /** A library keeps silent, but for what only its user can mend. */
 const warnOfForgotten: LogSink = (_, __, event, fields) => {
@@ -112,7 +128,8 @@ const warnOfForgotten: LogSink = (_, __, event, fields) => {
 
 /**
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
- * Rejects with PdUnreachableError if no PD member responds in time, and with InvalidArgumentError if an address is malformed.
+ * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
+ * malformed or the TLS files cannot be used.
  */
 export async function connect(options: ConnectOptions): Promise<KarstClient> {
   const given = typeof options.pd === 'string' ? options.pd.split(',') : options.pd
@@ -123,7 +140,7 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
   }
   const { keyspace, readFrom, labels, timeoutMs = defaultTimeoutMs } = options
   const connection = openConnection({
-    name: 'client', log: warnOfForgotten, pdAddresses, timeoutMs,
+    name: 'client', log: warnOfForgotten, pdAddresses, timeoutMs, tls: clientTls(options.tls),
     ...(keyspace !== undefined && { keyspace }), ...(readFrom !== undefined && { readFrom }),
     ...(labels !== undefined && { labels }),
   })

@@ -1,4 +1,5 @@
 import type { Connection, ConnectionHandler, Env } from '../common/env.js'
+import type { Identity } from '../common/roles.js'
 import type { Admission, Standing } from './admission.js'
 import { transportLimits } from './limits.js'
 
@@ -20,6 +21,7 @@ export interface LowerSocket {
 export class AcceptedSocket implements Connection {
   handler: ConnectionHandler | undefined
   isLocal = false
+  identity: Identity | undefined
   /** Frees the large-message slot of this connection, if it has one. */
   freeSlot: (() => void) | undefined
   #standing: Standing = 'stranger'

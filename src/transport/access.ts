@@ -2,14 +2,18 @@ import type { Connection } from '../common/env.js'
 import type { RequestError } from '../common/errors.js'
 import type { Hello, RaftEnvelope, Requests, RpcName } from '../wire/messages.js'
 import { raftTypesOf } from '../wire/raft-rules.js'
+import type { Refusal } from './handshake.js'
 
-/** Who may ask for what. This is the only place that decides it; what a port serves at all is server/network/rpc-endpoint.ts. */
+/**
+ * Which kind of connection may send which request. Under TLS the certificate's role is checked first (common/roles.ts).
+ * What a port serves at all is in server/network/rpc-endpoint.ts.
+ */
 
 export type NodeRole = Hello['role']
 
 interface Rule<N extends RpcName> {
   readonly roles: readonly NodeRole[]
-  /** A client must be on this machine; the other roles have proved the cluster secret. */
+  /** A client must be on this machine, or under TLS have the role admin; the other roles have proved the cluster secret. */
   readonly isAdmin?: true
   /** A store may speak for itself alone. @returns why not; asked of connections that name a store */
   readonly refuses?: (request: Requests[N], nodeId: number, role: NodeRole) => string | undefined
@@ -87,21 +91,30 @@ export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anybody | 
 
 /** @returns why this request is not carried out for whoever sent it */
 export function accessRefusal<N extends RpcName>(
-  name: N, request: Requests[N], from: Hello, connection: Pick<Connection, 'isLocal'>,
+  name: N, request: Requests[N], from: Hello, connection: Pick<Connection, 'isLocal' | 'identity'>,
 ): RequestError | undefined {
+  const { identity } = connection
+  const denial = name === 'SetGcBarrier' ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs) : identity?.denial(name)
+  if (denial !== undefined) return { kind: 'PermissionDenied', reason: denial }
   const rule = rules[name] as Rule<N> | typeof anybody
   if (rule === anybody) return undefined
   const { role, nodeId } = from
   if (!rule.roles.includes(role)) {
     return { kind: 'PermissionDenied', reason: `${name} is for ${rule.roles.join(' and ')} connections, and this is a ${role} connection` }
   }
-  if (rule.isAdmin && role === 'client' && connection.isLocal !== true) {
+  if (rule.isAdmin && role === 'client' && connection.isLocal !== true && identity?.role !== 'admin') {
     const reason = `${name} changes the cluster, and needs a connection over loopback or the cluster secret: run karst ctl with `
       + '--cluster-secret-file FILE (the nodes\' secret, by default ~/.karst/cluster-secret on their machines)'
     return { kind: 'PermissionDenied', reason }
   }
   const reason = rule.refuses?.(request, nodeId, role)
   return reason === undefined ? undefined : { kind: 'PermissionDenied', reason }
+}
+
+/** Under TLS the cluster secret alone does not make a node. */
+export function nodeRefusal({ role }: Hello, { identity }: Pick<Connection, 'identity'>): Refusal | undefined {
+  const reason = role === 'client' ? undefined : identity?.denial('a TLS connection with the cluster secret')
+  return reason === undefined ? undefined : { reason, isForged: false }
 }
 
 /** @returns what is wrong with raft that came from a node: it speaks for itself alone, in the types that its role may send */

@@ -1,5 +1,6 @@
 import type { RaftEnvelope, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import type { StoreId } from '../common/ids.js'
+import type { Identity } from '../common/roles.js'
 
 /** Why a call got no response. With `sent: false` it never reached the server. With `sent: true` the server may have executed it. */
 export type CallFailure = {
@@ -37,6 +38,8 @@ export interface RpcHandlerContext {
   readonly remote: string
   readonly role: 'client' | 'store' | 'pd'
   readonly nodeId: number
+  /** Under TLS: the sender's certificate. Its role has been checked for this request. */
+  readonly identity?: Identity | undefined
   /** The feature bits that the sender supports (wire/features.ts). */
   readonly features: bigint
   /** When the request arrived, on the monotonic clock. */

@@ -118,7 +118,11 @@ export class Link implements ConnectionHandler {
     }
   }
 
-  onClose(reason: string): void { this.#down(reason) }
+  onClose(reason: string): void {
+    // Unlike a node that is down, a bad certificate needs an operator.
+    if (this.#state === 'dialling' && reason.includes('TLS')) this.#log.failed('transport.tls-failed', reason)
+    this.#down(reason)
+  }
 
   #onFrame(frame: FrameReader): FrameError | undefined {
     switch (frame.kind) {

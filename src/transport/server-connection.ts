@@ -8,7 +8,7 @@ import type { FrameError } from '../wire/frame.js'
 import { FrameWriter } from '../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../wire/messages.js'
 import type { Hello, Requests, RpcName, RpcResult } from '../wire/messages.js'
-import { accessRefusal, raftMistake } from './access.js'
+import { accessRefusal, nodeRefusal, raftMistake } from './access.js'
 import { busyBackoffMs, reservedBytes, withoutValues } from './response-memory.js'
 import type { RpcHandler, RpcHandlerContext } from './api.js'
 import { CancelledRequests } from './cancelled-requests.js'
@@ -247,7 +247,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #onHello(frame: FrameReader): FrameError | undefined {
     const hello = this.#parts.decoder.decodeHello(frame)
     if (!hello.ok) return hello.error
-    const outcome = this.#handshake.onHello(hello.value)
+    const outcome = nodeRefusal(hello.value, this.#connection) ?? this.#handshake.onHello(hello.value)
     if ('reason' in outcome) {
       this.#refuse(outcome)
       return undefined
@@ -366,8 +366,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   /** One for all requests of a message. */
   #contextAt(arrivedAtMs: number): RpcHandlerContext {
-    const { role, nodeId, features } = this.#peer!
-    return { remote: this.#connection.remote, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true }
+    const [{ role, nodeId, features }, { remote, identity }] = [this.#peer!, this.#connection]
+    return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true }
   }
 
   #answer(name: RpcName, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {

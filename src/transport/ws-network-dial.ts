@@ -1,15 +1,20 @@
 import type { Connection, ConnectionHandler, Env, Listener, Network } from '../common/env.js'
 import { parseAddress } from './address.js'
+import type { TlsCredentials } from './ws-network-credentials.js'
 import { DialledSocket } from './ws-network-dialled.js'
 
 /** The outgoing half of the real network, which is all that a client needs. */
 export class DialNetwork implements Network {
   readonly #env: Env
+  readonly #tls: TlsCredentials | undefined
   readonly #sockets = new Set<DialledSocket>()
   #isClosed = false
 
   /** The Env may still be under construction, so it is only stored here. */
-  constructor(env: Env) { this.#env = env }
+  constructor(env: Env, tls?: TlsCredentials) {
+    this.#env = env
+    this.#tls = tls
+  }
 
   listen(address: string): Promise<Listener> {
     return Promise.reject(new Error(`cannot listen on ${address}: a client's network only dials`))
@@ -21,7 +26,7 @@ export class DialNetwork implements Network {
     if (place === undefined) socket.refuse(this.#isClosed ? 'the network is closed' : `not an address: ${address}`)
     else {
       this.#sockets.add(socket)
-      socket.dial(place)
+      socket.dial(place, this.#tls)
     }
     return socket
   }

@@ -2,11 +2,14 @@ import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import type { Connection, ConnectionHandler, Env } from '../common/env.js'
 import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
+import type { TlsCredentials } from './ws-network-credentials.js'
+import { dialProblem, refusalHeader } from './tls-errors.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
 import type { MessageSink } from './ws-reader.js'
@@ -16,10 +19,11 @@ const closeMsMax = 500
 /** A close reason on the wire holds 123 bytes. */
 const reasonCharsMax = 40
 const answerBytesMax = 16 << 10
+const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
 /**
- * A connection we made: a WebSocket client on a plain socket, for the sake of the memory it reads into (ws-reader.ts). Its end
+ * A connection we made: a WebSocket client on a TCP or TLS socket, for the sake of the memory it reads into (ws-reader.ts). Its end
  * reaches the handler once: from the socket, or in a later turn after close().
  */
 export class DialledSocket implements Connection, MessageSink {
@@ -42,27 +46,28 @@ export class DialledSocket implements Connection, MessageSink {
   }
 
   /** Who dials has a deadline of its own (link.ts). */
-  dial(place: HostAndPort): void {
+  dial(place: HostAndPort, tls?: TlsCredentials): void {
     const key = Buffer.from(Array.from({ length: 16 }, () => this.#env.random.below(256))).toString('base64')
     const accept = createHash('sha1').update(key + websocketGuid).digest('base64')
-    const socket = connect({
+    const options = {
       ...place, noDelay: true,
       onread: {
         buffer: () => this.#reader.free,
-        callback: bytes => {
+        callback: (bytes: number) => {
           this.#reader.take(bytes)
           if (this.#isOpen || this.#hasAgreed(accept)) this.#read()
           return true
         },
       },
-    })
+    }
+    const socket = tls === undefined ? connect(options) : connectTls({ ...options, ...tls.dialOptions(place.host) }).setNoDelay(true)
     this.#tcp = socket
-    socket.on('connect', () => {
+    socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
       socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
         + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
     })
     socket.on('drain', () => { if (!this.#isEnded) this.#handler.onDrain?.() })
-    socket.on('error', error => { this.#lastError ||= error.message })
+    socket.on('error', error => { this.#lastError ||= dialProblem(error) })
     socket.on('close', () => {
       this.#onGone()
       this.#end(this.#lastError || 'closed with code 1006')
@@ -79,7 +84,9 @@ export class DialledSocket implements Connection, MessageSink {
     }
     const answer = unread.toString('latin1', 0, end)
     const status = /^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1]
-    if (status !== '101') this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
+    const refusal = refusalPattern.exec(answer)?.[1]
+    if (refusal !== undefined) this.#fail(refusal)
+    else if (status !== '101') this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
     else if (/^sec-websocket-accept: *(\S+)/im.exec(answer)?.[1] !== accept) this.#fail('Invalid Sec-WebSocket-Accept header')
     else {
       this.#reader.skip(end + 4)

@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import type { RawData, WebSocket } from 'ws'
 import type { Connection, ConnectionHandler, Env, Listener } from '../common/env.js'
+import { identityOf } from '../common/roles.js'
 import { AcceptedSocket } from './accepted-socket.js'
 import type { LowerSocket } from './accepted-socket.js'
 import { formatAddress } from './address.js'
@@ -14,6 +15,7 @@ import type { ListenerLimits } from './admission.js'
 import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
+import type { TlsAcceptor } from './ws-network-tls.js'
 import { messageToClient } from './ws-message.js'
 
 /** Whoever does not answer our close is cut off after this. */
@@ -48,7 +50,9 @@ export class WsListener implements Listener {
 
   constructor(
     env: Env, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
+    tls?: TlsAcceptor,
   ) {
+    tls?.protect(this.#http)
     this.#env = env
     this.#admission = new Admission(limits)
     this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
@@ -92,6 +96,12 @@ export class WsListener implements Listener {
       tcp.end('HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\ntoo many connections')
       return
     }
+    // A browser would present its user's certificate for any site's page.
+    if (identityOf(tcp) !== undefined && 'origin' in request.headers) {
+      this.#admission.goes(address, 'stranger')
+      tcp.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nweb pages cannot use this port', () => tcp.destroy())
+      return
+    }
     let isOpen = false
     const freeSlot = this.#slots.take(String(request.headers[maxMessageHeader] ?? ''), address)
     // `ws` itself responds to a malformed upgrade request, and closes the socket.
@@ -112,7 +122,8 @@ export class WsListener implements Listener {
     this.#beat ??= setInterval(() => { for (const one of this.#sockets) one.beat() }, pingMs).unref()
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, address, `${address}#${this.#accepted}`)
-    accepted.isLocal = isLocal
+    accepted.identity = identityOf(tcp)
+    accepted.isLocal = isLocal && accepted.identity === undefined
     accepted.freeSlot = freeSlot
     this.#sockets.add(socket)
     tcp.setNoDelay(true)

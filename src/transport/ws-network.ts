@@ -3,6 +3,8 @@ import { formatAddress, parseAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { defaultListenerLimits } from './admission.js'
 import type { ListenerLimits } from './admission.js'
+import type { TlsAcceptor } from './ws-network-tls.js'
+import type { TlsCredentials } from './ws-network-credentials.js'
 import { UwsListener } from './ws-network-uws.js'
 import { WsListener } from './ws-network-node.js'
 import { DialNetwork } from './ws-network-dial.js'
@@ -10,6 +12,8 @@ import { fallbackAdvice, socketLibrary } from './ws-network-library.js'
 import { probe } from './ws-network-probe.js'
 
 const listenAttemptsMax = 5
+
+export interface NetworkTls { readonly credentials: TlsCredentials; readonly acceptor: TlsAcceptor }
 
 export interface WsNetworkHandle extends Network {
   metrics(): Record<string, number>
@@ -22,8 +26,8 @@ export interface WsNetworkHandle extends Network {
  * Received bytes are lent: uWebSockets takes its buffer back when the callback returns, so whoever keeps them copies
  * once (the RPC classes do). After close() nothing of it keeps the process alive.
  */
-export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits): WsNetworkHandle {
-  return new WsNetwork(env, limits)
+export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits, tls?: NetworkTls): WsNetworkHandle {
+  return new WsNetwork(env, limits, tls)
 }
 
 class WsNetwork implements WsNetworkHandle {
@@ -31,13 +35,15 @@ class WsNetwork implements WsNetworkHandle {
   readonly #limits: ListenerLimits
   readonly #listeners = new Set<UwsListener | WsListener>()
   readonly #outgoing: DialNetwork
+  readonly #acceptor: TlsAcceptor | undefined
   #isClosed = false
 
   /** The Env may still be under construction: it is only kept here. */
-  constructor(env: Env, limits: ListenerLimits) {
+  constructor(env: Env, limits: ListenerLimits, tls: NetworkTls | undefined) {
     this.#env = env
     this.#limits = limits
-    this.#outgoing = new DialNetwork(env)
+    this.#outgoing = new DialNetwork(env, tls?.credentials)
+    this.#acceptor = tls?.acceptor
   }
 
   async listen(address: string, accept: (connection: Connection) => ConnectionHandler): Promise<Listener> {
@@ -57,7 +63,8 @@ class WsNetwork implements WsNetworkHandle {
   }
 
   #listenerAt(place: HostAndPort, accept: (connection: Connection) => ConnectionHandler): UwsListener | WsListener {
-    const { sockets } = this.#limits
+    // uWebSockets.js cannot require client certificates.
+    const sockets = this.#acceptor === undefined ? this.#limits.sockets : 'ws'
     const { library, reason, uws } = socketLibrary(sockets)
     if (uws === undefined && sockets === 'uwebsockets') {
       throw new Error(`cannot listen on ${formatAddress(place)}: ${reason}; set sockets = "ws" to run without uWebSockets.js`)
@@ -66,7 +73,7 @@ class WsNetwork implements WsNetworkHandle {
     if (uws === undefined && sockets === 'auto') this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice })
     else this.#env.log('info', 'transport.sockets', fields)
     const onGone = (): void => { this.#listeners.delete(listener) }
-    const listener = uws === undefined ? new WsListener(this.#env, this.#limits, place, accept, onGone)
+    const listener = uws === undefined ? new WsListener(this.#env, this.#limits, place, accept, onGone, this.#acceptor)
       : new UwsListener(this.#env, uws, this.#limits, place, accept, onGone)
     return listener
   }
@@ -84,6 +91,7 @@ class WsNetwork implements WsNetworkHandle {
   close(): void {
     this.#isClosed = true
     for (const listener of this.#listeners) listener.close()
+    this.#acceptor?.close()
     this.#outgoing.close()
   }
 }

@@ -3,6 +3,7 @@ import type { RegionId, StoreId } from '../common/ids.js'
 import { engineKeyOf, wireKey } from '../rawkv/codec.js'
 import { openConnection } from '../server/connection.js'
 import type { Connection } from '../server/connection.js'
+import { commandTls } from '../server/network/command-tls.js'
 import { noLog } from '../server/process/logging.js'
 import type { PeerInfo } from '../wire/messages.js'
 import { isAlive } from './process-cluster.js'
@@ -15,7 +16,7 @@ export const replicas = 3
 export const engineKeyOfText = (key: string): Uint8Array => engineKeyOf(wireKey(0, utf8(key)))
 
 export function connectTo(pdAddresses: readonly string[], timeoutMs: number): Connection {
-  return openConnection({ name: 'verify', log: noLog, pdAddresses, timeoutMs })
+  return openConnection({ name: 'verify', log: noLog, pdAddresses, timeoutMs, tls: commandTls() })
 }
 
 /** Until a write is acknowledged. @returns how long that took, ms */

@@ -9,6 +9,9 @@ import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuilt
 import type { Surveyed } from '../../server/pd/pd-rebuild.js'
 import type { LogStorage } from '../../server/data/storage.js'
 import { addressesOption } from '../arguments.js'
+import { tlsSettings } from '../../server/config/security-fields.js'
+import type { TlsSettings } from '../../server/config/security-fields.js'
+import { commandTls } from '../../server/network/command-tls.js'
 import { addNodeOptions, readNodeOptions } from '../node/node-options.js'
 import type { NodeOptions } from '../node/node-options.js'
 import { CommandError, exitCodes, printJson, printLine } from '../output.js'
@@ -43,12 +46,12 @@ export function addRecoverPd(ctl: Command): void {
     .option('--force', 'write the new state even if information is missing or contradictory')
   addNodeOptions(command, pdSchema).addHelpText('after', help).action(async (options: RecoverOptions) => {
     const values = await readNodeOptions(command, pdSchema)
-    if (values !== undefined) await recover(pdSettings(values), options)
+    if (values !== undefined) await recover(pdSettings(values), tlsSettings(values), options)
   })
 }
 
-async function recover(settings: PdSettings, options: RecoverOptions): Promise<void> {
-  const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile)
+async function recover(settings: PdSettings, tls: TlsSettings | undefined, options: RecoverOptions): Promise<void> {
+  const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
   const look = async (generation: number): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
     const found = await surveyStores(options.stores, open, generation)
     const refusal = rebuildRefusal(found)

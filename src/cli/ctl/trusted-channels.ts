@@ -1,5 +1,6 @@
 import type { Env } from '../../common/env.js'
 import { openClusterSecret } from '../../server/network/cluster-secret.js'
+import { commandTls } from '../../server/network/command-tls.js'
 import { quietLog } from '../../server/process/logging.js'
 import { openClientEnv } from '../../server/process/client-env.js'
 import { openChannel } from '../../transport/rpc-channel.js'
@@ -14,9 +15,9 @@ export interface Trusted {
 }
 
 /** For commands that speak to stores with PD's authority, and so need the cluster's secret. @throws StartupError */
-export function openTrusted(name: string, secretFile: string): Trusted {
+export function openTrusted(name: string, secretFile: string, tls = commandTls()): Trusted {
   const secret = openClusterSecret(secretFile)
-  const node = openClientEnv({ name, log: quietLog() })
+  const node = openClientEnv({ name, log: quietLog(), tls })
   const { env } = node
   const channels = new Map<string, RpcChannel>()
   const open = (address: string): RpcChannel => {

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
+import { tlsSettings } from '../../server/config/security-fields.js'
 import { growHeapAs } from '../../server/process/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -39,13 +40,14 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
     import('../../server/process/logging.js'), import('../../server/data/storage.js'),
     import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js')])
   const settings = pdSettings(values)
+  const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
   growHeapAs('pd')
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new PdProcess({
-      settings, log, secret, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
+      settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
       setLogLevel: level => { log.reopen(config.withLogLevel(level)) },
       playground: options.inPlayground && playgroundOfParent(),
       openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
+import { tlsSettings } from '../../server/config/security-fields.js'
 import { growHeapAs, shrinkHeapWhenIdle } from '../../server/process/heap-growth.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -46,6 +47,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
     // Loaded while the rest is: the store needs them at once.
     import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js'), import('../../engine/rocks-engine.js')])
   const settings = storeSettings(values)
+  const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
   growHeapAs('store')
@@ -53,7 +55,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({
-      name: 'store', settings, log, secret, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
+      name: 'store', settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
       faults: options.inPlayground && faultsOfParent(),
       openStorage: (_env, onDiskError) => openStoreOnDisk(
         settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),

@@ -1,6 +1,7 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { faults } from '../../dashboard/api.js'
+import { commandTls } from '../../server/network/command-tls.js'
 import { StoreFaults } from '../../server/store/store-faults.js'
 import { integerOption } from '../arguments.js'
 import { CommandError, exitCodes } from '../output.js'
@@ -10,6 +11,8 @@ import { announce, commandLine, defaultPdPort, reportExit } from './playground-o
 import type { NodeRow, PlaygroundOptions, Running } from './playground-output.js'
 import { Child, extraStoreArgs, isOfPd, spawnPlayground } from './playground-processes.js'
 import type { PlaygroundPlan } from './playground-processes.js'
+import { openPlaygroundTls } from './playground-tls.js'
+import type { PlaygroundTls } from './playground-tls.js'
 import { defaultTidbPort, PlaygroundTidb } from './playground-tidb.js'
 
 const help = `
@@ -17,6 +20,7 @@ Examples:
   karst playground                          PD and 3 stores; the data in ./karst-data survives restarts
   karst playground --demo                   add load, a hot spot and a series of faults to watch on the dashboard
   karst playground --tidb                   add a TiDB server for SQL; the first run builds it with Go
+  karst playground --tls                    mutual TLS, with a test CA and a certificate for each role
   karst playground --stores 5 --pd 3
   karst playground --in-memory              one process, nothing on disk
   karst playground --pd-port 0 --json       use free ports, print endpoints and pids as one JSON line, and keep running
@@ -46,22 +50,24 @@ export function register(program: Command): void {
     .addOption(new Option('--set <key=value>', 'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be '
       + 'repeated')
       .argParser((text: string, before: readonly string[] = []) => [...before, text]))
+    .option('--tls', 'require mutual TLS; creates a test CA and certificates with the openssl program')
     .option('--tidb [path]', 'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go')
     .option('--tidb-port <port>', 'SQL port of TiDB (a free one if it is taken)', integerOption(0, 65_535), defaultTidbPort)
     .option('--json', 'print endpoints and pids as one JSON line when the cluster is ready')
     .action(async (given: PlaygroundOptions) => {
       const options = given.demo ? { ...given, set: [...demoSettings, ...given.set ?? []] } : given
       const tidb = await PlaygroundTidb.prepare(options)
-      process.exitCode = options.inMemory ? await runInMemory(options, tidb) : await runProcesses(options, tidb)
+      const tls = options.tls && openPlaygroundTls(options)
+      process.exitCode = await (options.inMemory ? runInMemory : runProcesses)(options, tidb, tls)
     })
 }
 
 // —— processes
 
-async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb): Promise<number> {
+async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
   const startedAtMs = performance.now()
   const { dataDir, pd, stores, pdPort, set = [] } = options
-  const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set, hasZones: options.demo === true }
+  const plan: PlaygroundPlan = { stores, pd, dataDir, pdPort, set, hasZones: options.demo === true, security: tls?.nodeKeys ?? {} }
   if (!options.json) process.stderr.write(`starting PD and ${stores} ${stores === 1 ? 'store' : 'stores'} …\n`)
   const children = await spawnPlayground(plan)
   const all = (): readonly Child[] => [...children.pd, ...children.stores]
@@ -77,10 +83,11 @@ async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb): P
   let running: Running
   try {
     running = await Promise.race([rowsOf(children), stopped.then(() => { throw new CommandError('Stopped', 'stopped during startup') })])
-    const problem = await settle(running, Math.min(stores, 3))
-    await takeControl(control, options, { pd: running.pd.map(one => one.address), stores: faulty(children.stores, watch) }, stopping.signal)
-    const addStore = commandLine(extraStoreArgs(plan, running.pd.map(one => one.address)))
-    announce(options, running, { tidb: await tidb.start(running.pd.map(one => one.address)), startedAtMs, problem, addStore })
+    const pdAddresses = running.pd.map(one => one.address)
+    const problem = await settle(pdAddresses, Math.min(stores, 3), tls)
+    await takeControl(control, options, { pd: pdAddresses, stores: faulty(children.stores, watch), tls }, stopping.signal)
+    const addStore = commandLine(extraStoreArgs(plan, pdAddresses))
+    announce(options, running, { tidb: await tidb.start(pdAddresses, tls?.tidb), startedAtMs, problem, addStore, tls })
   } catch (error) {
     await tidb.stop()
     stopChildren(children)
@@ -108,13 +115,16 @@ const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore
   },
 }))
 
+interface Target { readonly pd: readonly string[]; readonly stores: readonly FaultyStore[]; readonly tls: PlaygroundTls | undefined }
+
 /** From now on until `signal` the buttons work, and the demo runs. */
 async function takeControl(control: PlaygroundControl, { demo }: PlaygroundOptions,
-  { pd, stores }: { readonly pd: readonly string[]; readonly stores: readonly FaultyStore[] }, signal: AbortSignal): Promise<void> {
+  { pd, stores, tls }: Target, signal: AbortSignal): Promise<void> {
   const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
     import('../../server/connection.js'), import('../../server/process/logging.js'), import('./demo.js')])
   if (signal.aborted) return
-  control.cluster = { stores, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd }) }
+  const credentials = tls && commandTls(tls.admin)
+  control.cluster = { stores, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd, tls: credentials }) }
   signal.addEventListener('abort', () => { control.cluster = undefined })
   if (demo) void runDemo(control, control.cluster.connect(), signal)
 }
@@ -132,11 +142,12 @@ async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores
 }
 
 /** @returns what is missing, if anything */
-async function settle(running: Running, replicas: number): Promise<string | undefined> {
+async function settle(pdAddresses: readonly string[], replicas: number, tls: PlaygroundTls | undefined): Promise<string | undefined> {
   const [{ openConnection }, { untilSettled }, { noLog }] = await Promise.all([
     import('../../server/connection.js'), import('../../server/settled.js'), import('../../server/process/logging.js')])
-  const pdAddresses = running.pd.map(one => one.address)
-  const connection = openConnection({ name: 'playground', log: noLog, pdAddresses, timeoutMs: settleMsMax })
+  const connection = openConnection({
+    name: 'playground', log: noLog, pdAddresses, timeoutMs: settleMsMax, tls: tls && commandTls(tls.admin),
+  })
   try {
     await untilSettled(connection.pd, replicas, settleMsMax)
     return undefined
@@ -182,7 +193,7 @@ function onStopSignal(stop: () => void, kill: () => void): Promise<void> {
 
 // —— in memory
 
-async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb): Promise<number> {
+async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
   const startedAtMs = performance.now()
   const { startCluster } = await import('../../server/cluster.js')
   const { pdPort, stores, pd, set = [] } = options
@@ -195,8 +206,9 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb): Pr
   const inner = Array.from({ length: stores }, () => new StoreFaults())
   const cluster = await startCluster({
     playground: { control, faults: inner },
-    stores, pd, timeoutMs: settleMsMax, pdConfig: Object.fromEntries([['grpc-addr', anyPort], ...set.filter(isOfPd).map(entry)]),
-    storeConfig: Object.fromEntries([['server.grpc-addr', anyPort], ...set.filter(one => !isOfPd(one)).map(entry)]),
+    stores, pd, timeoutMs: settleMsMax, ...(tls && { tls: tls.node }),
+    pdConfig: { 'grpc-addr': anyPort, ...tls?.nodeKeys, ...Object.fromEntries(set.filter(isOfPd).map(entry)) },
+    storeConfig: { 'server.grpc-addr': anyPort, ...tls?.nodeKeys, ...Object.fromEntries(set.filter(one => !isOfPd(one)).map(entry)) },
     ...(pdPort !== 0 && {
       ports: { pd: wishes(pd, pdPort, 10), status: wishes(pd, pdPort + 1, 10), stores: wishes(stores, 20_160, 1) },
     }),
@@ -205,8 +217,8 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb): Pr
     storeId: store.storeId, isUp: () => store.isUp, kill: () => cluster.killStore(at), restart: () => cluster.startStore(at),
     suffer: fault => { if (fault !== 'pause') inner[at]!.set(fault) },
   }))
-  await takeControl(control, options, { pd: cluster.pdAddresses, stores: inMemory }, stopping.signal)
-  const tidbRow = await tidb.start(cluster.pdAddresses).catch(async (error: unknown) => {
+  await takeControl(control, options, { pd: cluster.pdAddresses, stores: inMemory, tls }, stopping.signal)
+  const tidbRow = await tidb.start(cluster.pdAddresses, tls?.tidb).catch(async (error: unknown) => {
     stopping.abort()
     await tidb.stop()
     await cluster.close()
@@ -220,7 +232,7 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb): Pr
     })),
     stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) =>
       ({ name: `store-${at + 1}`, storeId, address, statusAddress, grpcAddress, pid })),
-  }, { startedAtMs, problem: undefined, tidb: tidbRow })
+  }, { startedAtMs, problem: undefined, tidb: tidbRow, tls })
   await onStopSignal(() => { stopping.abort() }, () => {})
   await tidb.stop()
   await cluster.close()

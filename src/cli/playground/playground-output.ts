@@ -2,6 +2,7 @@ import { relative } from 'node:path'
 import { printJson, printLine } from '../output.js'
 import type { Child } from './playground-processes.js'
 import type { PlaygroundTidbOptions, TidbRow } from './playground-tidb.js'
+import type { PlaygroundTls } from './playground-tls.js'
 
 export const defaultPdPort = 2379
 
@@ -9,6 +10,7 @@ export interface PlaygroundOptions extends PlaygroundTidbOptions {
   readonly stores: number
   readonly pd: number
   readonly demo?: true
+  readonly tls?: true
   readonly set?: readonly string[]
 }
 
@@ -35,24 +37,27 @@ interface Outcome {
   /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
   readonly addStore?: string
   readonly tidb: TidbRow | undefined
+  readonly tls: PlaygroundTls | undefined
 }
 
-export function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem, addStore, tidb }: Outcome): void {
+export function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem, addStore, tidb, tls }: Outcome): void {
   const tookMs = Math.round(performance.now() - startedAtMs)
-  const dashboard = `http://${running.pd[0]?.statusAddress}/`
+  const scheme = tls === undefined ? 'http' : 'https'
+  const dashboard = `${scheme}://${running.pd[0]?.statusAddress}/`
   const dataDir = options.inMemory ? null : options.dataDir
   if (options.json) {
     printJson({
       ready: problem === undefined, ...(problem !== undefined && { problem }), tookMs, pid: process.pid, dashboard, dataDir, ...running,
       endpoints: running.pd.map(one => one.address), gateway: { pd: running.pd.map(one => one.grpcAddress) },
       pids: [...running.pd, ...running.stores, ...tidb === undefined ? [] : [tidb]].map(one => one.pid), ...(tidb && { tidb }),
+      ...(tls && { tls: { admin: tls.admin, writer: tls.writer, reader: tls.reader } }),
     })
     return
   }
   const pdFlag = running.pd[0]?.address === `127.0.0.1:${defaultPdPort}` ? '' : ` --pd ${running.pd.map(one => one.address).join(',')}`
   const width = Math.max(...[...running.pd, ...running.stores].map(one => one.address.length))
   const row = (who: string, one: Pick<TidbRow, 'address' | 'statusAddress' | 'pid'> & { readonly name: string }): string =>
-    [`  ${who.padEnd(10)} ${one.address.padEnd(width)}`, `pid ${String(one.pid).padEnd(7)}`, `http://${one.statusAddress}/`,
+    [`  ${who.padEnd(10)} ${one.address.padEnd(width)}`, `pid ${String(one.pid).padEnd(7)}`, `${scheme}://${one.statusAddress}/`,
       ...(dataDir === null ? [] : [one.name])].join('   ')
   const stores = [...running.stores].sort((left, right) => (left.storeId ?? 0) - (right.storeId ?? 0))
   const victim = stores[stores.length - 1]
@@ -67,7 +72,9 @@ export function announce(options: PlaygroundOptions, running: Running, { started
       + ` (with API V2 and karst's keyspaces: ${running.pd.map(one => one.grpcAddress).join(',')})`,
     dataDir === null ? '  data       in memory, lost on exit'
       : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`, '',
+    ...tls === undefined ? [] : certificateLines(tls),
     'Try it, in another shell:', '',
+    ...tls === undefined ? [] : tlsCommands(tls, dashboard),
     ...tidb === undefined ? [] : [`  ${tidb.mysql}`],
     `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
     `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
@@ -77,6 +84,16 @@ export function announce(options: PlaygroundOptions, running: Running, { started
     'Ctrl-C stops the playground.',
   ].join('\n'))
 }
+
+const certificateLines = ({ folder, browserPassword }: PlaygroundTls): readonly string[] => [
+  `  TLS        ${folder}: ca.pem, and NAME.pem with NAME-key.pem for admin, writer (read-write) and reader (read-only)`,
+  `             for the dashboard, import ca.pem and admin.p12 (password "${browserPassword}") into your browser`, '',
+]
+
+const tlsCommands = ({ admin, reader }: PlaygroundTls, dashboard: string): readonly string[] => [
+  `  export KARST_CA_PATH=${quoted(admin.caPath)} KARST_CERT_PATH=${quoted(admin.certPath)} KARST_KEY_PATH=${quoted(admin.keyPath)}`,
+  `  curl --cacert ${quoted(reader.caPath)} --cert ${quoted(reader.certPath)} --key ${quoted(reader.keyPath)} ${dashboard}ready`,
+]
 
 /** How this program was called, for copying. */
 function karst(): string {

@@ -36,6 +36,8 @@ export interface PlaygroundPlan {
   readonly set: readonly string[]
   /** The stores say that they stand in three zones. */
   readonly hasZones: boolean
+  /** TLS keys for every node. */
+  readonly security: Readonly<Record<string, string>>
 }
 
 interface ChildPlan {
@@ -136,9 +138,11 @@ export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly strin
 
 const zoneLabels = (plan: PlaygroundPlan, at: number): readonly string[] =>
   plan.hasZones ? ['--labels', `zone=${'abc'[at % 3]},host=host-${at + 1}`] : []
-const storeSets = (plan: PlaygroundPlan): readonly string[] => plan.set.filter(one => !isOfPd(one)).flatMap(one => ['--set', one])
+const setFlags = (plan: PlaygroundPlan, isWanted: (text: string) => boolean): readonly string[] =>
+  [...Object.entries(plan.security).map(entry => entry.join('=')), ...plan.set.filter(isWanted)].flatMap(one => ['--set', one])
+const storeSets = (plan: PlaygroundPlan): readonly string[] => setFlags(plan, one => !isOfPd(one))
 
-const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260 }
+const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260, standardGrpc: 21_160 }
 
 /** All nodes at once: the stores ask PD until it answers. */
 export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
@@ -149,10 +153,10 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
   const groups = [
     wishes(plan.pd, plan.pdPort, 10), wishes(plan.pd, plan.pdPort + 1, 10), Array.from({ length: plan.pd }, () => 0),
     wishes(plan.stores, firstPorts.store, 1), wishes(plan.stores, firstPorts.status, 1),
-    wishes(plan.pd, plan.pdPort + 2, 10), wishes(plan.stores, firstPorts.grpc, 1),
+    wishes(plan.pd, plan.pdPort + 2, 10), wishes(plan.stores, firstPorts.grpc, 1), wishes(plan.stores, firstPorts.standardGrpc, 1),
   ]
   const ports = await loopbackPorts(groups.flat())
-  const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdDoors = [], doors = []] =
+  const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdDoors = [], doors = [], standards = []] =
     groups.map(({ length }) => ports.splice(0, length))
   const local = (port: number | undefined): string => `127.0.0.1:${port}`
   const logDir = join(plan.dataDir, 'logs')
@@ -165,11 +169,11 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
       '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), '--grpc-addr', local(pdDoors[at]),
       '--initial-cluster', cluster,
       '--data-dir', join(plan.dataDir, `pd-${at + 1}`), '--cluster-secret-file', secret,
-      ...plan.set.filter(isOfPd).flatMap(one => ['--set', one])],
+      ...setFlags(plan, isOfPd)],
   }))
   const stores = addresses.map((port, at): ChildPlan => ({
     kind: 'store', name: `store-${at + 1}`, args: ['store', '--addr', local(port), '--status-addr', local(statuses[at]),
-      '--grpc-addr', local(doors[at]),
+      '--grpc-addr', local(doors[at]), '--standard-grpc-addr', local(standards[at]),
       '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
       '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
       ...zoneLabels(plan, at), ...storeSets(plan)],

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { CertificateFiles } from '../../server/network/test-authority.js'
 import { TidbProcess, tidbProgram } from '../../server/tidb/tidb-process.js'
 
 export interface PlaygroundTidbOptions {
@@ -38,12 +39,12 @@ export class PlaygroundTidb {
     return new PlaygroundTidb(options, tidb === undefined ? undefined : await tidbProgram(tidb === true ? undefined : tidb))
   }
 
-  async start(pd: readonly string[]): Promise<TidbRow | undefined> {
+  async start(pd: readonly string[], tls?: CertificateFiles): Promise<TidbRow | undefined> {
     const { program, options: { tidbPort, pdPort, json } } = this
     if (program === undefined) return undefined
     if (!json) process.stderr.write('starting TiDB …\n')
     const ports = pdPort === 0 ? [tidbPort === defaultTidbPort ? 0 : tidbPort, 0] as const : [tidbPort, defaultStatusPort] as const
-    const tidb = this.#process = await TidbProcess.spawn({ program, pd, ports, folder: this.#folder() })
+    const tidb = this.#process = await TidbProcess.spawn({ program, pd, ports, tls, folder: this.#folder() })
     if (this.#isStopping) await tidb.kill()
     await tidb.ready()
     void tidb.exited.then(end => {

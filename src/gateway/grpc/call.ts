@@ -1,5 +1,6 @@
 /** What a gRPC service sees of a call. Nothing here depends on the HTTP/2 implementation. */
 import type { Env } from '../../common/env.js'
+import type { Identity } from '../../common/roles.js'
 import type { MethodKind, Sent } from './proto-codec.js'
 import type { ResponseClaim } from './response-budget.js'
 
@@ -16,14 +17,11 @@ export class CallError extends Error {
   constructor(readonly code: StatusCode, message: string) { super(message) }
 }
 
-/** The subject of a verified client certificate. */
-export interface TlsIdentity { readonly commonName: string }
-
 export interface CallContext {
   /** The client's `host:port`. */
   readonly remote: string
-  /** undefined: the connection has no verified client certificate. */
-  readonly identity: TlsIdentity | undefined
+  /** The client's certificate, whose role allows this method. undefined: the port has no TLS. */
+  readonly identity: Identity | undefined
   /** Monotonic. Infinity: the client set no deadline. */
   readonly deadlineAtMs: number
   /** Aborted when the call ends for any reason: completion, cancellation, its deadline or a closed connection. */

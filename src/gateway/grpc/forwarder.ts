@@ -1,13 +1,36 @@
 import { connect, constants } from 'node:http2'
 import type { ClientHttp2Session, IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { connect as connectTcp } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import type { ConnectionOptions } from 'node:tls'
 import type { Env } from '../../common/env.js'
+import { isRole } from '../../common/roles.js'
+import type { Identity } from '../../common/roles.js'
 import { CallError, Status } from './call.js'
 import { endStream } from './http2-call.js'
 import { keepAlive } from './keep-alive.js'
 
 /** A client that cannot reach a store sends the call to another one, with the first one's address in this header. */
 export const forwardedHostHeader = 'tikv-forwarded-host'
+
+/**
+ * The role and the base64 name of the client whose call is forwarded. The target sees the forwarding store's certificate,
+ * and must still check each command of a batch against the client's role.
+ */
+const callerHeader = 'karst-forwarded-caller'
+
+/** The header can only lower a role. */
+export function callerOf(sender: Identity, headers: IncomingHttpHeaders): Identity {
+  if (headers[callerHeader] === undefined) return sender
+  const [role = '', name = ''] = String(headers[callerHeader]).split(' ')
+  return sender.actingFor(Buffer.from(name, 'base64').toString(), isRole(role) ? role : 'read-only')
+}
+
+export interface ForwarderTls {
+  dialOptions(host: string): ConnectionOptions
+  /** Words for a failed connection. */
+  problemOf(error: Error): string
+}
 
 /** A forwarded call holds no more memory than its two flow-control windows. */
 const callsMax = 512
@@ -21,19 +44,24 @@ export class Forwarder {
   readonly #env: Env
   readonly #lookUp: () => Promise<readonly string[]>
   readonly #keepAliveMs: number
+  readonly #tls: ForwarderTls | undefined
   readonly #sessions = new Map<string, ClientHttp2Session>()
   #addresses: ReadonlySet<string> = new Set()
   #latest = { atMs: -Infinity, done: Promise.resolve() }
   #calls = 0
 
-  constructor(env: Env, lookUp: () => Promise<readonly string[]>, keepAliveMs: number) {
+  constructor(env: Env, lookUp: () => Promise<readonly string[]>, keepAliveMs: number, tls?: ForwarderTls) {
+    this.#tls = tls
     this.#env = env
     this.#lookUp = lookUp
     this.#keepAliveMs = keepAliveMs
   }
 
   /** Never rejects. */
-  async forward(stream: ServerHttp2Stream, { [forwardedHostHeader]: host, ...headers }: IncomingHttpHeaders): Promise<void> {
+  async forward(stream: ServerHttp2Stream, received: IncomingHttpHeaders, caller?: Identity): Promise<void> {
+    const { [forwardedHostHeader]: host, ...headers } = received
+    headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
+    if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
     this.#calls++
     stream.on('error', () => {}).once('close', () => { this.#calls-- })
     const address = String(host)
@@ -67,7 +95,11 @@ export class Forwarder {
     const known = this.#sessions.get(address)
     if (known !== undefined && !known.closed && !known.destroyed) return known
     const colon = address.lastIndexOf(':')
-    const socket = connectTcp({ host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) })
+    const [host, port, tls] = [address.slice(0, colon).replace(/^\[|\]$/g, ''), Number(address.slice(colon + 1)), this.#tls]
+    const socket = tls === undefined ? connectTcp({ host, port }) : connectTls({ ...tls.dialOptions(host), port, ALPNProtocols: ['h2'] })
+    if (tls !== undefined) {
+      socket.once('error', error => { this.#env.log('warn', 'gateway.forward-failed', { remote: address, reason: tls.problemOf(error) }) })
+    }
     const session = connect(`http://${address}`, { createConnection: () => socket, maxSessionMemory: Number.MAX_SAFE_INTEGER })
     // Its streams report the error.
     session.on('error', () => {}).once('close', () => { if (this.#sessions.get(address) === session) this.#sessions.delete(address) })
@@ -83,7 +115,7 @@ const unavailable = (address: string, cause: unknown): CallError =>
   new CallError(Status.UNAVAILABLE, `cannot forward to ${address}: ${cause instanceof Error ? cause.message : 'the connection was closed'}`)
 
 function relay(client: ServerHttp2Stream, headers: IncomingHttpHeaders, session: ClientHttp2Session, address: string): void {
-  const store = session.request({ ...headers, ':authority': address, ':scheme': 'http' })
+  const store = session.request({ ...headers, ':authority': address })
   let trailers: OutgoingHttpHeaders | undefined
   let failure: unknown
   const end = (): void => {

@@ -1,15 +1,16 @@
 import { createServer } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
-import type { TLSSocket } from 'node:tls'
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
+import { identityOf } from '../../common/roles.js'
 import { ServingStatus } from '../generated/grpc.js'
 import type { HealthService } from '../generated/grpc.js'
 import { CallError, Status } from './call.js'
-import type { EncodedHandler, StreamCalls, TlsIdentity, UnaryCalls } from './call.js'
-import { forwardedHostHeader, Forwarder } from './forwarder.js'
-import { Http2Call } from './http2-call.js'
+import type { EncodedHandler, StreamCalls, UnaryCalls } from './call.js'
+import { callerOf, forwardedHostHeader, Forwarder } from './forwarder.js'
+import type { ForwarderTls } from './forwarder.js'
+import { endStream, Http2Call } from './http2-call.js'
 import type { CallConnection } from './http2-call.js'
 import { disconnect, keepAlive } from './keep-alive.js'
 import type { RequestBudgets } from './message-reader.js'
@@ -35,6 +36,8 @@ export interface GrpcServerOptions {
   readonly keepAliveMs?: number
   /** The addresses to which calls may be forwarded. Absent: the forwarding header is ignored. */
   readonly forwardTo?: (() => Promise<readonly string[]>) | undefined
+  /** For forwarded calls. Absent: plaintext. */
+  readonly tls?: ForwarderTls | undefined
 }
 
 /** A gRPC server on node:http2. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
@@ -57,7 +60,7 @@ export class GrpcServer {
     const { responses = new ResponseBudget(env), requestBytesMax = 512 << 20, oversizedBytesMax = 0 } = options
     this.#env = env
     this.#keepAliveMs = options.keepAliveMs ?? 10_000
-    this.#forwarder = options.forwardTo && new Forwarder(env, options.forwardTo, this.#keepAliveMs)
+    this.#forwarder = options.forwardTo && new Forwarder(env, options.forwardTo, this.#keepAliveMs, options.tls)
     this.responses = responses
     this.requests = { usual: new RequestBudget(env.clock, requestBytesMax), oversized: new RequestBudget(env.clock, oversizedBytesMax) }
     this.add<HealthService>('grpc.health.v1.Health', {
@@ -85,6 +88,8 @@ export class GrpcServer {
   /** @param socket  whose next bytes are the HTTP/2 preface */
   accept(socket: Socket): void {
     if (this.#isClosed || socket.destroyed) return void socket.destroy()
+    // The preface decides. A client that also offers HTTP/1.1 has negotiated that, and node:http2 would refuse it.
+    if ('alpnProtocol' in socket) socket.alpnProtocol = 'h2'
     this.#http2.once('session', session => { this.#open(session, socket) }).emit('connection', socket)
   }
 
@@ -107,10 +112,16 @@ export class GrpcServer {
     if (headers['content-type']?.startsWith('application/grpc') !== true) {
       return stream.on('error', () => {}).respond({ ':status': 415 }, { endStream: true })
     }
-    if (this.#forwarder !== undefined && (headers[forwardedHostHeader] ?? '') !== '') return void this.#forwarder.forward(stream, headers)
     const path = headers[':path'] ?? ''
     const handler = this.#handlers.get(path)
-    const call = new Http2Call(connection, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
+    const forwarder = (headers[forwardedHostHeader] ?? '') === '' ? undefined : this.#forwarder
+    const identity = connection.identity && callerOf(connection.identity, headers)
+    // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.
+    const denial = handler === undefined && forwarder === undefined ? undefined : identity?.denial(path)
+    if (denial !== undefined) return endStream(stream.on('error', () => {}), new CallError(Status.PERMISSION_DENIED, denial))
+    if (forwarder !== undefined) return void forwarder.forward(stream, headers, identity)
+    const from = identity === connection.identity ? connection : { ...connection, identity }
+    const call = new Http2Call(from, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
     try {
       if (handler === undefined) throw new CallError(Status.UNIMPLEMENTED, `karst does not implement the method ${path}`)
       handler.serve(call)
@@ -124,10 +135,4 @@ export class GrpcServer {
     this.#forwarder?.close()
     for (const session of this.#sessions) session.destroy()
   }
-}
-
-function identityOf(socket: Socket | TLSSocket): TlsIdentity | undefined {
-  if (!('authorized' in socket) || !socket.authorized) return undefined
-  const { subject } = socket.getPeerCertificate() as { readonly subject?: { readonly CN?: unknown } }
-  return { commonName: typeof subject?.CN === 'string' ? subject.CN : '' }
 }

@@ -1,8 +1,9 @@
 import { setMaxListeners } from 'node:events'
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Env, Timer } from '../../common/env.js'
+import type { Identity } from '../../common/roles.js'
 import { CallError, Status, statusOf } from './call.js'
-import type { MessageReceiver, MessageStream, TlsIdentity } from './call.js'
+import type { MessageReceiver, MessageStream } from './call.js'
 import { MessageReader, prefixBytes } from './message-reader.js'
 import type { RequestBudgets } from './message-reader.js'
 import type { ResponseAccount, ResponseClaim } from './response-budget.js'
@@ -11,7 +12,7 @@ import type { ResponseAccount, ResponseClaim } from './response-budget.js'
 export interface CallConnection {
   readonly env: Env
   readonly remote: string
-  readonly identity: TlsIdentity | undefined
+  readonly identity: Identity | undefined
   readonly requests: RequestBudgets
   readonly responses: ResponseAccount
 }
@@ -78,7 +79,7 @@ export class Http2Call implements MessageStream {
   }
 
   get remote(): string { return this.#connection.remote }
-  get identity(): TlsIdentity | undefined { return this.#connection.identity }
+  get identity(): Identity | undefined { return this.#connection.identity }
 
   get signal(): AbortSignal {
     if (this.#abort === undefined) {

@@ -28,6 +28,8 @@ const names = {
   PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion',
 } as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
 
+const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))
+
 const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
 const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
 
@@ -119,7 +121,9 @@ class BatchStream implements MessageReceiver {
       this.#requestBytes -= bytes.length
       this.#answer({ id, response, claim })
     }
-    if (this.#points === undefined || bytes.length > limits.frameBytesMax) done(undefined)
+    // The fast path serves RawPut and checks no role.
+    const mayWrite = call.identity?.role !== 'read-only'
+    if (this.#points === undefined || bytes.length > limits.frameBytesMax || !mayWrite) done(undefined)
     else this.#points.run(bytes, caller, done)
   }
 
@@ -140,6 +144,8 @@ class BatchStream implements MessageReceiver {
     const { cmd } = request
     if (cmd === undefined) return {}
     if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
+    const denial = this.#stream.identity?.denial(routes.get(cmd) ?? cmd)
+    if (denial !== undefined) return { [cmd]: inRegionError(denial) }
     const command = this.#commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
     return { [cmd]: await command(request[cmd], caller) }
   }

@@ -1,4 +1,5 @@
 import type { Field } from './fields.js'
+import { tlsFields } from './security-fields.js'
 
 const kib = 1 << 10
 const mib = 1 << 20
@@ -11,6 +12,7 @@ export const securityFields: readonly Field[] = [
     doc: 'File with the shared secret that authenticates stores and PD members to each other. All nodes of a cluster need the same secret. '
       + 'Empty: ~/.karst/cluster-secret, which the first node creates.',
   },
+  ...tlsFields,
 ]
 
 /** What every server has. */

@@ -4,6 +4,7 @@ import { defaultBudgets } from '../../transport/limits.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { sizes } from './common-fields.js'
 import type { Field, Values } from './fields.js'
+import { hasTls } from './security-fields.js'
 
 const { kib, mib, gib } = sizes
 const initial = defaultBudgets
@@ -14,7 +15,7 @@ export const connectionFields = (table: string): readonly Field[] => [
   {
     key: `${table}sockets`, kind: 'choice', default: defaultListenerLimits.sockets, choices,
     doc: 'WebSocket server library. ws uses more CPU than uWebSockets.js, but also stops reading from a client that is not consuming its '
-      + 'responses. auto: uWebSockets.js if it can be loaded, otherwise ws; the log reports the choice.',
+      + 'responses. auto: uWebSockets.js if it can be loaded, otherwise ws; the log reports the choice. TLS always uses ws.',
   },
   {
     key: `${table}max-connections`, kind: 'integer', default: defaultListenerLimits.connectionsMax, min: 16, max: 1_000_000,
@@ -68,7 +69,7 @@ export const connectionFields = (table: string): readonly Field[] => [
 ]
 
 export function connectionSettings(values: Values, table: string): ListenerLimits {
-  const sockets = values.text(`${table}sockets`)
+  const sockets = hasTls(values) ? 'ws' : values.text(`${table}sockets`)
   return {
     sockets: choices.find(choice => choice === sockets) ?? defaultListenerLimits.sockets,
     connectionsMax: values.number(`${table}max-connections`),

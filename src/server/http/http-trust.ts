@@ -1,9 +1,13 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
+import { roles } from '../../common/roles.js'
 import { isFromLoopback } from '../../transport/loopback.js'
 
-/** Why the sender of an HTTP request may do more than read: it is on this machine, knows the status token, or is a TiDB host. */
-export const trusts = ['loopback', 'token', 'tidb', 'none'] as const
+/**
+ * Why the sender of an HTTP request may do more than read: it is on this machine, knows the status token, or is a TiDB host.
+ * Under TLS it is the role of the sender's certificate instead, and that role allows the request.
+ */
+export const trusts = ['loopback', 'token', 'tidb', 'none', ...roles] as const
 export type Trust = (typeof trusts)[number]
 
 const loopbackName = /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i

@@ -2,7 +2,9 @@ import { createServer } from 'node:http'
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import { identityOf } from '../../common/roles.js'
 import type { Port } from '../../gateway/key-view.js'
+import type { TlsAcceptor } from '../../transport/ws-network-tls.js'
 import { hostList } from '../network/host-list.js'
 import { isLoopback, portOf } from '../network/advertise.js'
 import { isCode } from '../data/files.js'
@@ -92,7 +94,7 @@ const hardening = {
     'default-src \'none\'; script-src \'unsafe-inline\'; style-src \'unsafe-inline\'; connect-src \'self\'; frame-ancestors \'none\'',
 } as const
 
-/** HTTP for people, Prometheus and health checks. Anybody may send GET; other methods need trust (http-trust.ts). */
+/** HTTP for people, Prometheus and health checks. Without TLS anybody may send GET, and other methods need trust (http-trust.ts). */
 export class StatusServer {
   readonly #server: Server
   readonly #pages: StatusPages
@@ -103,7 +105,7 @@ export class StatusServer {
   readonly #accepted = new WeakMap<Socket, { readonly address: string; readonly port: Port }>()
   readonly #isTidbHost: (address: string) => boolean
   /** Each tells whether it is over. */
-  readonly #open: Record<Trust, (() => boolean)[]> = { loopback: [], token: [], tidb: [], none: [] }
+  readonly #open: Partial<Record<Trust, (() => boolean)[]>> = {}
 
   private constructor(host: string, pages: StatusPages, token: string | undefined, tidbHosts: readonly string[]) {
     this.#host = host.toLowerCase()
@@ -123,10 +125,13 @@ export class StatusServer {
   }
 
   /** @throws StartupError('addressInUse') */
-  static async listen(address: string, pages: StatusPages, token?: string, tidbHosts: readonly string[] = []): Promise<StatusServer> {
+  static async listen(
+    address: string, pages: StatusPages, token?: string, tidbHosts: readonly string[] = [], tls?: TlsAcceptor,
+  ): Promise<StatusServer> {
     const at = address.lastIndexOf(':')
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
     const status = new StatusServer(host, pages, token, tidbHosts)
+    tls?.protect(status.#server)
     await new Promise<void>((resolve, reject) => {
       status.#server.once('error', error => {
         const why = isCode(error, 'EADDRINUSE') ? 'is taken by another program' : `cannot be used: ${error.message}`
@@ -172,11 +177,14 @@ export class StatusServer {
 
   async #admit({ pathname: path, search, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { headers, method = 'GET' } = request
-    const isLocal = isLoopback(this.#accepted.get(request.socket)?.address ?? this.address)
+    const identity = identityOf(request.socket)
+    const denial = identity?.denial(`${method === 'HEAD' ? 'GET' : method} ${path}`)
+    if (denial !== undefined) return sendJson(response, 403, { code: 'PermissionDenied', error: denial })
+    const isLocal = identity === undefined && isLoopback(this.#accepted.get(request.socket)?.address ?? this.address)
     // The operator chose this name and it resolved to loopback, so it is as good as localhost.
     const isOwnName = isLocal && headers.host?.toLowerCase() === `${this.#host}:${portOf(this.address)}`
     const named = isOwnName ? { ...headers, host: 'localhost' } : headers
-    const trust = trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost)
+    const trust = identity?.role ?? trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost)
     // A web page can point its own name at loopback (DNS rebinding), and must not read what only this machine can reach.
     if (isLocal && !isCalledLoopback(named) && trust !== 'token' && !isForAnyHost(path)) {
       const advice = 'use 127.0.0.1 or localhost, or have the reverse proxy send this address as the Host'
@@ -213,7 +221,7 @@ export class StatusServer {
 
   async #sendPage(request: StatusRequest, response: ServerResponse): Promise<void> {
     const { method, path, trust } = request
-    const open = this.#open[trust] = this.#open[trust].filter(isOver => !isOver())
+    const open = this.#open[trust] = this.#open[trust]?.filter(isOver => !isOver()) ?? []
     if (open.length >= pagesOpenMax) {
       return sendJson(response.setHeader('retry-after', 1), 429, { error: `too many concurrent requests (limit ${pagesOpenMax})` })
     }

@@ -1,5 +1,7 @@
 /** What to do about a figure, for its HELP line. The first pattern that matches its name counts. */
 const advice: readonly (readonly [RegExp, string])[] = [
+  [/^tls_certificate/, 'If it is below two weeks, replace the files; the node reloads them.'],
+  [/^tls_/, 'If it grows, the security events in the log name the cause.'],
   [/^client_/, 'If it grows, compare with karst_request_errors_total of the stores.'],
   [/^request_errors/, 'NotLeader and EpochNotMatch are normal while regions move; for others run karst ctl status.'],
   [/^(request_|slow_)/, 'If it grows on a store, karst ctl slow shows where the time goes.'],

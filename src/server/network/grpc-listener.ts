@@ -1,5 +1,6 @@
 import { createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
+import type { TlsAcceptor } from '../../transport/ws-network-tls.js'
 import { hostOf, portOf } from './advertise.js'
 import { grpcConnectionsMax, openFilesMax } from '../process/open-files.js'
 
@@ -34,6 +35,8 @@ type Protocol = 'grpc' | 'http' | 'webSocket'
 export interface Protocols {
   /** For gRPC and HTTP connections. */
   readonly slots: ConnectionSlots
+  /** Absent: plaintext. */
+  readonly tls?: TlsAcceptor | undefined
   readonly grpc: Serve
   readonly http?: Serve | undefined
   /** Its slots also hold new connections until their protocol is known, so gRPC clients cannot lock stores out. */
@@ -51,18 +54,18 @@ function protocolOf(head: string, hasWebSocket: boolean): Protocol | undefined {
 }
 
 /** Reads until the protocol is known, and puts the bytes back. The handler gets the client's own socket, and so its address. */
-function accept(socket: Socket, protocols: Protocols): void {
-  const { slots, webSocket } = protocols
+function accept(tcp: Socket, protocols: Protocols): void {
+  const { slots, webSocket, tls } = protocols
   let free = (webSocket?.slots ?? slots).take()
-  const drop = (): void => { socket.destroy() }
-  socket.on('error', drop)
+  const drop = (): void => { tcp.destroy() }
+  tcp.on('error', drop)
   if (free === undefined) return drop()
   const deadline = setTimeout(drop, webSocket?.headMsMax ?? headMsMax).unref()
-  socket.once('close', () => {
+  tcp.once('close', () => {
     clearTimeout(deadline)
     free?.()
   })
-  let head = ''
+  let [socket, head] = [tcp, '']
   const onReadable = (): void => {
     head += (socket.read() as Buffer | null)?.toString('latin1') ?? ''
     const protocol = protocolOf(head, webSocket !== undefined)
@@ -78,7 +81,8 @@ function accept(socket: Socket, protocols: Protocols): void {
     socket.unshift(Buffer.from(head, 'latin1'))
     serve(socket)
   }
-  socket.on('readable', onReadable)
+  if (tls === undefined) socket.on('readable', onReadable)
+  else tls.accept(tcp, secure => { socket = secure.on('readable', onReadable) })
 }
 
 /**

@@ -16,6 +16,7 @@ import type { Connection } from '../connection.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { StatusServer } from '../http/status-http.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
+import type { NodeTls } from './node-tls.js'
 import type { LogSink } from '../process/logging.js'
 
 const starting = 'HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\nPD is starting\n'
@@ -39,6 +40,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
   readonly #env: Env
   readonly #log: LogSink
   readonly #limits: ListenerLimits
+  readonly #tls: NodeTls | undefined
   readonly #slots = new ConnectionSlots()
   readonly #webSockets = new Set<WsListener>()
   readonly #opened: { close(): void }[] = []
@@ -49,11 +51,15 @@ export class PdPorts implements Pick<Network, 'listen'> {
   extraAddress = ''
   extraUrls: MemberUrls | undefined
 
-  constructor(env: Env, log: LogSink, limits: ListenerLimits) {
+  constructor(env: Env, log: LogSink, limits: ListenerLimits, tls?: NodeTls) {
+    this.#tls = tls
     this.#env = env
     this.#log = log
     this.#limits = limits
   }
+
+  /** The URL of an address of this cluster. */
+  readonly urlOf = (address: string): string => `${this.#tls === undefined ? 'http' : 'https'}://${address}`
 
   /** Opens a client port. */
   readonly listen: Network['listen'] = async (address, accept) => {
@@ -62,7 +68,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     const place = { ...asked, port: await probe(asked, this.#env.random) }
     const ws: WsListener = new WsListener(this.#env, this.#limits, place, accept, () => { this.#webSockets.delete(ws) })
     const listener = await listenGrpc(`${hostOf(address)}:${place.port}`, {
-      slots: this.#slots,
+      slots: this.#slots, tls: this.#tls?.acceptor,
       grpc: socket => this.#serving === undefined ? void socket.destroy() : this.#serving.grpc.accept(socket),
       http: socket => this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, 'standard'),
       webSocket: {
@@ -86,18 +92,20 @@ export class PdPorts implements Pick<Network, 'listen'> {
     if (grpcAddress === '') return
     const listener = this.#keep(await listenOrExplain(grpcAddress, '--grpc-addr', {
       slots: this.#slots, grpc: this.#grpc('extra', member).accept, http: socket => { status.accept(socket, grpcAddress, 'extra') },
+      tls: this.#tls?.acceptor,
     }))
     this.extraAddress = reachableAddress(listener.address, nearAddress)
     this.extraUrls = new MemberUrls({
-      env: this.#env, metadata: new MetadataStore(this.#connect(member).client.raw), name, url: `http://${this.extraAddress}`,
+      env: this.#env, metadata: new MetadataStore(this.#connect(member).client.raw), name, url: this.urlOf(this.extraAddress),
       members: () => node.members().map(one => one.name),
     })
     void this.extraUrls.announce()
   }
 
-  /** The gateway is an ordinary client of the PD leader. It sends no request that needs an administrator. */
+  /** The gateway is a client of the PD leader. Under TLS it has the node's role, so the gRPC server checks the caller's role first. */
   #connect({ name, clientAddresses: pdAddresses }: ServingMember): Connection {
-    return this.#connection ??= this.#keep(openConnection({ name, log: this.#log, pdAddresses, keyspace: metadataKeyspace }))
+    const tls = this.#tls?.credentials
+    return this.#connection ??= this.#keep(openConnection({ name, log: this.#log, pdAddresses, keyspace: metadataKeyspace, tls }))
   }
 
   #grpc(port: Port, member: ServingMember): LazyGrpc {
@@ -107,7 +115,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
       const { client, channel } = this.#connect(member)
       return pdServices({
         env: this.#env, client, channel, name, port, etcd: node.etcd, memberId: () => node.memberId,
-        url: () => `http://${port === 'standard' ? clientAddresses[0] : this.extraAddress}`,
+        url: () => this.urlOf(port === 'standard' ? clientAddresses[0] ?? '' : this.extraAddress),
         ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
       }).server
     }))

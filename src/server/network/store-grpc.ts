@@ -8,6 +8,7 @@ import type { KeyView, Port } from '../../gateway/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../../gateway/store-labels.js'
 import type { RpcHandlers } from '../../transport/api.js'
+import { dialProblem } from '../../transport/tls-errors.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { advertised, hostOf, portOf } from './advertise.js'
 import type { StoreSettings } from '../config/store-schema.js'
@@ -16,6 +17,7 @@ import type { Connection } from '../connection.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
+import type { NodeTls } from './node-tls.js'
 import type { LogSink } from '../process/logging.js'
 
 /** No client waits longer. */
@@ -28,6 +30,7 @@ export interface StoreGrpcHost {
   readonly log: LogSink
   readonly name: string
   readonly settings: StoreSettings
+  readonly tls?: NodeTls | undefined
   readonly handlers: RpcHandlers
   readonly coprocessor: Coprocessor
   /** 0 until the store has joined its cluster. */
@@ -103,7 +106,7 @@ export class StoreGrpc {
   }
 
   #protocols(port: Port): Protocols {
-    const { env, handlers, storeId, clusterId } = this.#host
+    const { env, handlers, storeId, clusterId, tls } = this.#host
     const server = this.#keep(new LazyGrpc(env, async () => {
       const { storeServices } = await import('../../gateway/kv/store-services.js')
       const bareKeys = bareKeysOf(this.view(port))
@@ -118,17 +121,17 @@ export class StoreGrpc {
       return storeServices({
         coprocessor: this.#host.coprocessor,
         env, handlers: hidden === undefined ? handlers : hiding(handlers, hidden), storeId, clusterId, destroyRange, storeAddresses,
-        bareKeys,
+        bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       })
     }))
     // The standard view is final only when the store has joined.
     const grpc = (socket: Socket): void => port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)
-    return { slots: this.#slots, grpc }
+    return { slots: this.#slots, grpc, tls: tls?.acceptor }
   }
 
   #connect(): Connection {
-    const { name, log, settings: { pdAddresses } } = this.#host
-    return this.#connection ??= this.#keep(openConnection({ name, log, pdAddresses }))
+    const { name, log, tls, settings: { pdAddresses } } = this.#host
+    return this.#connection ??= this.#keep(openConnection({ name, log, pdAddresses, tls: tls?.credentials }))
   }
 
   #keep<T extends { close(): void }>(opened: T): T {

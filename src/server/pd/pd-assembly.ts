@@ -114,7 +114,11 @@ export class PdAssembly {
     this.node!.start()
     const gc = new GcRequests(this.node!, this.openLockCleaner)
     this.#closers.add(() => { gc.close() })
-    for (const door of [this.#door, this.#peerDoor]) door.open({ ...this.node!.server.handlers, RaiseSafePoint: gc.raise, ...more })
+    const { handlers } = this.node!.server
+    const SetGcBarrier: RpcHandlers['SetGcBarrier'] = (request, respond, context) => {
+      handlers.SetGcBarrier!({ ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner }, respond, context)
+    }
+    for (const door of [this.#door, this.#peerDoor]) door.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
   }
 
   /** A client of this cluster that resolves locks. The caller closes it. */

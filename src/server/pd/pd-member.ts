@@ -20,6 +20,9 @@ import { withoutScheme } from '../config/fields.js'
 import type { PdSettings } from '../config/pd-schema.js'
 import { runtimeValues } from '../config/runtime-keys.js'
 import { openDashboard, withDashboard } from '../http/dashboard-pages.js'
+import type { TlsSettings } from '../config/security-fields.js'
+import { warnIfExposed } from '../network/node-tls.js'
+import type { NodeTls } from '../network/node-tls.js'
 import { PdPorts } from '../network/pd-ports.js'
 import { GcWorker } from './gc-worker.js'
 import type { LogSink } from '../process/logging.js'
@@ -43,6 +46,8 @@ export interface PdMemberOptions {
   readonly settings: PdSettings
   readonly log: LogSink
   readonly secret: ClusterSecret
+  /** Absent: plaintext. */
+  readonly tls?: TlsSettings | undefined
   readonly openStorage: (env: Env) => Promise<LogStorage>
   /** The member must end: a broken invariant or a broken disk. Nothing was closed. */
   readonly onFatal: (error: Error) => void
@@ -64,6 +69,7 @@ export class PdProcess implements PdFace {
   readonly #closers = new Closers()
   readonly #closeEnv: () => void
   readonly #socketFigures: () => Record<string, number>
+  readonly #tls: NodeTls | undefined
   readonly env: Env
   readonly #assembly: PdAssembly
   readonly #ports: PdPorts
@@ -79,8 +85,9 @@ export class PdProcess implements PdFace {
   constructor(options: PdMemberOptions) {
     this.#options = options
     const connections = connectionLimits(options.settings.connections, openFilesMax())
-    const { env, metrics, close } = openNodeEnv({ ...options, name: options.settings.name, connections })
-    this.#ports = new PdPorts(env, options.log, connections)
+    const { env, tls, metrics, close } = openNodeEnv({ ...options, name: options.settings.name, connections })
+    this.#ports = new PdPorts(env, options.log, connections, tls)
+    this.#tls = tls
     this.#socketFigures = () => this.#ports.metrics(metrics())
     this.env = env
     this.#closeEnv = close
@@ -167,6 +174,7 @@ export class PdProcess implements PdFace {
       handler(request, respond, context)
     }
     const [clients, peers] = [settings.clientUrls, settings.peerUrls].map(urls => urls.map(withoutScheme))
+    if (!this.#tls) warnIfExposed(env, [...clients!, ...peers!, settings.statusAddress, settings.grpcAddress])
     const isGroup = isJoining || configured.length > 1
     for (const address of clients!) {
       this.#servers.push(await listening(this.#assembly[isGroup ? 'listen' : 'listenToAll'](address, { JoinMember: join })))
@@ -221,7 +229,7 @@ export class PdProcess implements PdFace {
     this.#assembly.incarnation = life
   }
 
-  #ownClientUrls(): readonly string[] { return this.clientAddresses.map(address => `http://${address}`) }
+  #ownClientUrls(): readonly string[] { return this.clientAddresses.map(this.#ports.urlOf) }
 
   /** How members are reached, as far as this folder and the configuration know; PD's state knows the rest. */
   #membersFor(identity: PdIdentity, configured: readonly PdMember[]): readonly PdMember[] {
@@ -236,7 +244,7 @@ export class PdProcess implements PdFace {
     return [
       ...others.filter(member => member.memberId !== identity.memberId),
       { ...own, peerUrls: advertised ?? peerUrls },
-    ]
+    ].map(member => this.#tls ? { ...member, peerUrls: member.peerUrls.map(withoutScheme).map(this.#ports.urlOf) } : member)
   }
 
   #collectVersions(node: PdNode): void {
@@ -257,7 +265,8 @@ export class PdProcess implements PdFace {
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, answer } = new LeaderPages(this.node, pages)
     const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
-    const status = await StatusServer.listen(address, { ...pages, page }, token, settings.tidbHosts).catch((error: unknown) => {
+    const tls = this.#tls?.acceptor
+    const status = await StatusServer.listen(address, { ...pages, page }, token, settings.tidbHosts, tls).catch((error: unknown) => {
       throw new StartupError('addressInUse',
         `${(error as Error).message}. This is the HTTP listener: choose another --status-addr.`, { cause: error })
     })

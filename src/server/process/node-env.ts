@@ -1,6 +1,8 @@
 import type { Env } from '../../common/env.js'
 import type { ListenerLimits } from '../../transport/admission.js'
 import { createWsNetwork } from '../../transport/ws-network.js'
+import type { TlsSettings } from '../config/security-fields.js'
+import { NodeTls } from '../network/node-tls.js'
 import { bootClock } from './boot-clock.js'
 import { createFailpoints } from './failpoints.js'
 import type { LogSink } from './logging.js'
@@ -9,6 +11,8 @@ import type { StoreFaults } from '../store/store-faults.js'
 
 export interface NodeEnv {
   readonly env: Env
+  /** undefined: plaintext. */
+  readonly tls: NodeTls | undefined
   /** Figures of its sockets. */
   metrics(): Record<string, number>
   /** Ends connections, timers and deferred calls of this node; nothing of it runs any more. Idempotent. */
@@ -20,24 +24,26 @@ export interface NodeEnvOptions {
   readonly log: LogSink
   /** How many may connect to it. */
   readonly connections?: ListenerLimits | undefined
+  readonly tls?: TlsSettings | undefined
   /** Texts of `--failpoint`. */
   readonly failpoints?: readonly string[]
   readonly faults?: StoreFaults | undefined
 }
 
-/** The real world for one node: its own sockets, timers and dice. */
+/** The real world for one node: its own sockets, timers and randomness. @throws StartupError('config') */
 export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
   let network: ReturnType<typeof createWsNetwork> | undefined
+  const tls = options.tls && new NodeTls(options.tls, (level, event, fields) => { options.log(options.name, level, event, fields) })
   const env = new RealEnv({
     name: options.name, log: options.log, clock: bootClock(), failpoint: createFailpoints(options.failpoints ?? []),
     network: real => {
-      network = createWsNetwork(real, options.connections)
+      network = createWsNetwork(real, options.connections, tls)
       return options.faults?.network(network) ?? network
     },
   })
   return {
-    env,
-    metrics: () => network?.metrics() ?? {},
+    env, tls,
+    metrics: () => ({ ...network?.metrics(), ...tls?.metrics() }),
     close: () => {
       network?.close()
       network = undefined

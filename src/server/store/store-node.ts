@@ -10,7 +10,10 @@ import { ownFeatures } from '../../wire/features.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { advertised } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
+import type { TlsSettings } from '../config/security-fields.js'
 import type { StoreSettings } from '../config/store-schema.js'
+import { warnIfExposed } from '../network/node-tls.js'
+import type { NodeTls } from '../network/node-tls.js'
 import { StoreGrpc } from '../network/store-grpc.js'
 import { IdentityKeeper } from './identity.js'
 import type { LogSink } from '../process/logging.js'
@@ -37,6 +40,8 @@ export interface StoreNodeOptions {
   readonly settings: StoreSettings
   readonly log: LogSink
   readonly secret: ClusterSecret
+  /** Absent: plaintext. */
+  readonly tls?: TlsSettings | undefined
   readonly openStorage: (env: Env, onDiskError: (error: Error) => void) => Promise<StoreStorage>
   /** The node must end: a broken invariant, a broken disk, or PD does not want it. Nothing was closed. */
   readonly onFatal: (error: Error) => void
@@ -60,6 +65,7 @@ export class StoreNode implements StoreFace {
   readonly #wait = new AbortController()
   readonly #closeEnv: () => void
   readonly #socketFigures: () => Record<string, number>
+  readonly #tls: NodeTls | undefined
   readonly env: Env
   readonly startedAtWallMs: number
   /** On the monotonic clock: the wall may step back. */
@@ -80,11 +86,12 @@ export class StoreNode implements StoreFace {
   constructor(options: StoreNodeOptions) {
     this.#options = options
     this.#isTimed = options.settings.isTimed
-    const { env, metrics, close } = openNodeEnv({
+    const { env, tls, metrics, close } = openNodeEnv({
       ...options, connections: connectionLimits(options.settings.connections, openFilesMax()),
       log: (_node, level, event, fields) => { options.log(this.name, level, event, fields) },
     })
     this.env = env
+    this.#tls = tls
     this.#closeEnv = close
     this.#socketFigures = metrics
     this.#closers.add(close)
@@ -194,6 +201,8 @@ export class StoreNode implements StoreFace {
 
   async #listen(assembly: StoreAssembly): Promise<void> {
     const { settings } = this
+    const { address, statusAddress, grpcAddress, standardGrpc } = settings
+    if (!this.#tls) warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
     const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
     this.#closers.add(() => coprocessor.close())
     this.#server = await assembly.listen(settings.address, {
@@ -206,7 +215,7 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => { server.close() })
     const grpc = this.#grpc = new StoreGrpc({
       env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
-      name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor,
+      name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
     }, this.#keeper?.standardView)
     this.#closers.add(() => { grpc.close() })
     await grpc.openExtra()
@@ -216,7 +225,7 @@ export class StoreNode implements StoreFace {
     metrics.add(this.#socketFigures)
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
-    const status = await StatusServer.listen(settings.statusAddress, storePages(this, metrics))
+    const status = await StatusServer.listen(settings.statusAddress, storePages(this, metrics), undefined, [], this.#tls?.acceptor)
     this.#status = status
     this.#closers.add(() => { status.close() })
   }

@@ -1,9 +1,14 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { accessSync, closeSync, constants, mkdirSync, openSync, readFileSync, statSync } from 'node:fs'
+import { once } from 'node:events'
+import { accessSync, closeSync, constants, mkdirSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { TlsCredentials } from '../../transport/ws-network-credentials.js'
+import { httpGet } from '../network/http-get.js'
 import { loopbackPorts } from '../network/loopback-ports.js'
+import type { CertificateFiles } from '../network/test-authority.js'
 import { StartupError } from '../process/startup-error.js'
 
 export interface TidbOptions {
@@ -16,6 +21,8 @@ export interface TidbOptions {
   /** The preferred SQL port and status port. A port that is taken, or 0, is replaced by a free one. */
   readonly ports?: readonly [number, number]
   readonly flags?: readonly string[]
+  /** For the cluster and for TiDB's status port. The SQL port stays in plaintext. */
+  readonly tls?: CertificateFiles | undefined
 }
 
 const readyMsMax = 300_000
@@ -33,6 +40,15 @@ export async function tidbProgram(chosen: string | undefined = process.env['KARS
   return resolve(chosen)
 }
 
+/** @returns the path of the file */
+function writeTlsConfig(folder: string, { caPath, certPath, keyPath }: CertificateFiles): string {
+  const path = join(folder, 'tls.toml')
+  const lines = Object.entries({ ca: caPath, cert: certPath, key: keyPath })
+    .map(([part, file]) => `cluster-ssl-${part} = ${JSON.stringify(resolve(file))}\n`)
+  writeFileSync(path, `[security]\n${lines.join('')}`)
+  return path
+}
+
 /** One tidb-server on loopback. It ends with this process, even if this process is killed. */
 export class TidbProcess {
   readonly #child: ChildProcess
@@ -47,7 +63,8 @@ export class TidbProcess {
     this.logFile = join(folder, 'tidb.log')
     const store = options.pd === undefined ? ['--store=unistore', '--path='] : ['--store=tikv', `--path=${options.pd.join(',')}`]
     const args = [...store, '--host=127.0.0.1', '--status-host=127.0.0.1', `-P=${port}`, `--status=${statusPort}`, '--socket=',
-      `--temp-dir=${folder}`, `--log-file=${this.logFile}`, ...options.flags ?? []]
+      `--temp-dir=${folder}`, `--log-file=${this.logFile}`,
+      ...options.tls === undefined ? [] : [`--config=${writeTlsConfig(folder, options.tls)}`], ...options.flags ?? []]
     // Start-up errors and panics bypass TiDB's logger.
     const log = openSync(this.logFile, 'a')
     // Its own process group keeps Ctrl-C away, so that it is stopped before the stores that it talks to.
@@ -77,8 +94,11 @@ export class TidbProcess {
   /** Waits until TiDB accepts SQL connections. @throws StartupError with the end of its log */
   async ready(): Promise<this> {
     const untilMs = performance.now() + readyMsMax
-    const isHealthy = (): Promise<boolean> => fetch(`http://127.0.0.1:${this.statusPort}/status`, { signal: AbortSignal.timeout(5_000) })
-      .then(async response => await response.arrayBuffer().then(() => response.ok), () => false)
+    const tls = this.options.tls && new TlsCredentials(this.options.tls)
+    const isHealthy = (): Promise<boolean> => {
+      const request = httpGet(`127.0.0.1:${this.statusPort}`, '/status', tls, { signal: AbortSignal.timeout(5_000) }).on('error', () => {})
+      return once(request, 'response').then(([response]) => (response as IncomingMessage).resume().statusCode === 200, () => false)
+    }
     while (!await isHealthy()) {
       const problem = this.#end ?? (performance.now() > untilMs ? `not ready after ${readyMsMax / 1_000} s` : undefined)
       if (problem !== undefined) {

@@ -1,5 +1,6 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { noLog } from '../../server/process/logging.js'
+import { commandTls } from '../../server/network/command-tls.js'
 import { openClientEnv } from '../../server/process/client-env.js'
 import { AbortWatch } from '../../transport/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
@@ -19,7 +20,7 @@ export const lockTtlMs = 3_000
 export function openTxnClient(
   pdAddresses: readonly string[], timeoutMs: number, onBroken: (error: unknown) => void, step: () => void = () => {},
 ): { readonly client: TxnClient; readonly close: () => void } {
-  const node = openClientEnv({ name: 'verify', log: noLog })
+  const node = openClientEnv({ name: 'verify', log: noLog, tls: commandTls() })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
   const open = (address: string): RpcChannel => openChannel({ env, address, hello })

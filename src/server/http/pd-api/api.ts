@@ -4,6 +4,7 @@ import type { StatusPage, StatusRequest } from '../status-http.js'
 import { Call, Piece } from './call.js'
 import type { ApiHost } from './call.js'
 import { ApiError, invalid, notFound } from '../../../common/http/api-error.js'
+import { isRole } from '../../../common/roles.js'
 import { goJson } from './go-json.js'
 import { absent, routes } from './routes.js'
 import type { Route } from './routes.js'
@@ -50,7 +51,7 @@ export class PdApi {
 const tidbPaths = /^(config\/(placement-rule|rule|region-label)|regions\/|operators|schedulers)/
 
 function checkChange({ trust, query }: StatusRequest, route: Route): void {
-  if (trust !== 'loopback' && !(trust === 'tidb' && tidbPaths.test(route.path))) {
+  if (trust !== 'loopback' && !isRole(trust) && !(trust === 'tidb' && tidbPaths.test(route.path))) {
     const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
     throw new ApiError('PermissionDenied', `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`)
   }

@@ -1,0 +1,53 @@
+import { X509Certificate } from 'node:crypto'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { TestAuthority } from '../../server/network/test-authority.js'
+import type { CertificateFiles } from '../../server/network/test-authority.js'
+import { expiryMsOf } from '../../transport/ws-network-credentials.js'
+
+const names = ['node', 'tidb', 'admin', 'writer', 'reader'] as const
+const password = 'karst'
+/** A certificate with less time left is issued again at startup. */
+const renewMs = 30 * 24 * 3_600_000
+
+export interface PlaygroundTls extends Readonly<Record<(typeof names)[number], CertificateFiles>> {
+  readonly folder: string
+  /** Configuration keys for every node. */
+  readonly nodeKeys: Readonly<Record<string, string>>
+  readonly browserPassword: string
+}
+
+/** The certificates are kept with the data, so a browser imports them only once. @throws StartupError('config') */
+export function openPlaygroundTls({ dataDir, inMemory }: { readonly dataDir: string; readonly inMemory?: true }): PlaygroundTls {
+  const authority = new TestAuthority(inMemory ? temporaryFolder() : join(dataDir, 'tls'))
+  const [node, tidb, admin, writer, reader] = [
+    authority.filesOf('node'), authority.filesOf('tidb'), authority.filesOf('admin'), authority.filesOf('writer'),
+    authority.filesOf('reader')]
+  const isNew = !isUsable(authority.filesOf('ca'))
+  if (isNew) authority.create()
+  for (const name of names) {
+    if (!isNew && isUsable(authority.filesOf(name))) continue
+    authority.issue(name)
+    if (name === 'admin') authority.exportForBrowser(name, password)
+  }
+  const nodeKeys = {
+    'security.ca-path': node.caPath, 'security.cert-path': node.certPath, 'security.key-path': node.keyPath,
+    'security.admin-cn': 'admin,tidb', 'security.read-write-cn': 'writer', 'security.read-only-cn': 'reader',
+  }
+  return { folder: authority.folder, node, tidb, admin, writer, reader, nodeKeys, browserPassword: password }
+}
+
+function isUsable({ certPath, keyPath }: CertificateFiles): boolean {
+  try {
+    return existsSync(keyPath) && expiryMsOf(new X509Certificate(readFileSync(certPath))) > Date.now() + renewMs
+  } catch {
+    return false
+  }
+}
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'karst-tls-'))
+  process.once('exit', () => { rmSync(folder, { recursive: true, force: true }) })
+  return folder
+}

@@ -1,0 +1,148 @@
+/** The role that each route needs under TLS: one table for the binary protocol, gRPC and HTTP. docs/security.md summarises it. */
+
+/** In ascending order: each role includes the ones before it. */
+export const roles = ['read-only', 'read-write', 'admin'] as const
+export type Role = (typeof roles)[number]
+
+export const isRole = (text: string): text is Role => (roles as readonly string[]).includes(text)
+export const includesRole = (held: Role, needed: Role): boolean => roles.indexOf(held) >= roles.indexOf(needed)
+
+interface Routes {
+  /** Request names. */
+  readonly binary: string
+  /** Method names, by service. */
+  readonly grpc: Readonly<Record<string, string>>
+  /** Paths, by method. A path that ends in `*` also covers everything below it. The longest match counts. */
+  readonly http: Readonly<Record<string, string>>
+}
+
+const underPd = (paths: string): string => paths.replace(/\S+/g, '/pd/api/v1/$&')
+
+/** Names are separated by white space. */
+const table: Readonly<Record<Role, Routes>> = {
+  // Readers resolve the locks that they meet, and watches hold GC with expiring barriers.
+  'read-only': {
+    binary: `Ping RawGet RawBatchGet RawScan RawGetTtl KvGet KvScan KvBufferGet KvInspect KvWatch Query GetSafeTs ListLockWaits
+      KvScanLock SurveyLocks KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KvPessimisticRollback ListPeers StoreVitals
+      Tso GetMembers IsBootstrapped GetStores GetRegion GetPreviousRegion GetRegionById ScanRegions GetHealth GetGcStatus SetGcBarrier
+      GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions`,
+    grpc: {
+      // Each command in BatchCommands is checked under the name of its unary method.
+      'tikvpb.Tikv': `BatchCommands RawGet RawBatchGet RawScan RawBatchScan RawGetKeyTTL RawChecksum KvGet KvBatchGet KvScan
+        KvBufferBatchGet Coprocessor MvccGetByKey MvccGetByStartTs ReadIndex GetHealthFeedback GetStoreSafeTS GetLockWaitInfo
+        KvScanLock KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KVPessimisticRollback`,
+      'pdpb.PD': `Tso GetMembers GetClusterInfo IsBootstrapped GetClusterConfig GetStore GetAllStores GetRegion GetPrevRegion GetRegionByID
+        ScanRegions BatchScanRegions GetOperator GetExternalTimestamp GetGCSafePoint UpdateServiceGCSafePoint`,
+      'keyspacepb.Keyspace': 'LoadKeyspace GetAllKeyspaces',
+      'cdcpb.ChangeData': 'EventFeed EventFeedV2',
+      'etcdserverpb.KV': 'Range',
+      'etcdserverpb.Watch': 'Watch',
+      'etcdserverpb.Lease': 'LeaseTimeToLive LeaseLeases',
+      'etcdserverpb.Cluster': 'MemberList',
+      'etcdserverpb.Maintenance': 'Status',
+      'meta_storagepb.MetaStorage': 'Get Watch',
+      'resource_manager.ResourceManager': 'ListResourceGroups GetResourceGroup AcquireTokenBuckets',
+      'grpc.health.v1.Health': 'Check',
+    },
+    http: {
+      GET: `/ /status /live /ready /metrics /config /regions /region* /dashboard* ${underPd(`ping version status cluster* members* health
+        leader min-resolved-ts* gc* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers* scheduler-config*
+        explain* config*`)}`,
+    },
+  },
+  'read-write': {
+    binary: `RawPut RawDelete RawBatchPut RawBatchDelete RawDeleteRange RawCas KvPrewrite KvPessimisticLock KvTxnHeartBeat KvCommit
+      KvBatchRollback KvFlush SplitRegion ScatterRegions`,
+    grpc: {
+      'tikvpb.Tikv': `RawPut RawDelete RawBatchPut RawBatchDelete RawDeleteRange RawCompareAndSwap KvPrewrite KvPessimisticLock
+        KvTxnHeartBeat KvCommit KvBatchRollback KvFlush BroadcastTxnStatus SplitRegion`,
+      'pdpb.PD': 'SplitRegions SplitAndScatterRegions ScatterRegion',
+    },
+    http: { POST: underPd('regions/split regions/scatter') },
+  },
+  admin: {
+    // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/access.ts).
+    binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
+      AddMember RemoveMember ReplaceMember TransferPdLeader
+      ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
+      SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
+      ReportSplit`,
+    grpc: {
+      'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion',
+      'pdpb.PD': 'UpdateGCSafePoint SetExternalTimestamp',
+      'backup.Backup': 'backup',
+      // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.
+      'etcdserverpb.KV': 'Put DeleteRange Txn Compact',
+      'etcdserverpb.Lease': 'LeaseGrant LeaseRevoke LeaseKeepAlive',
+      'meta_storagepb.MetaStorage': 'Put Delete',
+      'resource_manager.ResourceManager': 'AddResourceGroup ModifyResourceGroup DeleteResourceGroup',
+    },
+    http: {
+      POST: `/dashboard/api/playground ${underPd('leader* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
+      DELETE: underPd('members* gc* store* operators* schedulers* scheduler-config* config* admin*'),
+    },
+  },
+}
+
+const words = (text: string): readonly string[] => text.trim().split(/\s+/)
+
+/** Every entry of the table. A route is written `RawGet`, `/tikvpb.Tikv/RawGet` or `GET /status`. */
+export const routeEntries: readonly (readonly [route: string, role: Role])[] = roles.flatMap(role => {
+  const { binary, grpc, http } = table[role]
+  return [
+    ...words(binary),
+    ...Object.entries(grpc).flatMap(([service, names]) => words(names).map(name => `/${service}/${name}`)),
+    ...Object.entries(http).flatMap(([method, paths]) => words(paths).map(path => `${method} ${path}`)),
+  ].map(route => [route, role] as const)
+})
+
+const byRoute: ReadonlyMap<string, Role> = new Map(routeEntries)
+const prefixes = routeEntries.flatMap(([route, role]) => route.endsWith('*') ? [[route.slice(0, -1), role] as const] : [])
+  .sort(([left], [right]) => right.length - left.length)
+
+/** undefined: the table does not list the route. */
+export const listedRole = (route: string): Role | undefined =>
+  byRoute.get(route) ?? prefixes.find(([prefix]) => route === prefix || route.startsWith(`${prefix}/`))?.[1]
+
+/** A longer GC barrier counts as unlimited. */
+export const barrierTtlMsMax = 24 * 3_600_000
+
+export interface Denial {
+  readonly commonName: string
+  readonly role: Role
+  readonly route: string
+  readonly needs: Role
+}
+
+/** A client whose certificate was verified. */
+export class Identity {
+  readonly #onDenied: (denial: Denial) => void
+
+  constructor(readonly commonName: string, readonly role: Role, onDenied: (denial: Denial) => void) { this.#onDenied = onDenied }
+
+  /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
+  denial(route: string): string | undefined {
+    if (this.role === 'admin') return undefined
+    const { commonName, role } = this
+    const needs = listedRole(route) ?? 'admin'
+    if (includesRole(role, needs)) return undefined
+    this.#onDenied({ commonName, role, route, needs })
+    return `permission denied: ${route} needs the role ${needs}, and the certificate "${commonName}" has ${role}. `
+      + `Use a certificate that security.${needs}-cn lists`
+  }
+
+  barrierDenial(ttlMs: number): string | undefined {
+    return ttlMs <= barrierTtlMsMax ? undefined : this.denial(`a GC barrier of more than ${barrierTtlMsMax / 3_600_000} h`)
+  }
+
+  /** Below admin, each certificate has GC barriers of its own, so that it cannot move or drop another service's. */
+  barrierOwner(owner: string): string { return this.role === 'admin' ? owner : `${this.commonName}/${owner}` }
+
+  /** The client for which this one forwards a call. It never has a higher role. */
+  actingFor(commonName: string, role: Role): Identity {
+    return this.role === 'admin' ? new Identity(commonName, role, this.#onDenied) : this
+  }
+}
+
+/** The TLS listener sets `identity` on each socket that it admits. undefined: the port has no TLS. */
+export const identityOf = (socket: object): Identity | undefined => (socket as { readonly identity?: Identity }).identity

@@ -1,0 +1,120 @@
+import type { X509Certificate } from 'node:crypto'
+import type { Env, LogFields } from '../../common/env.js'
+import { Identity, roles } from '../../common/roles.js'
+import type { Role } from '../../common/roles.js'
+import { TlsAcceptor } from '../../transport/ws-network-tls.js'
+import { commonNameOf, expiryMsOf, TlsConfigError, TlsCredentials } from '../../transport/ws-network-credentials.js'
+import type { LoadedTls } from '../../transport/ws-network-credentials.js'
+import type { TlsSettings } from '../config/security-fields.js'
+import { StartupError } from '../process/startup-error.js'
+import { isLoopback } from './advertise.js'
+
+/** Refusals and denials are each logged this many times a second at most. The counters include all of them. */
+const linesPerSecond = 10
+
+/** The TLS of one node: its certificate, the roles of its clients, and their logs and metrics. */
+export class NodeTls {
+  readonly credentials: TlsCredentials
+  readonly acceptor: TlsAcceptor
+  readonly #settings: TlsSettings
+  readonly #log: Env['log']
+  readonly #refusals: CountedLog
+  readonly #denials: CountedLog
+
+  /** @throws StartupError('config') */
+  constructor(settings: TlsSettings, log: Env['log']) {
+    this.#settings = settings
+    this.#log = log
+    this.#refusals = new CountedLog(log, 'security.refused')
+    this.#denials = new CountedLog(log, 'security.denied')
+    this.credentials = this.#open()
+    this.acceptor = new TlsAcceptor(this.credentials, {
+      identify: (certificate, remote) => this.#identify(commonNameOf(certificate), remote),
+      onRefused: (remote, reason) => { this.#refusals.add({ remote, reason }) },
+    })
+  }
+
+  #open(): TlsCredentials {
+    try {
+      return new TlsCredentials(this.#settings, {
+        check: loaded => { this.#check(loaded) },
+        onReloaded: ({ chain: [own] }) => { this.#log('info', 'security.reloaded', { name: commonNameOf(own), expires: own.validTo }) },
+        onReloadFailed: reason => { this.#log('warn', 'security.reload-failed', { reason }) },
+      })
+    } catch (error) {
+      throw error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error
+    }
+  }
+
+  /** A node is also a client of nodes that have its settings. */
+  #check(loaded: LoadedTls): void {
+    const { certPath, caPath, names } = this.#settings
+    const [own] = loaded.chain
+    const problem = (text: string): TlsConfigError => new TlsConfigError(`the TLS certificate ${certPath} ${text}`)
+    if (issuersOf(loaded).length === 0) throw problem(`is not signed by a CA in ${caPath} (wrong CA): add its CA to that file first`)
+    const usages = own.keyUsage as readonly string[] | undefined
+    if (usages !== undefined && !['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'].every(usage => usages.includes(usage))) {
+      throw problem('needs the extended key usages serverAuth and clientAuth: issue it again with both')
+    }
+    const lower = roles.find(role => role !== 'admin' && names[role].includes(commonNameOf(own)))
+    if (lower !== undefined) throw problem(`has a name that security.${lower}-cn lists, but a node needs the role admin`)
+  }
+
+  #identify(name: string, remote: string): Identity | string {
+    const role = this.#roleOf(name)
+    if (role !== undefined) return new Identity(name, role, denial => { this.#denials.add({ remote, ...denial }) })
+    const keys = this.#isAllowed(name) ? 'security.admin-cn, read-write-cn or read-only-cn' : 'security.cert-allowed-cn'
+    return `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`
+  }
+
+  #isAllowed(name: string): boolean { return this.#settings.allowedNames.length === 0 || this.#settings.allowedNames.includes(name) }
+
+  #roleOf(name: string): Role | undefined {
+    const { names } = this.#settings
+    if (name !== '' && name === commonNameOf(this.credentials.current.chain[0])) return 'admin'
+    if (!this.#isAllowed(name)) return undefined
+    // Without role lists every allowed certificate may do everything, as in TiKV.
+    return roles.every(role => names[role].length === 0) ? 'admin' : roles.find(role => names[role].includes(name))
+  }
+
+  metrics(): Record<string, number> {
+    const loaded = this.credentials.current
+    const secondsLeft = (expiryMs: number): number => Math.round((expiryMs - Date.now()) / 1_000)
+    return {
+      'tls_certificate_expiry_seconds{certificate="node"}': secondsLeft(Math.min(...loaded.chain.map(expiryMsOf))),
+      'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(Math.max(...issuersOf(loaded).map(expiryMsOf))),
+      tls_reload_failing: this.credentials.reloadFailure === undefined ? 0 : 1,
+      tls_refused_connections_total: this.#refusals.count, tls_denied_requests_total: this.#denials.count,
+    }
+  }
+}
+
+const issuersOf = ({ chain, authorities }: LoadedTls): readonly X509Certificate[] =>
+  authorities.filter(authority => chain.some(one => one.issuer === authority.subject && one.verify(authority.publicKey)))
+
+/** A client can cause these events as fast as it likes. */
+class CountedLog {
+  count = 0
+  #sinceMs = -Infinity
+  #lines = 0
+  #skipped = 0
+
+  constructor(readonly log: Env['log'], readonly event: string) {}
+
+  add(fields: LogFields): void {
+    this.count++
+    if (performance.now() - this.#sinceMs >= 1_000) [this.#sinceMs, this.#lines] = [performance.now(), 0]
+    if (++this.#lines > linesPerSecond) return void this.#skipped++
+    this.log('warn', this.event, this.#skipped === 0 ? fields : { ...fields, skipped: this.#skipped })
+    this.#skipped = 0
+  }
+}
+
+/** Logs one warning if a node without TLS listens beyond loopback. @param addresses  '': that listener is off */
+export function warnIfExposed(env: Pick<Env, 'log'>, addresses: readonly string[]): void {
+  const exposed = [...new Set(addresses)].filter(address => address !== '' && !isLoopback(address))
+  if (exposed.length === 0) return
+  env.log('warn', 'security.no-tls', {
+    addresses: exposed.join(','), advice: 'anyone who can reach these addresses can read and change all data; see docs/security.md',
+  })
+}

@@ -1,0 +1,146 @@
+import { X509Certificate, createPrivateKey } from 'node:crypto'
+import { readFileSync, statSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { createSecureContext } from 'node:tls'
+import type { ConnectionOptions, SecureContext } from 'node:tls'
+
+/** Mutual TLS. Give each of the three parts as a file path or as PEM text. Files are read again when they change. */
+export interface TlsOptions {
+  /** A PEM file with one or more trusted CA certificates. */
+  readonly caPath?: string
+  /** A PEM file with the certificate, followed by any intermediate certificates. */
+  readonly certPath?: string
+  /** A PEM file with the unencrypted private key. */
+  readonly keyPath?: string
+  readonly ca?: string | Uint8Array
+  readonly cert?: string | Uint8Array
+  readonly key?: string | Uint8Array
+}
+
+/** The TLS settings cannot be used. The message names the cause. */
+export class TlsConfigError extends Error {
+  override readonly name = 'TlsConfigError'
+}
+
+export interface Pem { readonly ca: string; readonly cert: string; readonly key: string }
+
+export interface LoadedTls {
+  readonly pem: Pem
+  readonly context: SecureContext
+  /** The certificate, then its intermediates. */
+  readonly chain: readonly [X509Certificate, ...X509Certificate[]]
+  readonly authorities: readonly X509Certificate[]
+}
+
+export interface CredentialHooks {
+  /** @throws TlsConfigError to reject the files */
+  readonly check?: (loaded: LoadedTls) => void
+  readonly onReloaded?: (loaded: LoadedTls) => void
+  /** Called once for each new reason. The earlier files stay in use. */
+  readonly onReloadFailed?: (reason: string) => void
+}
+
+/** The files are compared with the loaded ones when they are needed, at most this often. */
+export const reloadMs = 1_000
+const fileBytesMax = 1 << 20
+const partNames = { ca: 'CA', cert: 'certificate', key: 'private key' } as const
+type Part = keyof typeof partNames
+
+export const expiryMsOf = (certificate: X509Certificate): number => Date.parse(certificate.validTo)
+
+/** '': the subject has no common name, or several. */
+export function commonNameOf(certificate: X509Certificate): string {
+  const name = (certificate.toLegacyObject().subject as { readonly CN?: unknown } | undefined)?.CN
+  return typeof name === 'string' ? name : ''
+}
+
+/** A CA, a certificate and its key. Replaced files apply to new connections, once all three fit together. */
+export class TlsCredentials {
+  readonly #options: TlsOptions
+  readonly #hooks: CredentialHooks
+  #loaded: LoadedTls
+  #readAtMs = performance.now()
+  /** Why the latest files are not in use. */
+  reloadFailure: string | undefined
+
+  /** @throws TlsConfigError */
+  constructor(options: TlsOptions, hooks: CredentialHooks = {}) {
+    this.#options = options
+    this.#hooks = hooks
+    this.#loaded = this.#load(this.#readAll())
+  }
+
+  get current(): LoadedTls {
+    if (performance.now() - this.#readAtMs >= reloadMs) this.#reload()
+    return this.#loaded
+  }
+
+  /** For `tls.connect` and `https.get`. The server's certificate must name `host`. */
+  dialOptions(host: string): ConnectionOptions {
+    // rejectUnauthorized is explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn verification off.
+    return { host, secureContext: this.current.context, rejectUnauthorized: true, ...(isIP(host) === 0 && { servername: host }) }
+  }
+
+  #reload(): void {
+    this.#readAtMs = performance.now()
+    try {
+      const [pem, old] = [this.#readAll(), this.#loaded.pem]
+      if (pem.ca !== old.ca || pem.cert !== old.cert || pem.key !== old.key) {
+        this.#loaded = this.#load(pem)
+        this.#hooks.onReloaded?.(this.#loaded)
+      }
+      this.reloadFailure = undefined
+    } catch (error) {
+      const { message } = error as Error
+      if (message !== this.reloadFailure) this.#hooks.onReloadFailed?.(message)
+      this.reloadFailure = message
+    }
+  }
+
+  #describe(part: Part): string { return `the TLS ${partNames[part]} ${this.#options[`${part}Path`] ?? `in tls.${part}`}` }
+  #readAll(): Pem { return { ca: this.#read('ca'), cert: this.#read('cert'), key: this.#read('key') } }
+
+  #read(part: Part): string {
+    const { [part]: text, [`${part}Path` as const]: path } = this.#options
+    if ((text === undefined) === (path === undefined)) {
+      throw new TlsConfigError(`TLS needs a CA, a certificate and a key: set exactly one of tls.${part}Path and tls.${part}`)
+    }
+    return this.#attempt(part, 'cannot be read', () => {
+      if (path === undefined) return Buffer.from(text!).toString()
+      const found = statSync(path)
+      if (!found.isFile() || found.size > fileBytesMax) throw new Error(`it must be a file of at most ${fileBytesMax} bytes`)
+      return readFileSync(path, 'utf8')
+    })
+  }
+
+  #attempt<T>(part: Part, problem: string, run: () => T): T {
+    try {
+      return run()
+    } catch (error) {
+      throw new TlsConfigError(`${this.#describe(part)} ${problem}: ${(error as Error).message}`, { cause: error })
+    }
+  }
+
+  #certificates(part: 'ca' | 'cert', pem: Pem): LoadedTls['chain'] {
+    return this.#attempt(part, 'is not valid', () => {
+      const [first, ...rest] = pem[part].split(/(?=-----BEGIN )/).filter(block => block.startsWith('-----BEGIN CERTIFICATE'))
+        .map(block => new X509Certificate(block))
+      if (first === undefined) throw new Error('it contains no PEM certificate')
+      return [first, ...rest]
+    })
+  }
+
+  #load(pem: Pem): LoadedTls {
+    const [authorities, chain] = [this.#certificates('ca', pem), this.#certificates('cert', pem)]
+    const key = this.#attempt('key', 'is not an unencrypted PEM key', () => createPrivateKey(pem.key))
+    const [own] = chain
+    if (!own.checkPrivateKey(key)) throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
+    if (expiryMsOf(own) < Date.now()) throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)
+    if (Date.parse(own.validFrom) > Date.now()) {
+      throw new TlsConfigError(`${this.#describe('cert')} is not valid before ${own.validFrom}: check the clock`)
+    }
+    const loaded = { pem, chain, authorities, context: this.#attempt('cert', 'cannot be used', () => createSecureContext(pem)) }
+    this.#hooks.check?.(loaded)
+    return loaded
+  }
+}
