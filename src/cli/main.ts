@@ -2,6 +2,7 @@ import { Command, CommanderError } from 'commander'
 import { karstVersion } from '../server/version.js'
 import { exitCodes, usageError } from './output.js'
 import { reportFailure } from './failures.js'
+import { addTlsOptions } from './tls-options.js'
 
 /** Commands with a module each; only the one that is asked for is loaded. */
 interface CommandModule { readonly register: (program: Command) => void }
@@ -48,6 +49,7 @@ async function optional(name: string, specifier: string): Promise<CommandModule>
 function prepare(command: Command, isJson: boolean): void {
   command.exitOverride().showHelpAfterError(`(run karst ${pathOf(command)}--help for usage)`).showSuggestionAfterError()
   if (isJson) command.configureOutput({ writeErr: () => {} })
+  addTlsOptions(command)
   for (const child of command.commands) prepare(child, isJson)
 }
 

@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import { get } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,6 +8,9 @@ import { apiPrefix } from '../../dashboard/api.js'
 import type { Overview } from '../../dashboard/api.js'
 import { printable, staleAfterMs } from '../../dashboard/format.js'
 import { readSecretFile } from '../../server/network/cluster-secret.js'
+import { commandTls } from '../../server/network/command-tls.js'
+import { httpGet } from '../../server/network/http-get.js'
+import { dialProblem } from '../../transport/tls-errors.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { CommandError, printJson, printLine } from '../output.js'
 import { screenOf, staleScreenOf } from './top-screen.js'
@@ -55,10 +57,10 @@ export function register(program: Command): void {
 /** @throws CommandError */
 async function fetchOverview(addresses: readonly string[], token: string | undefined, signal: AbortSignal | undefined): Promise<Overview> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  const failures: string[] = []
+  const [failures, tls] = [[] as string[], commandTls()]
   for (const address of addresses) {
     try {
-      const request = get(`http://${address}${apiPrefix}overview`, { headers, signal, timeout: answerMsMax })
+      const request = httpGet(address, `${apiPrefix}overview`, tls, { headers, signal, timeout: answerMsMax })
       request.on('timeout', () => request.destroy(new Error('no '
         + 'response'))).on('error', error => { ignore(error, 'the awaits hear of it') })
       const [response] = await once(request, 'response') as [IncomingMessage]
@@ -66,7 +68,7 @@ async function fetchOverview(addresses: readonly string[], token: string | undef
       if ('hottest' in body) return body
       failures.push(`${address}: ${body.error ?? 'this is not PD'}`)
     } catch (error) {
-      failures.push(`${address}: ${error instanceof SyntaxError ? 'this is not PD\'s HTTP address' : (error as Error).message}`)
+      failures.push(`${address}: ${error instanceof SyntaxError ? 'this is not PD\'s HTTP address' : dialProblem(error as Error)}`)
     }
   }
   throw new CommandError('PdUnreachable', printable(`${failures.join('; ')}. Pass the dashboard's address to --status-addr`))

@@ -5,6 +5,7 @@ import { bareCommands } from '../bare-calls.js'
 import { batchBytesMax, batchCommands } from './batch-commands.js'
 import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../generated/tikvpb.js'
+import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { withLargeBatches } from './large-batches.js'
@@ -30,6 +31,7 @@ export interface StoreGrpcOptions extends StoreCallsOptions {
   readonly coprocessor?: Coprocessor
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
+  readonly tls?: ForwarderTls | undefined
 }
 
 /** A store as TiKV's clients know it. */
@@ -42,7 +44,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const running = new RunningRequests(requestBytesMax)
   const commands = bounded(checkedCommands(mapped, calls), running)
   const points = new PointCommands(options, calls, running)
-  const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses })
+  const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) })
   addUnsupportedServices(server)
   return server

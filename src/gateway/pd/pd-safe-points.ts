@@ -3,6 +3,7 @@ import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { GcBarrier, GcStatus } from '../../wire/messages.js'
 import type { PDService } from '../generated/pdpb.js'
+import { CallError, Status } from '../grpc/call.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { pdCall } from './pd-calls.js'
 
@@ -26,8 +27,11 @@ export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePo
     await pd.getGcStatus(true)
     return { header, newSafePoint: (await pd.raiseSafePoint(toTs(safePoint))).safePoint }
   }),
-  UpdateServiceGCSafePoint: pdCall(pd, async ({ serviceId, TTL, safePoint }, header) => {
-    const owner = new TextDecoder().decode(serviceId)
+  UpdateServiceGCSafePoint: pdCall(pd, async ({ serviceId, TTL, safePoint }, header, { call }) => {
+    const denial = call?.identity?.barrierDenial(ttlMsOf(TTL))
+    if (denial !== undefined) throw new CallError(Status.PERMISSION_DENIED, denial)
+    const service = new TextDecoder().decode(serviceId)
+    const owner = call?.identity?.barrierOwner(service) ?? service
     const lowest = lowestOf(await set(pd, owner, safePoint, ttlMsOf(TTL)))
     return { header, ...lowest, serviceId: new TextEncoder().encode(lowest.service) }
   }),

@@ -12,6 +12,7 @@ import type { Field, Rule, Schema, Values } from './fields.js'
 import { parseNetwork } from '../network/host-list.js'
 import type { ConfigValues } from './load.js'
 import { pdUpstream } from './pd-upstream.js'
+import { tlsRules } from './security-fields.js'
 import { scheduleFields, scheduleSettings } from './schedule-schema.js'
 
 const second = 1_000
@@ -52,7 +53,7 @@ const memberFields: readonly Field[] = [
   },
   {
     key: 'grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
-    doc: 'Address of an extra gRPC server, which directs TiKV clients to the stores\' server.grpc-addr. It has no authentication. '
+    doc: 'Address of an extra gRPC server, which directs TiKV clients to the stores\' server.grpc-addr. '
       + 'Port 0 picks a free port. Empty: disabled.',
   },
   {
@@ -255,7 +256,8 @@ function initialClusterMistake(text: string, name: string): string | undefined {
 }
 
 export const pdSchema: Schema = {
-  program: 'karst pd', fields: [...memberFields, ...connectionFields(''), ...stateFields, ...securityFields, ...logFields], rules,
+  program: 'karst pd', fields: [...memberFields, ...connectionFields(''), ...stateFields, ...securityFields, ...logFields],
+  rules: [...rules, ...tlsRules('sockets')],
   upstream: pdUpstream, identityFile: values => join(values.text('data-dir'), 'PD.json'),
 }
 

@@ -13,6 +13,7 @@ import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
+import { tlsRules } from './security-fields.js'
 import { coprocessorFields, coprocessorSettings } from './coprocessor-fields.js'
 import type { Field, Schema } from './fields.js'
 import type { ConfigValues } from './load.js'
@@ -319,7 +320,8 @@ export const storeSchema: Schema = {
     ...coprocessorFields, ...timingFields, ...securityFields,
     ...logFields,
   ],
-  rules: storeRules, upstream: tikvUpstream, identityFile: values => join(values.text('storage.data-dir'), 'STORE.json'),
+  rules: [...storeRules, ...tlsRules('server.sockets')],
+  upstream: tikvUpstream, identityFile: values => join(values.text('storage.data-dir'), 'STORE.json'),
 }
 
 /** What a store node needs to know, in inner units. */

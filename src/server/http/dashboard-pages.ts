@@ -4,6 +4,7 @@ import { packageRoot } from '#package'
 import { fromUtf8 } from '../../common/bytes.js'
 import { ApiError } from '../../common/http/api-error.js'
 import { parameter } from '../../common/http/input.js'
+import { isRole } from '../../common/roles.js'
 import { actions, apiPrefix } from '../../dashboard/api.js'
 import type { Playground } from '../../dashboard/api.js'
 import { Dashboard } from '../../dashboard/dashboard.js'
@@ -99,7 +100,7 @@ export const withDashboard = (pages: StatusPages, dashboard: MemberDashboard, pl
 
 async function data(request: StatusRequest, dashboard: MemberDashboard, playground: Playground | undefined): Promise<StatusPage> {
   const [path, query] = [request.path.substring(apiPrefix.length), request.query]
-  if (request.trust !== 'loopback' && request.trust !== 'token') {
+  if (request.trust !== 'loopback' && request.trust !== 'token' && !isRole(request.trust)) {
     throw new ApiError('Unauthenticated', 'open the dashboard on a PD host over loopback, or use the token in security.status-token-file')
   }
   if (request.method === 'POST' && path === 'playground' && playground !== undefined) {
