@@ -101,7 +101,7 @@ interface WithRegions {
   readonly right?: Sent<metapb.Region>
 }
 
-function answerOut(answer: Message, keys: BareKeys): Message {
+export function answerOut(answer: Message, keys: BareKeys): Message {
   const { regionError: error, regions, left, right } = answer as WithRegions
   const seen = (region: Sent<metapb.Region> | undefined): Sent<metapb.Region> | undefined => region && keys.region(region)
   if (regions !== undefined) {

@@ -28,6 +28,12 @@ export function checkKeys(keys: readonly Uint8Array[]): RequestError | undefined
   return undefined
 }
 
+/** The first byte of a transactional key: TiDB's `m` and `t`, or `x` before a keyspace. */
+const txnModes: readonly unknown[] = [0x6d, 0x74, 0x78]
+
+export const checkIngestKeys = (keys: readonly Uint8Array[]): RequestError | undefined => checkKeys(keys)
+  ?? (keys.every(key => txnModes.includes(key[0])) ? undefined : { kind: 'InvalidArgument', reason: 'a key must start with x, m or t' })
+
 export function checkBounds(...bounds: readonly Uint8Array[]): RequestError | undefined {
   const tooLong = bounds.find(bound => bound.length > boundBytesMax)
   return tooLong && over('keyBytesMax', tooLong.length, boundBytesMax)

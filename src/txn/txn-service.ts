@@ -4,6 +4,7 @@ import type { KeyError } from '../common/key-error.js'
 import { storeId, ts } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
+import { wholeRegion } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
@@ -21,6 +22,7 @@ import { batchRollback, cleanup } from './actions/cleanup.js'
 import { commit } from './actions/commit.js'
 import type { Action, Outcome } from './actions/decide.js'
 import { flush } from './actions/flush.js'
+import { ingest } from './actions/ingest.js'
 import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { prewrite } from './actions/prewrite.js'
 import { resolveLock, resolvedLocks } from './actions/resolve-lock.js'
@@ -31,7 +33,7 @@ import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
 import { LeaderQueries } from './read/leader-queries.js'
 import type { ChannelTo } from './read/leader-queries.js'
-import { checkBounds, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax } from './limits.js'
+import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax } from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
 import { ReplicaReads } from './read/replica-reads.js'
@@ -53,6 +55,9 @@ type Adapt<Request> = (request: Request, view: RegionView) => Result<Request, Se
 type Done<Value> = (result: Result<Outcome<Value>, ServerError>) => void
 
 const timeoutMsDefault = 10_000
+/** A watch has already passed the commit timestamp of an ingest, so it would never see the rows. */
+const watchedRange: RequestError =
+  { kind: 'InvalidArgument', reason: 'cannot ingest into a range that is being watched: stop the watch first' }
 
 export interface TxnPorts {
   readonly env: Env
@@ -117,6 +122,7 @@ function handlersOf(service: TxnService): RpcHandlers {
     KvFlush: (request, respond, rpc) => {
       service.plain(flush, request, request.mutations.map(({ key }) => key), respond, rpc)
     },
+    KvIngest: (request, respond, rpc) => { service.ingest(request, respond, rpc) },
     KvCommit: (request, respond, rpc) => { service.commit(request, respond, rpc) },
     KvCleanup: (request, respond, rpc) => { service.plain(cleanup, request, [request.key], respond, rpc, true) },
     KvBatchRollback: (request, respond, rpc) => { service.plain(batchRollback, request, request.keys, respond, rpc, true) },
@@ -292,6 +298,17 @@ class TxnService {
       const locks = resolvedLocks(page, fates)
       this.run(resolveLock, { context, locks, isLite: false }, page.map(({ key }) => key), rpc, done, true)
     })
+  }
+
+  ingest({ context, commitTs, rows: puts, deletes }: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
+    if (puts.length + deletes.length === 0) {
+      return this.#store.read(context, wholeRegion, viewed => { respond(viewed.ok ? noErrors : viewed) })
+    }
+    const rows = [...puts.unpack(), ...deletes.map(key => ({ key, value: undefined }))]
+    const keys = rows.map(({ key }) => key)
+    const refusal = checkIngestKeys(keys) ?? (this.hub.isWatched(context.regionId, keys) ? watchedRange : undefined)
+    if (refusal !== undefined) return respond(err(refusal))
+    this.plain(ingest, { context, commitTs, rows }, keys, respond, rpc)
   }
 
   deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>): void {

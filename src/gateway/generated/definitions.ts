@@ -96,6 +96,23 @@ export const definitions: object = { "nested": {
    } }
   } }
  } },
+ "import_sstpb": { "nested": {
+  "ImportSST": {"methods":{"Write":{"requestType":"WriteRequest","requestStream":true,"responseType":"WriteResponse"},"Ingest":{"requestType":"IngestRequest","responseType":"IngestResponse"},"MultiIngest":{"requestType":"MultiIngestRequest","responseType":"IngestResponse"},"DuplicateDetect":{"requestType":"DuplicateDetectRequest","responseType":"DuplicateDetectResponse","responseStream":true},"SwitchMode":{"requestType":"Empty","responseType":"Empty"},"GetMode":{"requestType":"Empty","responseType":"Empty"},"Compact":{"requestType":"Empty","responseType":"Empty"}}},
+  "Empty": {"fields":{}},
+  "Error": {"fields":{"message":{"type":"string","id":1}}},
+  "Range": {"fields":{"start":{"type":"bytes","id":1},"end":{"type":"bytes","id":2}}},
+  "SSTMeta": {"fields":{"uuid":{"type":"bytes","id":1},"range":{"type":"Range","id":2},"length":{"type":"uint64","id":4},"cfName":{"type":"string","id":5},"regionId":{"type":"uint64","id":6},"regionEpoch":{"type":"metapb.RegionEpoch","id":7},"totalKvs":{"type":"uint64","id":9},"apiVersion":{"type":"kvrpcpb.APIVersion","id":11}}},
+  "Pair": {"fields":{"key":{"type":"bytes","id":1},"value":{"type":"bytes","id":2},"op":{"type":"uint32","id":3}}},
+  "WriteBatch": {"fields":{"commitTs":{"type":"uint64","id":1},"pairs":{"rule":"repeated","type":"Pair","id":2}}},
+  "WriteRequest": {"fields":{"meta":{"type":"SSTMeta","id":1},"batch":{"type":"WriteBatch","id":2}}},
+  "WriteResponse": {"fields":{"error":{"type":"Error","id":1},"metas":{"rule":"repeated","type":"SSTMeta","id":2}}},
+  "IngestRequest": {"fields":{"context":{"type":"kvrpcpb.Context","id":1},"sst":{"type":"SSTMeta","id":2}}},
+  "MultiIngestRequest": {"fields":{"context":{"type":"kvrpcpb.Context","id":1},"ssts":{"rule":"repeated","type":"SSTMeta","id":2}}},
+  "IngestResponse": {"fields":{"error":{"type":"errorpb.Error","id":1}}},
+  "DuplicateDetectRequest": {"fields":{"context":{"type":"kvrpcpb.Context","id":1},"startKey":{"type":"bytes","id":2},"endKey":{"type":"bytes","id":3},"keyOnly":{"type":"bool","id":4},"minCommitTs":{"type":"uint64","id":5}}},
+  "KvPair": {"fields":{"key":{"type":"bytes","id":1},"value":{"type":"bytes","id":2},"commitTs":{"type":"uint64","id":3}}},
+  "DuplicateDetectResponse": {"fields":{"regionError":{"type":"errorpb.Error","id":1},"keyError":{"type":"Error","id":2},"pairs":{"rule":"repeated","type":"KvPair","id":3}}}
+ } },
  "keyspacepb": { "nested": {
   "Keyspace": {"methods":{"LoadKeyspace":{"requestType":"LoadKeyspaceRequest","responseType":"LoadKeyspaceResponse"},"GetAllKeyspaces":{"requestType":"GetAllKeyspacesRequest","responseType":"GetAllKeyspacesResponse"}}},
   "KeyspaceState": {"values":{"ENABLED":0,"DISABLED":1,"ARCHIVED":2,"TOMBSTONE":3}},

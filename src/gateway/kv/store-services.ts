@@ -8,6 +8,8 @@ import type { TikvService } from '../generated/tikvpb.js'
 import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { addImportService } from '../import/import-service.js'
+import type { Uploads } from '../import/uploads.js'
 import { withLargeBatches } from './large-batches.js'
 import { lockWaitCommands } from './lock-waits.js'
 import { PointCommands } from './point-commands.js'
@@ -29,6 +31,8 @@ import { addUnsupportedServices, unsupportedCommands } from './unsupported.js'
 export interface StoreGrpcOptions extends StoreCallsOptions {
   readonly destroyRange: DestroyRange
   readonly coprocessor?: Coprocessor
+  /** Without it the port has no ImportSST service. */
+  readonly uploads?: Uploads
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
   readonly tls?: ForwarderTls | undefined
@@ -46,6 +50,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const points = new PointCommands(options, calls, running)
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) })
+  if (options.uploads !== undefined) addImportService(server, calls, options.uploads)
   addUnsupportedServices(server)
   return server
 }

@@ -3,6 +3,7 @@ import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import { around, hiding } from '../../gateway/hidden-keys.js'
+import { Uploads } from '../../gateway/import/uploads.js'
 import { addressOn, bareKeysOf, recordedView, viewOf } from '../../gateway/key-view.js'
 import type { KeyView, Port } from '../../gateway/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
@@ -14,6 +15,7 @@ import { advertised, hostOf, portOf } from './advertise.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
+import { scratchDisk } from '../data/scratch-disk.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
@@ -30,7 +32,12 @@ export interface StoreGrpcHost {
   readonly log: LogSink
   readonly name: string
   readonly settings: StoreSettings
+<<<<<<< HEAD
   readonly tls?: NodeTls | undefined
+=======
+  /** The store's data folder; undefined if it keeps its data in memory. */
+  readonly folder: string | undefined
+>>>>>>> a23a30b (wip)
   readonly handlers: RpcHandlers
   readonly coprocessor: Coprocessor
   /** 0 until the store has joined its cluster. */
@@ -119,7 +126,7 @@ export class StoreGrpc {
       const storeAddresses = async (): Promise<readonly string[]> =>
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
       return storeServices({
-        coprocessor: this.#host.coprocessor,
+        coprocessor: this.#host.coprocessor, uploads: this.#keep(new Uploads(env, scratchDisk(this.#host.folder))),
         env, handlers: hidden === undefined ? handlers : hiding(handlers, hidden), storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       })

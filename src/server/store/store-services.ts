@@ -5,6 +5,7 @@ import type { Ts } from '../../common/ids.js'
 import { limits } from '../../common/limits.js'
 import { err, ok } from '../../common/result.js'
 import { tsZero } from '../../common/ts-codec.js'
+import { bulkRawHandlers } from '../../rawkv/bulk.js'
 import { createRawHandlers } from '../../rawkv/raw-service.js'
 import type { StoreApi, TtlClock } from '../../store/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
@@ -20,6 +21,7 @@ const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
 export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock): RpcHandlers {
   return {
     ...createRawHandlers(store, env, ttlClock),
+    ...bulkRawHandlers(store),
     ...txns.handlers,
     GetSafeTs: ({ start, end }, respond) => { respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) })) },
     SurveyLocks: surveyLocks(store, env, txns),

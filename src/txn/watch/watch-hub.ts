@@ -1,9 +1,11 @@
+import { compareBytes } from '../../common/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
 import type { LogIndex, RegionId, Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/key-error.js'
-import { singleKey, wholeRegion } from '../../common/key-range.js'
+import { afterKey as keyAfter, rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
+import { encodeBytes } from '../../common/memcomparable.js'
 import { endWithin } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import { err } from '../../common/result.js'
@@ -96,6 +98,15 @@ export class WatchHub implements RegionObserver {
   }
 
   get #nowMs(): number { return this.#ports.env.clock.monotonicMs() }
+
+  /** Whether an open poll overlaps the span of these wire keys. */
+  isWatched(regionId: RegionId, keys: readonly Uint8Array[]): boolean {
+    const polls = this.#regions.get(regionId)?.polls.all ?? []
+    if (polls.length === 0) return false
+    const span = rangeOfKeys(keys.map(encodeBytes))
+    const end = span.single ? keyAfter(span.start) : span.end
+    return polls.some(poll => compareBytes(poll.start, end) < 0 && (poll.end.length === 0 || compareBytes(span.start, poll.end) < 0))
+  }
 
   watch({ context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'], respond: AnswerWatch): void {
     const refusal = checkBounds(start, end, afterKey)

@@ -42,6 +42,74 @@ function readPeerRef(r: BodyReader, at: number): PeerRef {
   }
 }
 
+export function writeKvIngestRequest(w: FrameWriter, v: Requests['KvIngest']): number {
+  const t = w.table(layouts.kvIngestRequestLayout)
+  w.link(t + 12, writeRequestContext(w, v.context))
+  w.setBig(t + 4, v.commitTs)
+  blocks.writeRows(w, t + 16, v.rows)
+  blocks.writeKeys(w, t + 20, v.deletes)
+  return t
+}
+
+export function readKvIngestRequest(r: BodyReader, t: number): Requests['KvIngest'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    commitTs: r.fieldBig(t, vt, 6) as never,
+    rows: blocks.readRows(r, r.target(t, vt, 8))!,
+    deletes: blocks.readKeys(r, r.target(t, vt, 10))!,
+  }
+}
+
+export function writeRawIngestRequest(w: FrameWriter, v: Requests['RawIngest']): number {
+  const t = w.table(layouts.rawIngestRequestLayout)
+  w.link(t + 4, writeRequestContext(w, v.context))
+  blocks.writeRows(w, t + 8, v.rows)
+  return t
+}
+
+export function readRawIngestRequest(r: BodyReader, t: number): Requests['RawIngest'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    rows: blocks.readRows(r, r.target(t, vt, 6))!,
+  }
+}
+
+export function writeRawExportRequest(w: FrameWriter, v: Requests['RawExport']): number {
+  const t = w.table(layouts.rawExportRequestLayout)
+  w.link(t + 4, writeRequestContext(w, v.context))
+  w.bytes(t + 8, v.start)
+  w.bytes(t + 12, v.end)
+  return t
+}
+
+export function readRawExportRequest(r: BodyReader, t: number): Requests['RawExport'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    start: r.bytes(t, vt, 6),
+    end: r.bytes(t, vt, 8),
+  }
+}
+
+export function writeRawExportResponse(w: FrameWriter, v: Responses['RawExport']): number {
+  const t = w.table(layouts.rawExportResponseLayout)
+  w.absent(t, 4)
+  blocks.writeRows(w, t + 8, v.rows)
+  if (v.resume === undefined) w.absent(t, 8)
+  else w.bytes(t + 12, v.resume)
+  return t
+}
+
+export function readRawExportResponse(r: BodyReader, t: number): Responses['RawExport'] {
+  const vt = r.vtable(t)
+  return {
+    rows: blocks.readRows(r, r.target(t, vt, 6))!,
+    resume: r.bytesOrNone(t, vt, 8),
+  }
+}
+
 export function writeStageTime(w: FrameWriter, v: Waterfall['stages'][number]): number {
   const t = w.table(layouts.stageTimeLayout)
   w.string(t + 12, v.name)
@@ -3040,7 +3108,7 @@ export function readKvCommitRequest(r: BodyReader, t: number): Requests['KvCommi
   }
 }
 
-export function writeKeyErrorsResponse(w: FrameWriter, v: Responses['KvPessimisticRollback']): number {
+export function writeKeyErrorsResponse(w: FrameWriter, v: Responses['KvIngest']): number {
   const t = w.table(layouts.keyErrorsResponseLayout)
   w.absent(t, 4)
   {
@@ -3050,7 +3118,7 @@ export function writeKeyErrorsResponse(w: FrameWriter, v: Responses['KvPessimist
   return t
 }
 
-export function readKeyErrorsResponse(r: BodyReader, t: number): Responses['KvPessimisticRollback'] {
+export function readKeyErrorsResponse(r: BodyReader, t: number): Responses['KvIngest'] {
   const vt = r.vtable(t)
   return {
     errors: r.tables(t, vt, 6, readKeyError),
@@ -4054,6 +4122,24 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.warmLogRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeWarmLogRequest, readRequest: readWarmLogRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  KvIngest: {
+    name: 'KvIngest', kind: 44,
+    requestLayout: layouts.kvIngestRequestLayout, responseLayout: layouts.keyErrorsResponseLayout,
+    writeRequest: writeKvIngestRequest, readRequest: readKvIngestRequest,
+    writeResponse: writeKeyErrorsResponse, readResponse: readKeyErrorsResponse,
+  },
+  RawIngest: {
+    name: 'RawIngest', kind: 45,
+    requestLayout: layouts.rawIngestRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeRawIngestRequest, readRequest: readRawIngestRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  RawExport: {
+    name: 'RawExport', kind: 46,
+    requestLayout: layouts.rawExportRequestLayout, responseLayout: layouts.rawExportResponseLayout,
+    writeRequest: writeRawExportRequest, readRequest: readRawExportRequest,
+    writeResponse: writeRawExportResponse, readResponse: readRawExportResponse,
   },
   SurveyStore: {
     name: 'SurveyStore', kind: 48,

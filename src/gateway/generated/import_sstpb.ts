@@ -1,0 +1,93 @@
+// Written by scripts/generate-protos.mjs.
+import type * as errorpb from './errorpb.js'
+import type * as kvrpcpb from './kvrpcpb.js'
+import type * as metapb from './metapb.js'
+
+export interface ImportSSTService {
+  Write: { readonly request: WriteRequest; readonly response: WriteResponse; readonly kind: 'clientStream' }
+  Ingest: { readonly request: IngestRequest; readonly response: IngestResponse; readonly kind: 'unary' }
+  MultiIngest: { readonly request: MultiIngestRequest; readonly response: IngestResponse; readonly kind: 'unary' }
+  DuplicateDetect: { readonly request: DuplicateDetectRequest; readonly response: DuplicateDetectResponse; readonly kind: 'serverStream' }
+  SwitchMode: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
+  GetMode: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
+  Compact: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
+}
+
+export interface Empty {
+
+}
+
+export interface Error {
+  readonly message: string
+}
+
+export interface Range {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+
+export interface SSTMeta {
+  readonly uuid: Uint8Array
+  readonly range: Range | undefined
+  readonly length: bigint
+  readonly cfName: string
+  readonly regionId: bigint
+  readonly regionEpoch: metapb.RegionEpoch | undefined
+  readonly totalKvs: bigint
+  readonly apiVersion: number
+}
+
+export interface Pair {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  readonly op: number
+}
+
+export interface WriteBatch {
+  readonly commitTs: bigint
+  readonly pairs: readonly Pair[]
+}
+
+export interface WriteRequest {
+  readonly meta: SSTMeta | undefined
+  readonly batch: WriteBatch | undefined
+}
+
+export interface WriteResponse {
+  readonly error: Error | undefined
+  readonly metas: readonly SSTMeta[]
+}
+
+export interface IngestRequest {
+  readonly context: kvrpcpb.Context | undefined
+  readonly sst: SSTMeta | undefined
+}
+
+export interface MultiIngestRequest {
+  readonly context: kvrpcpb.Context | undefined
+  readonly ssts: readonly SSTMeta[]
+}
+
+export interface IngestResponse {
+  readonly error: errorpb.Error | undefined
+}
+
+export interface DuplicateDetectRequest {
+  readonly context: kvrpcpb.Context | undefined
+  readonly startKey: Uint8Array
+  readonly endKey: Uint8Array
+  readonly keyOnly: boolean
+  readonly minCommitTs: bigint
+}
+
+export interface KvPair {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  readonly commitTs: bigint
+}
+
+export interface DuplicateDetectResponse {
+  readonly regionError: errorpb.Error | undefined
+  readonly keyError: Error | undefined
+  readonly pairs: readonly KvPair[]
+}

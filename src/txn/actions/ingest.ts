@@ -1,0 +1,42 @@
+import type { Ts } from '../../common/ids.js'
+import { ok } from '../../common/result.js'
+import { tsNext } from '../../common/ts-codec.js'
+import type { KeyView } from '../../mvcc/key-view.js'
+import { unknownChange } from '../../mvcc/last-change.js'
+import { newWrite, WriteType } from '../../mvcc/write.js'
+import { readVersions } from './decide.js'
+import type { Action } from './decide.js'
+
+export interface IngestRequest {
+  readonly commitTs: Ts
+  /** A row without a value is a delete. */
+  readonly rows: readonly { readonly key: Uint8Array; readonly value: Uint8Array | undefined }[]
+}
+
+/** Writes committed versions without locks or conflict checks. Their start timestamp is `commitTs` too. */
+export const ingest: Action<IngestRequest, undefined> = {
+  name: 'ingest',
+  reads: ({ rows, commitTs }) => rows.map(({ key }) => readVersions(key, commitTs)),
+  latestTs: ({ commitTs }) => commitTs,
+  run({ rows, commitTs }, views, changes) {
+    for (const [at, view] of views.entries()) {
+      const { value } = rows[at]!
+      const isLong = value !== undefined && value.length > changes.shortValueBytes
+      if (isLong) changes.putValue(view, commitTs, value)
+      const type = value === undefined ? WriteType.Delete : WriteType.Put
+      changes.putWrite(view, positionOf(view, commitTs), newWrite(type, commitTs, isLong ? undefined : value, unknownChange, 0n))
+      // The lock's commit record would inherit a pointer past the new version.
+      if (view.lock !== undefined) changes.putLock(view, { ...view.lock, lastChange: unknownChange })
+    }
+    return ok(undefined)
+  },
+}
+
+/** Lock and Rollback records send readers straight to the last change that they know of, so a version below them would stay hidden. */
+function positionOf(view: KeyView, commitTs: Ts): Ts {
+  const { newestTs } = view
+  if (newestTs < commitTs) return commitTs
+  const { data } = view
+  if (data?.write.startTs === commitTs) return data.commitTs
+  return data !== undefined && data.commitTs > commitTs ? commitTs : tsNext(newestTs)
+}

@@ -1,0 +1,21 @@
+import type { Ts } from '../common/ids.js'
+import type { KeyError } from '../common/key-error.js'
+import type { PackedRows } from '../common/rows.js'
+import type { RequestContext } from './context.js'
+
+/** Bulk reads and writes for index builds, backup and restore. Rows have wire keys, and ranges have engine keys. */
+export interface BulkRequests {
+  /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
+  KvIngest: { readonly context: RequestContext; readonly commitTs: Ts; readonly rows: PackedRows; readonly deletes: readonly Uint8Array[] }
+  /** Writes rows as RawExport returns them. */
+  RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
+  /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
+  RawExport: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
+}
+
+export interface BulkResponses {
+  KvIngest: { readonly errors: readonly KeyError[] }
+  RawIngest: { readonly kind?: undefined }
+  /** Values are in their stored form (rawkv/codec.ts). `resume`: the next page's start, or undefined at the end of the range or region. */
+  RawExport: { readonly rows: PackedRows; readonly resume: Uint8Array | undefined }
+}
