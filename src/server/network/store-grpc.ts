@@ -32,12 +32,9 @@ export interface StoreGrpcHost {
   readonly log: LogSink
   readonly name: string
   readonly settings: StoreSettings
-<<<<<<< HEAD
   readonly tls?: NodeTls | undefined
-=======
   /** The store's data folder; undefined if it keeps its data in memory. */
   readonly folder: string | undefined
->>>>>>> a23a30b (wip)
   readonly handlers: RpcHandlers
   readonly coprocessor: Coprocessor
   /** 0 until the store has joined its cluster. */

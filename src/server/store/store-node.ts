@@ -215,11 +215,8 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => { server.close() })
     const grpc = this.#grpc = new StoreGrpc({
       env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
-<<<<<<< HEAD
       name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
-=======
-      name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, folder: this.#storage?.folder,
->>>>>>> a23a30b (wip)
+      folder: this.#storage?.folder,
     }, this.#keeper?.standardView)
     this.#closers.add(() => { grpc.close() })
     await grpc.openExtra()
