@@ -1,9 +1,12 @@
 /** What a node did between two samples of its counters. */
 import { bucketsSince, mergeBuckets, quantileMs } from '../common/histogram.js'
 import type { CoprocessorLoad, RequestLatencies, StoreVitals } from '../wire/vitals-messages.js'
+import type { Disk } from './api.js'
 import { rounded } from './format.js'
 
 export type Sample = Pick<StoreVitals, 'uptimeMs' | 'requests' | 'process' | 'coprocessor'>
+
+export interface MemberSample extends Sample { readonly version: string; readonly disk: Disk | null }
 
 export interface Outcomes {
   /** Latency buckets of all requests, and of the successful ones. */

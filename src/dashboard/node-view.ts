@@ -12,8 +12,6 @@ import type { DashboardPort } from './survey.js'
 
 const windowMs = 1_000
 
-export interface MemberSample extends Sample { readonly version: string; readonly disk: Disk | null }
-
 /** Rejects with ApiError. */
 export async function nodeViewOf(port: DashboardPort, leadership: Leadership, query: URLSearchParams): Promise<NodeView> {
   const role = parameter(query, 'role').choice(['store', 'pd'])

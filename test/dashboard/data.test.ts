@@ -100,9 +100,10 @@ t.test('a large cluster: maps aggregate and zoom down to one region, stores are 
     t.same([(await board.ask('overview')).storesAsked, board.channelsOpen], [32, 32])
   }
   t.equal(new Set(board.vitalsAsked).size, 70)
-  const screen = screenOf({ ...await board.ask('overview'), problemCount: 1, problems: ['\x1b]0;\x07\x9b'] }, { columns: 80, rows: 24 })
+  const causes = [{ kind: 'other', count: 1, text: '\x1b]0;\x07\x9b', isOutage: false, regionIds: [] }]
+  const screen = screenOf({ ...await board.ask('overview'), causes }, { columns: 80, rows: 24 })
   t.ok(screen.length === 24 && screen.every(line => line.length <= 80 && !/\p{C}/u.test(line)))
-  t.match(screen.join('\n'), new RegExp(`STORES 12/70[^]*region ${hot.regionId}[^]*LOCK WAITS`))
+  t.match(screen.join('\n'), new RegExp(`STORES 10/70[^]*region ${hot.regionId}[^]*LOCK WAITS`))
 })
 
 t.test('of many stores, one that is being emptied comes first with its progress; one that is back need not wait for its turn', async t => {

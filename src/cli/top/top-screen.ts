@@ -21,7 +21,7 @@ const storeCells = (one: StoreRow): readonly (string | number)[] => isSilent(one
 ]
 
 const sectionsOf = ({ stores, hottest, slowest, lockWaits }: Overview): readonly Section[] => [{
-  title: 'STORES', head: ['condition', 'leaders', 'regions', 'ok/s', 'failed/s', 'slow', 'data', 'free', 'moving'],
+  title: 'STORES', head: ['condition', 'leaders', 'regions', 'ok/s', 'fail/s', 'slow', 'data', 'free', 'moving'],
   rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, ...storeCells(one)]),
 }, {
   title: 'HOTTEST', head: ['on', 'reads/s', 'writes/s', 'keys'],

@@ -3917,6 +3917,8 @@ export function writeRequestLatencies(w: FrameWriter, v: Responses['StoreVitals'
   w.setU64(t + 4, v.count)
   w.setF64(t + 12, v.sumMs)
   w.setU64(t + 20, v.errors)
+  if (v.failedBuckets === undefined) w.absent(t, 14)
+  else w.u64s(t + 36, v.failedBuckets)
   return t
 }
 
@@ -3928,6 +3930,7 @@ export function readRequestLatencies(r: BodyReader, t: number): Responses['Store
     count: r.fieldU64(t, vt, 8) as never,
     sumMs: r.fieldF64(t, vt, 10),
     errors: r.fieldU64(t, vt, 12) as never,
+    failedBuckets: r.u64sOrNone(t, vt, 14) as never,
   }
 }
 

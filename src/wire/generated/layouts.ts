@@ -2112,13 +2112,14 @@ export const storeVitalsRequestLayout: Layout = {
 }
 
 export const requestLatenciesLayout: Layout = {
-  name: 'RequestLatencies', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 32, 4, 12, 20],
+  name: 'RequestLatencies', isResponse: false, tableBytes: 40, vtable: [16, 40, 28, 32, 4, 12, 20, 36],
   fields: [
     { path: 'kind', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'buckets', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'count', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'sumMs', slot: 10, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'errors', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'failedBuckets', slot: 14, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

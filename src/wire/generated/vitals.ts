@@ -115,8 +115,18 @@ errors():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+failedBuckets(index: number):bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint64(this.bb!.__vector(this.bb_pos + offset) + index * 8) : BigInt(0);
+}
+
+failedBucketsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startRequestLatencies(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addKind(builder:flatbuffers.Builder, kindOffset:flatbuffers.Offset) {
@@ -151,19 +161,36 @@ static addErrors(builder:flatbuffers.Builder, errors:bigint) {
   builder.addFieldInt64(4, errors, BigInt('0'));
 }
 
+static addFailedBuckets(builder:flatbuffers.Builder, failedBucketsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, failedBucketsOffset, 0);
+}
+
+static createFailedBucketsVector(builder:flatbuffers.Builder, data:bigint[]):flatbuffers.Offset {
+  builder.startVector(8, data.length, 8);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt64(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startFailedBucketsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(8, numElems, 8);
+}
+
 static endRequestLatencies(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // kind
   return offset;
 }
 
-static createRequestLatencies(builder:flatbuffers.Builder, kindOffset:flatbuffers.Offset, bucketsOffset:flatbuffers.Offset, count:bigint, sumMs:number, errors:bigint):flatbuffers.Offset {
+static createRequestLatencies(builder:flatbuffers.Builder, kindOffset:flatbuffers.Offset, bucketsOffset:flatbuffers.Offset, count:bigint, sumMs:number, errors:bigint, failedBucketsOffset:flatbuffers.Offset):flatbuffers.Offset {
   RequestLatencies.startRequestLatencies(builder);
   RequestLatencies.addKind(builder, kindOffset);
   RequestLatencies.addBuckets(builder, bucketsOffset);
   RequestLatencies.addCount(builder, count);
   RequestLatencies.addSumMs(builder, sumMs);
   RequestLatencies.addErrors(builder, errors);
+  RequestLatencies.addFailedBuckets(builder, failedBucketsOffset);
   return RequestLatencies.endRequestLatencies(builder);
 }
 
