@@ -22,7 +22,7 @@ const underPd = (paths: string): string => paths.replace(/\S+/g, '/pd/api/v1/$&'
 const table: Readonly<Record<Role, Routes>> = {
   // Readers resolve the locks that they meet, and watches hold GC with expiring barriers.
   'read-only': {
-    binary: `Ping RawGet RawBatchGet RawScan RawGetTtl KvGet KvScan KvBufferGet KvInspect KvWatch Query GetSafeTs ListLockWaits
+    binary: `Ping RawGet RawBatchGet RawScan RawGetTtl RawExport KvGet KvScan KvBufferGet KvInspect KvWatch Query GetSafeTs ListLockWaits
       KvScanLock SurveyLocks KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KvPessimisticRollback ListPeers StoreVitals
       Tso GetMembers IsBootstrapped GetStores GetRegion GetPreviousRegion GetRegionById ScanRegions GetHealth GetGcStatus SetGcBarrier
       GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions`,
@@ -32,7 +32,8 @@ const table: Readonly<Record<Role, Routes>> = {
         KvBufferBatchGet Coprocessor MvccGetByKey MvccGetByStartTs ReadIndex GetHealthFeedback GetStoreSafeTS GetLockWaitInfo
         KvScanLock KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KVPessimisticRollback`,
       'pdpb.PD': `Tso GetMembers GetClusterInfo IsBootstrapped GetClusterConfig GetStore GetAllStores GetRegion GetPrevRegion GetRegionByID
-        ScanRegions BatchScanRegions GetOperator GetExternalTimestamp GetGCSafePoint UpdateServiceGCSafePoint`,
+        ScanRegions BatchScanRegions GetOperator GetExternalTimestamp GetGCSafePoint UpdateServiceGCSafePoint GetGCState
+        GetAllKeyspacesGCStates SetGCBarrier DeleteGCBarrier SetGlobalGCBarrier DeleteGlobalGCBarrier LoadGlobalConfig WatchGlobalConfig`,
       'keyspacepb.Keyspace': 'LoadKeyspace GetAllKeyspaces',
       'cdcpb.ChangeData': 'EventFeed EventFeedV2',
       'etcdserverpb.KV': 'Range',
@@ -63,13 +64,14 @@ const table: Readonly<Record<Role, Routes>> = {
   admin: {
     // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/access.ts).
     binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
-      AddMember RemoveMember ReplaceMember TransferPdLeader
+      AddMember RemoveMember ReplaceMember TransferPdLeader KvIngest RawIngest AdvanceTso PdMetadata
       ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
       ReportSplit`,
     grpc: {
       'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion',
-      'pdpb.PD': 'UpdateGCSafePoint SetExternalTimestamp',
+      'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
+      'import_sstpb.ImportSST': 'Write Ingest MultiIngest DuplicateDetect SwitchMode GetMode Compact',
       'backup.Backup': 'backup',
       // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.
       'etcdserverpb.KV': 'Put DeleteRange Txn Compact',
@@ -79,6 +81,7 @@ const table: Readonly<Record<Role, Routes>> = {
     },
     http: {
       POST: `/dashboard/api/playground ${underPd('leader* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
+      PATCH: underPd('config*'),
       DELETE: underPd('members* gc* store* operators* schedulers* scheduler-config* config* admin*'),
     },
   },
