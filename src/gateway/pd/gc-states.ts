@@ -3,10 +3,12 @@
  * the external collector's barrier, below which PD accepts no new barrier.
  */
 import { ts as toTs } from '../../common/ids.js'
+import type { Identity } from '../../common/roles.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { GcBarrier, GcStatus } from '../../wire/messages.js'
 import type { GCBarrierInfo, GCState, KeyspaceScope, PDService, SetGlobalGCBarrierRequest } from '../generated/pdpb.js'
+import { CallError, Status } from '../grpc/call.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
@@ -68,20 +70,24 @@ async function advanceGcSafePoint(pd: PdClient, target: bigint) {
   return { oldSafePoint: before.safePoint, newSafePoint: (await pd.raiseSafePoint(toTs(target))).safePoint }
 }
 
-function ownerOf(prefix: string, id: string): string {
-  if (id !== '' && (prefix !== '' || (id !== collector && !id.startsWith(globalPrefix)))) return prefix + id
+function ownerOf(prefix: string, id: string, identity: Identity | undefined): string {
+  const owner = prefix + (identity?.barrierOwner(id) ?? id)
+  if (id !== '' && (prefix !== '' || (id !== collector && !id.startsWith(globalPrefix)))) return owner
   throw new Refusal(`the barrier id is "${id}", and must not be empty, be "${collector}" or start with "${globalPrefix}"`)
 }
 
-async function setBarrier(pd: PdClient, prefix: string, { barrierId, barrierTs, ttlSeconds }: SetGlobalGCBarrierRequest) {
-  const owner = ownerOf(prefix, barrierId)
+async function setBarrier(pd: PdClient, prefix: string, request: SetGlobalGCBarrierRequest, identity: Identity | undefined) {
+  const { barrierId, barrierTs, ttlSeconds } = request
+  const denial = identity?.barrierDenial(ttlMsOf(ttlSeconds))
+  if (denial !== undefined) throw new CallError(Status.PERMISSION_DENIED, denial)
+  const owner = ownerOf(prefix, barrierId, identity)
   if (ttlSeconds <= 0n) throw new Refusal(`ttl_seconds is ${ttlSeconds}, and must be positive`)
   const { barriers } = await pd.setGcBarrier({ owner, ts: toTs(barrierTs), ttlMs: ttlMsOf(ttlSeconds), reason: 'a GC barrier' })
   return { barrierInfo: barriers.filter(one => one.owner === owner).map(one => infoOf(one, prefix))[0] }
 }
 
-async function deleteBarrier(pd: PdClient, prefix: string, id: string) {
-  const owner = ownerOf(prefix, id)
+async function deleteBarrier(pd: PdClient, prefix: string, id: string, identity: Identity | undefined) {
+  const owner = ownerOf(prefix, id, identity)
   const known = (await pd.getGcStatus()).barriers.find(one => one.owner === owner)
   await pd.dropGcBarrier(owner)
   return { barrierInfo: known && infoOf(known, prefix) }
@@ -89,11 +95,11 @@ async function deleteBarrier(pd: PdClient, prefix: string, id: string) {
 
 /** @param savedSafePoint  what older collectors publish in the etcd store. Clients that have this API do not look there. */
 export function gcStateCalls(pd: PdClient, savedSafePoint: () => Promise<bigint>): Pick<UnaryCalls<PDService>, GcStateCalls> {
-  const call = <Asked extends Request, Response>(run: (request: Asked) => Promise<Response>) =>
-    pdCall(pd, async (request: Asked, header): Promise<{ readonly header: Header } & Partial<Response> | { readonly header: Header }> => {
+  const call = <Asked extends Request, Response>(run: (request: Asked, identity: Identity | undefined) => Promise<Response>) =>
+    pdCall(pd, async (request: Asked, header, caller): Promise<{ readonly header: Header } & (Partial<Response> | object)> => {
       try {
         if (request.keyspaceScope?.keyspaceIdentity.length) throw new Refusal('keyspace_identity (API V3) is not supported')
-        return { header, ...await run(request) }
+        return { header, ...await run(request, caller.call?.identity) }
       } catch (error) {
         if (!(error instanceof Refusal || error instanceof PdRefusedError)) throw error
         const isBehind = error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint'
@@ -118,10 +124,10 @@ export function gcStateCalls(pd: PdClient, savedSafePoint: () => Promise<bigint>
       checkCollectorScope(keyspaceScope)
       return advanceGcSafePoint(pd, target)
     }),
-    SetGCBarrier: call(request => setBarrier(pd, '', request)),
-    DeleteGCBarrier: call(({ barrierId }) => deleteBarrier(pd, '', barrierId)),
-    SetGlobalGCBarrier: call(request => setBarrier(pd, globalPrefix, request)),
-    DeleteGlobalGCBarrier: call(({ barrierId }) => deleteBarrier(pd, globalPrefix, barrierId)),
+    SetGCBarrier: call((request, identity) => setBarrier(pd, '', request, identity)),
+    DeleteGCBarrier: call(({ barrierId }, identity) => deleteBarrier(pd, '', barrierId, identity)),
+    SetGlobalGCBarrier: call((request, identity) => setBarrier(pd, globalPrefix, request, identity)),
+    DeleteGlobalGCBarrier: call(({ barrierId }, identity) => deleteBarrier(pd, globalPrefix, barrierId, identity)),
     GetGCState: call(async ({ excludeGcBarriers, includeGlobalGcBarriers }) => {
       const { state, global } = await read(excludeGcBarriers)
       return { gcState: state, globalGcBarriers: includeGlobalGcBarriers ? { barriers: global } : undefined }
