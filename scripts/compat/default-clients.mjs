@@ -41,9 +41,13 @@ export const defaultClients = {
     },
   },
   etcdctl: {
-    about: 'etcd\'s command line (Debian: etcd-client)', build: () => { run('etcdctl', ['version']) },
+    about: 'etcd\'s command line, and a comparison with a real etcd (Debian: etcd-client, etcd-server)',
+    build: () => { run('etcdctl', ['version']) },
     clusters: () => [{
-      runs: (/** @type {string} */ pd) => [{ program: process.execPath, args: [join(packageRoot, 'dist/test/compat/etcdctl.js'), pd] }],
+      runs: (/** @type {string} */ pd) => [
+        { program: process.execPath, args: [join(packageRoot, 'dist/test/compat/etcdctl.js'), pd] },
+        { program: process.execPath, args: [join(packageRoot, 'dist/test/compat/etcd-differential.js')] },
+      ],
     }],
   },
 }

@@ -3,7 +3,7 @@ import type { RequestError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { keyHeaderBytes, keyLengthAt } from '../common/packed-keys.js'
 import type { PackedKeys } from '../common/packed-keys.js'
-import { rawMode, spaceEnd, wirePrefixBytes } from './codec.js'
+import { keyspaceMax, keyspaceOf, rawMode, spaceEnd, wirePrefixBytes } from './codec.js'
 
 /** Seconds; about 68 years. Expiry then fits every language's integers. */
 export const ttlSecondsMax = 0x7fff_ffff
@@ -24,10 +24,16 @@ const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', re
 const exceeded = (limit: string, actual: number, max: number): RequestError =>
   ({ kind: 'LimitExceeded', limit, actual, max })
 
-/** @param key a wire key. The empty user key is refused: it would be told apart from "no bound" nowhere. */
+/** The empty user key, which karst's own API could not tell from "no bound". The key spaces of API V1 may hold it, as in TiKV. */
+export function isUnstorableEmptyKey(key: Uint8Array): boolean {
+  const keyspace = key.length === wirePrefixBytes ? keyspaceOf(key) : undefined
+  return keyspace !== undefined && keyspace !== keyspaceMax - 1
+}
+
+/** @param key a wire key */
 export function checkKey(key: Uint8Array): RequestError | undefined {
   if (spaceEnd(key) === undefined) return invalid('a raw key must start with `r` and a keyspace of 3 bytes')
-  if (key.length === wirePrefixBytes) return invalid('the empty key cannot be stored')
+  if (isUnstorableEmptyKey(key)) return invalid('the empty key cannot be stored')
   const userBytes = key.length - wirePrefixBytes
   return userBytes > limits.keyBytesMax ? exceeded('keyBytesMax', userBytes, limits.keyBytesMax) : undefined
 }

@@ -221,7 +221,7 @@ t.test('stores are preparing, serving, removing or removed, and the removed are 
     clusterId: 5n,
     getStores: async () => ['up', 'up', 'offline', 'tombstone'].map((state, at) => ({ storeId: at + 1, state, labels: {}, startedAtWallMs: 0 })),
     getScheduling: async () => ({ stores: [{ storeId: 1, state: 'preparing' }, { storeId: 2, state: 'serving' }] }),
-  } as unknown as PdClient)
+  } as unknown as PdClient, 'extra')
   const states = async (excludeTombstoneStores: boolean): Promise<unknown> =>
     (await GetAllStores({ header: undefined, excludeTombstoneStores }, caller)).stores?.map(store => store.nodeState)
   t.same(await states(false), [NodeState.Preparing, NodeState.Serving, NodeState.Removing, NodeState.Removed])

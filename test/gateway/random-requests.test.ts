@@ -28,9 +28,11 @@ type AnyService = Record<string, { readonly request: unknown; readonly response:
 interface Method { readonly service: string; readonly name: string }
 
 const store = 'tikvpb.Tikv'
-const services = [store, 'pdpb.PD', 'keyspacepb.Keyspace', 'etcdserverpb.KV', 'etcdserverpb.Cluster']
+const services = [store, 'pdpb.PD', 'keyspacepb.Keyspace', 'etcdserverpb.KV', 'etcdserverpb.Cluster', 'etcdserverpb.Lease']
+/** Streams other than Tso. */
+const skipped: ReadonlySet<string> = new Set(['BatchCommands', 'WatchGlobalConfig', 'LeaseKeepAlive'])
 const methods: readonly Method[] = services.flatMap(service =>
-  methodsOf(service).filter(({ name }) => name !== 'BatchCommands' && name !== 'Coprocessor').map(({ name }) => ({ service, name })))
+  methodsOf(service).filter(({ name }) => !skipped.has(name) && !name.includes('Coprocessor')).map(({ name }) => ({ service, name })))
 /** Each phase sends every method once, and these many more times. */
 const extra: Readonly<Record<string, number>> = { KvPrewrite: 14, KvCommit: 4, KvPessimisticLock: 3, KvFlush: 2, KvGet: 3, KvScan: 3, RawPut: 3 }
 /** With many regions, few requests would have all their keys in one. */
@@ -162,7 +164,9 @@ const isSuccess = ({ regionError, error, errors, header }: Message): boolean =>
   !regionError && !error && !(errors as readonly unknown[] | undefined)?.length && !(header as Message | undefined)?.['error']
 
 /** Without these the run would have tested only refusals. */
-const mustSucceed = ['KvPrewrite', 'KvCommit', 'KvGet', 'KvScan', 'KvPessimisticLock', 'RawPut', 'RawGet', 'RawScan', 'RawDeleteRange']
+const mustSucceed = [
+  'KvPrewrite', 'KvCommit', 'KvGet', 'KvScan', 'KvPessimisticLock', 'RawPut', 'RawGet', 'RawScan', 'RawDeleteRange', 'Put', 'Range', 'GetGCState',
+]
 
 for (let round = 0; round < rounds(1, 10); round++) {
   for (const api of [1, 2] as const) {

@@ -38,10 +38,11 @@ interface Draft {
 
 /** Fields that karst refuses, and those that address a region. */
 const unset: ReadonlySet<string> = new Set([
-  'context', 'header', 'isTxnFile', 'txnFileChunks', 'force', 'algorithm', 'error', 'namespace', 'startKeyspaceIdentity', 'lease',
-  'rangeEnd', 'revision', 'minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision', 'prevKv', 'ignoreValue',
-  'ignoreLease',
+  'context', 'header', 'isTxnFile', 'txnFileChunks', 'force', 'algorithm', 'error', 'namespace', 'startKeyspaceIdentity',
+  'keyspaceIdentity',
 ])
+/** Fields of etcd and of the GC states that make most requests fail if they are set. */
+const rare: ReadonlySet<string> = new Set(['lease', 'revision', 'ignoreValue', 'ignoreLease', 'keyspaceScope'])
 
 export class RandomRequests {
   readonly #transactions: Transaction[] = []
@@ -81,8 +82,10 @@ export class RandomRequests {
 
   #message(type: protobuf.Type, draft: Draft): Message {
     const message: Message = {}
-    for (const field of type.fieldsArray) {
-      if (unset.has(field.name)) continue
+    // An operation of an etcd transaction holds one request, which may be a transaction again.
+    const fields = type.name !== 'RequestOp' ? type.fieldsArray : [this.pick(type.fieldsArray.slice(0, this.chance(0.3) ? 4 : 3))]
+    for (const field of fields) {
+      if (unset.has(field.name) || (rare.has(field.name) && this.chance(0.85))) continue
       const count = field.name === 'pessimisticActions' ? (message['mutations'] as unknown[]).length : this.#count(field.name)
       message[field.name] = field.repeated ? Array.from({ length: count }, () => this.#value(field, draft)) : this.#value(field, draft)
     }
@@ -109,7 +112,8 @@ export class RandomRequests {
     if (resolvedType instanceof protobuf.Enum) return this.chance(0.8) ? 0 : this.pick(Object.values(resolvedType.values))
     if (name === 'isRawKv') return draft.mode === 'raw'
     if (type === 'bool') return this.chance(0.25)
-    if (type === 'string') return name === 'name' ? 'DEFAULT' : ''
+    if (['sortOrder', 'sortTarget', 'result', 'target'].includes(name) && type === 'int32') return this.pick([0, 0, 1, 1, 2, 2, 2, 5])
+    if (type === 'string') return name === 'name' ? 'DEFAULT' : name === 'barrierId' ? this.pick(['', 'a', 'b']) : ''
     if (type === 'bytes') return this.#bytes(name, draft)
     if (type === 'uint64' || type === 'int64') return this.#wide(name, draft)
     return name === 'index' ? 0 : this.pick([0, 1, 2, 100, 100, 0x7fff_ffff])
@@ -126,12 +130,12 @@ export class RandomRequests {
   #wide(name: string, { txn, now }: Draft): bigint {
     if (name === 'waitTimeout') return this.pick([-1n, -1n, 1n])
     if (/ttl/i.test(name)) return this.pick(/lock/i.test(name) ? [0n, 0n, 20_000n, u64Max] : [0n, 0n, 0n, 0n, 1n, 100n])
-    if (!/ts$|version|^txn$|status|safePoint|timestamp/i.test(name)) return this.pick([0n, 1n, 2n, 3n, 1_000n, u64Max])
+    if (!/ts$|version|^txn$|status|safePoint|target|timestamp/i.test(name)) return this.pick([0n, 1n, 2n, 3n, 1_000n, u64Max])
     // Any timestamp in any role: a faulty client must not harm the store either.
     if (this.chance(0.06)) return this.pick([0n, 1n, u64Max, now + (1n << 40n), ...this.#timestamps.slice(-12)])
     if (['startVersion', 'startTs', 'lockTs', 'txn'].includes(name)) return txn.startTs
     if (name === 'commitVersion' || name === 'status') return this.chance(0.15) ? 0n : txn.commitTs ??= now
-    if (name === 'safePoint') return this.#timestamps.at(-60) ?? 1n
+    if (name === 'safePoint' || name === 'target') return this.#timestamps.at(-60) ?? 1n
     return /CommitTs|forUpdateTs/i.test(name) && this.chance(0.6) ? 0n : now
   }
 }

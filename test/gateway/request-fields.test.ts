@@ -18,9 +18,12 @@ import { definitions } from '../../src/gateway/generated/definitions.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
 import type { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
 import { pdServices } from '../../src/gateway/pd/pd-services.js'
-import { methodsOf } from '../../src/gateway/grpc/proto-codec.js'
+import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
+import { putOp } from '../../src/pd/api.js'
+import type { EtcdCommand, EtcdMember, EtcdOutcome, TxnRequest } from '../../src/pd/api.js'
+import { EtcdState } from '../../src/pd/core/etcd/etcd-state.js'
 import type { RpcChannel, RpcHandlers } from '../../src/transport/api.js'
 import { GrpcClient } from './grpc-client.js'
 
@@ -105,6 +108,32 @@ const client = {
   }),
 } as unknown as KarstClient
 
+/** A real store with two keys and a lease, made anew for each request. Watchers end after the events that it has. */
+let etcdState = new EtcdState()
+function resetEtcd(): void {
+  etcdState = new EtcdState()
+  etcdState.apply({ kind: 'import', keys: [], revision: 0n, isLast: true })
+  etcdState.apply({ kind: 'grant', id: 1n, ttlSeconds: 5 })
+  for (const key of [txnKey('a'), txnKey('a'), Buffer.from('/global/config/a'), Buffer.from('resource_group/settings/DEFAULT')]) {
+    etcdState.txn({ compare: [], success: [putOp({ key, value: groupValue, lease: 1n })], failure: [] })
+  }
+}
+const groupValue = codecOf<{ name: string }>('resource_manager.ResourceGroup').encode({ name: 'DEFAULT' })
+const applied = (command: EtcdCommand, ...more: unknown[]): Promise<EtcdOutcome> => {
+  calls.push([command, ...more])
+  const result = etcdState.apply(command)
+  return Promise.resolve(result.ok ? result.value : { revision: 0n })
+}
+const etcd = {
+  isEnabled: true, isClosed: true, get state() { return etcdState }, status: { clusterId: 5n, memberId: 1, leaderId: 1, term: 1, applied: 1 },
+  sync: () => Promise.resolve(), leaseLeftMs: () => 0, propose: applied,
+  txn: async (txn: TxnRequest, isSerializable: boolean) => (await applied({ kind: 'txn', txn }, isSerializable)).txn ?? { header: {}, responses: [{}] },
+  subscribe: (listener: () => void) => {
+    const timer = setTimeout(listener, 0)
+    return () => { clearTimeout(timer) }
+  },
+} as unknown as EtcdMember
+
 async function listen(server: GrpcServer): Promise<string> {
   const listener = createServer(socket => { server.accept(socket) })
   await new Promise<void>(resolve => { listener.listen(0, '127.0.0.1', resolve) })
@@ -120,7 +149,9 @@ const storeWith = (bareKeys: BareKeys | undefined): Promise<string> => listen(st
   destroyRange: (...range) => Promise.resolve(void calls.push(range)),
 }))
 const [storeV2, storeV1] = [await storeWith(undefined), await storeWith(new BareKeys('1'))]
-const pd = await listen(pdServices({ env, client, channel: () => ({}) as RpcChannel, name: 'pd', memberId: () => 1, url: () => '' }).server)
+const pd = await listen(pdServices({
+  env, client, channel: () => ({}) as RpcChannel, etcd, name: 'pd', memberId: () => 1, url: () => '',
+}).server)
 
 // —— requests
 
@@ -158,7 +189,7 @@ function variants(field: protobuf.Field, value: unknown): readonly unknown[] {
 
 /** Their fields belong to the unary methods, or are not read at all. */
 const isOpaque = (field: protobuf.Field): boolean =>
-  field.parent!.name === 'BatchedRequest' ? field.name !== 'Empty' : field.name === 'error'
+  field.parent!.name === 'BatchedRequest' ? field.name !== 'Empty' : field.name === 'error' || field.name === 'requestTxn'
 
 /** Each field at any depth, with the message after a change to it. */
 function* changes(type: protobuf.Type, message: Message): Generator<readonly [field: string, changed: Message]> {
@@ -182,6 +213,7 @@ async function send(address: string, service: string, method: string, request: M
   const grpc = clients.get(address + service) ?? new GrpcClient<AnyService>(address, service)
   clients.set(address + service, grpc)
   calls = []
+  resetEtcd()
   const codecs = methodsOf(service).find(({ name }) => name === method)!
   try {
     if (!codecs.isStream) return await grpc.call(method, request as Sent<unknown>)

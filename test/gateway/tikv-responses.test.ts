@@ -1,5 +1,6 @@
 /** Responses have TiKV's shape and content, in clusters of both API versions. */
 import t from 'tap'
+import type { Test } from 'tap'
 import { limits } from '../../src/common/limits.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
 import type { KvPair } from '../../src/gateway/generated/kvrpcpb.js'
@@ -153,11 +154,33 @@ for (const api of [1, 2] as const) {
       t.match(await scan(true, ['s5', 's4'], ['s1', 's2']), /Invalid KeyRanges: range 1/)
     })
 
+    const checkEmptyRawKey = async (t: Test): Promise<void> => {
+      const read = async (): Promise<string> => Buffer.from((await tikv.call('RawGet', { context })).value).toString()
+      t.equal(await read(), 'value')
+      const { pairs } = await tikv.call('RawBatchGet', { context, keys: [none] })
+      const forward = await tikv.call('RawScan', { context, limit: 1 })
+      const backward = await tikv.call('RawScan', { context, startKey: raw('\0'), limit: 9, reverse: true })
+      for (const found of [pairs, forward.kvs, backward.kvs]) t.same(found.map(pair => [pair.key.length, pair.value]), [[0, value]])
+      t.ok((await tikv.call('RawCompareAndSwap', { context, previousValue: value, value: Buffer.from('swapped') })).succeed)
+      t.equal(await read(), 'swapped')
+      for (const remove of [
+        () => tikv.call('RawDelete', { context }), () => tikv.call('RawBatchDelete', { context, keys: [none] }),
+        () => tikv.call('RawDeleteRange', { context, endKey: raw('\0') }),
+      ]) {
+        await tikv.call('RawBatchPut', { context, pairs: [{ value }] })
+        t.equal(await read(), 'value')
+        await remove()
+        t.equal(await read(), '')
+      }
+    }
+
     t.test('the empty key', async t => {
       t.same(await tikv.call('RawGet', { context, key: raw('') }), { notFound: true })
       t.equal(describe((await tikv.call('RawBatchGet', { context, keys: [raw(''), raw('s1')] })).pairs), 's1')
       t.same(await tikv.call('RawDelete', { context, key: raw('') }), {})
-      t.match((await tikv.call('RawPut', { context, key: raw(''), value })).error, /the empty key cannot be stored/)
+      const { error } = await tikv.call('RawPut', { context, key: raw(''), value })
+      if (api === 2) t.match(error, /the empty key cannot be stored/)
+      else await checkEmptyRawKey(t)
       t.ok(await commit(await prewrite(''), '') > 0n)
       t.same((await tikv.call('KvGet', { context, key: txn(''), version: await timestamp() })).value, value)
     })

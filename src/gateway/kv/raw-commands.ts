@@ -2,9 +2,9 @@ import { compareBytes } from '../../common/bytes.js'
 import { afterKey } from '../../common/key-range.js'
 import { limits } from '../../common/limits.js'
 import { PackedKeys } from '../../common/packed-keys.js'
-import { ceilWireKey, engineKeyOf, spaceEnd, wirePrefixBytes } from '../../rawkv/codec.js'
+import { ceilWireKey, engineKeyOf } from '../../rawkv/codec.js'
 import type { PackedRows } from '../../common/rows.js'
-import { ttlSecondsMax } from '../../rawkv/limits.js'
+import { isUnstorableEmptyKey, ttlSecondsMax } from '../../rawkv/limits.js'
 import type { RawPair } from '../../wire/messages.js'
 import { crc64 } from './crc64.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
@@ -17,9 +17,6 @@ import type { StoreCalls } from './store-calls.js'
 
 type Raw = Pick<UnaryCalls<TikvService>, Extract<keyof TikvService, `Raw${string}`>>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
-
-/** A keyspace prefix alone. It cannot be written, so reading it finds nothing and deleting it does nothing. */
-const isEmptyKey = (key: Uint8Array): boolean => key.length === wirePrefixBytes && spaceEnd(key) !== undefined
 
 /** There is one family of raw values. */
 function checkCf(cf: string): void {
@@ -40,7 +37,7 @@ async function batchGet(
   checkCf(request.cf)
   const context = calls.contextOf(request.context)
   const pairs: Pair[] = []
-  const all = request.keys.filter(key => !isEmptyKey(key))
+  const all = request.keys.filter(key => !isUnstorableEmptyKey(key))
   let bytes = 0
   for (let from = 0; from < all.length;) {
     calls.checkTime(context, caller)
@@ -163,7 +160,7 @@ async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest,
 export const rawCommands = (calls: StoreCalls): Raw => ({
   RawGet: answered(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
-    if (isEmptyKey(key)) return { notFound: true }
+    if (isUnstorableEmptyKey(key)) return { notFound: true }
     const { value } = await calls.ask('RawGet', { context: calls.contextOf(context), key }, caller)
     if (value === undefined) return { notFound: true }
     checkAnswerBytes(value.length, caller)
@@ -171,7 +168,7 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
   }),
   RawGetKeyTTL: answered(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
-    if (isEmptyKey(key)) return { notFound: true }
+    if (isUnstorableEmptyKey(key)) return { notFound: true }
     const { ttlSeconds } = await calls.ask('RawGetTtl', { context: calls.contextOf(context), key }, caller)
     return ttlSeconds === undefined ? { notFound: true } : { ttl: BigInt(ttlSeconds) }
   }),
@@ -182,7 +179,7 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
   }),
   RawDelete: answered(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
-    if (!isEmptyKey(key)) await calls.ask('RawDelete', { context: calls.contextOf(context), key }, caller)
+    if (!isUnstorableEmptyKey(key)) await calls.ask('RawDelete', { context: calls.contextOf(context), key }, caller)
     return {}
   }),
   RawBatchGet: answered(inRegionError, (request, caller) => batchGet(calls, request, caller)),
@@ -194,7 +191,7 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
   }),
   RawBatchDelete: answered(inText, async ({ context, keys: all, cf }, caller) => {
     checkCf(cf)
-    const keys = all.filter(key => !isEmptyKey(key))
+    const keys = all.filter(key => !isUnstorableEmptyKey(key))
     if (keys.length > 0) await calls.ask('RawBatchDelete', { context: calls.contextOf(context), keys }, caller)
     return {}
   }),

@@ -39,7 +39,7 @@ class Model {
   readonly requests = new Map<number, number>()
   #id = 500
   readonly merger = new RegionMerger({
-      labels: new RegionLabels(() => new KeyHistory(), () => 0),
+    labels: new RegionLabels(() => new KeyHistory(), () => 0),
     env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
     tree: this.tree, operators: this.operators,
     takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false,

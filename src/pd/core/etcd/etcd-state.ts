@@ -106,7 +106,8 @@ export class EtcdState {
       if (op.requestRange !== undefined) return { responseRange: readRange(this.history, op.requestRange) }
       if (op.requestPut !== undefined) return { responsePut: this.#put(op.requestPut, revision) }
       if (op.requestDeleteRange !== undefined) return { responseDeleteRange: this.#delete(op.requestDeleteRange, revision) }
-      return { responseTxn: this.#run(op.requestTxn!, plan, revision) }
+      // etcd leaves the header of a nested transaction empty.
+      return { responseTxn: { ...this.#run(op.requestTxn!, plan, revision), header: { revision: 0n } } }
     })
     return { header: { revision: this.history.revision }, succeeded, responses }
   }
@@ -114,12 +115,13 @@ export class EtcdState {
   #put(put: PutRequest, revision: bigint): PutResponse {
     const name = keyText(put.key)
     const known = this.history.get(name)
-    const lease = put.ignoreLease ? known!.lease : put.lease
+    // The transaction may have deleted the key since it was planned.
+    const lease = put.ignoreLease ? known?.lease ?? 0n : put.lease
     this.#leases.get(known?.lease ?? 0n)?.names.delete(name)
     this.#leases.get(lease)?.names.add(name)
     this.history.append({
-      key: known?.key ?? put.key, value: put.ignoreValue ? known!.value : put.value, createRevision: known?.createRevision ?? revision,
-      modRevision: revision, version: (known?.version ?? 0n) + 1n, lease,
+      key: known?.key ?? put.key, value: put.ignoreValue ? known?.value ?? put.value : put.value,
+      createRevision: known?.createRevision ?? revision, modRevision: revision, version: (known?.version ?? 0n) + 1n, lease,
     })
     return { header: { revision }, prevKv: put.prevKv ? known : undefined }
   }

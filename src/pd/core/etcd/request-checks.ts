@@ -1,4 +1,4 @@
-import { keyText } from '../key-text.js'
+import { afterAllKeys, keyText } from '../key-text.js'
 import { isInSpan, spanOf } from './key-history.js'
 import type { Span } from './key-history.js'
 import { CompareResult, CompareTarget, etcdFailures, etcdLimits, SortOrder, SortTarget } from './types.js'
@@ -71,14 +71,18 @@ interface Writes {
   readonly deletes: Span[]
 }
 
-/** @returns undefined if a key may be put twice, or put and deleted. The two branches of a nested transaction exclude each other. */
+/**
+ * Refuses what etcd refuses and no more. So a put may meet a deletion that has no upper bound, or is in a later nested transaction.
+ * @returns undefined if a key may be put twice, or put and deleted. The two branches of a nested transaction exclude each other.
+ */
 function writesOf(ops: readonly RequestOp[]): Writes | undefined {
   const all: Writes = { puts: [], deletes: [] }
   const covers = ({ deletes }: Writes, name: string): boolean => deletes.some(span => isInSpan(span, name))
-  for (const { requestPut, requestDeleteRange, requestTxn } of ops) {
+  const rank = (op: RequestOp): number => op.requestDeleteRange ? 0 : op.requestTxn ? 1 : 2
+  for (const { requestPut, requestDeleteRange, requestTxn } of ops.toSorted((left, right) => rank(left) - rank(right))) {
     const own: Writes = {
       puts: requestPut ? [keyText(requestPut.key)] : [],
-      deletes: requestDeleteRange ? [spanOf(requestDeleteRange)] : [],
+      deletes: requestDeleteRange ? [spanOf(requestDeleteRange)].filter(({ end }) => end !== afterAllKeys) : [],
     }
     for (const branch of requestTxn ? [requestTxn.success, requestTxn.failure] : []) {
       const nested = writesOf(branch)
@@ -86,7 +90,7 @@ function writesOf(ops: readonly RequestOp[]): Writes | undefined {
       own.puts.push(...nested.puts)
       own.deletes.push(...nested.deletes)
     }
-    if (own.puts.some(name => all.puts.includes(name) || covers(all, name)) || all.puts.some(name => covers(own, name))) return undefined
+    if (own.puts.some(name => all.puts.includes(name) || covers(all, name))) return undefined
     all.puts.push(...own.puts)
     all.deletes.push(...own.deletes)
   }

@@ -1,0 +1,118 @@
+/** The etcd store over gRPC, on three PD members. */
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import type { Event } from '../../../src/gateway/generated/etcdserverpb.js'
+import type { MetaStorageService } from '../../../src/gateway/generated/meta_storagepb.js'
+import { ErrorType, EventType } from '../../../src/gateway/generated/pdpb.js'
+import type { PDService, WatchGlobalConfigResponse } from '../../../src/gateway/generated/pdpb.js'
+import type { ResourceManagerService } from '../../../src/gateway/generated/resource_manager.js'
+import { codecOf } from '../../../src/gateway/grpc/proto-codec.js'
+import { startCluster } from '../../../src/server/cluster.js'
+import { useSteadyClock } from '../../steady-clock.js'
+import { answersOf, GrpcClient } from '../grpc-client.js'
+import { bytes, Contender, EtcdClient, prefixed, text } from './etcd-client.js'
+import { recordedTranscript, recordingUrl } from './transcript.js'
+
+useSteadyClock()
+
+const cluster = await startCluster({ pd: 3, stores: 1 })
+const native = cluster.client().pd
+const leaderAt = async (): Promise<number> =>
+  cluster.pdAddresses.indexOf((await native.getMembers()).find(one => one.isLeader)!.clientUrls[0]!.replace('http://', ''))
+const clients = cluster.pdAddresses.map(address => new EtcdClient(address))
+const followerAt = (await leaderAt() + 1) % 3
+const [follower, address] = [clients[followerAt]!, cluster.pdAddresses[followerAt]!]
+const pd = new GrpcClient<PDService>(address, 'pdpb.PD')
+const meta = new GrpcClient<MetaStorageService>(address, 'meta_storagepb.MetaStorage')
+const groups = new GrpcClient<ResourceManagerService>(address, 'resource_manager.ResourceManager')
+t.teardown(async () => {
+  for (const client of [...clients, pd, meta, groups]) client.close()
+  await cluster.close()
+})
+
+await t.test('a follower responds as etcd 3.4.23 did, in elections too', async t => {
+  const lines = await recordedTranscript([follower, ...clients.filter(one => one !== follower)])
+  const recorded = readFileSync(recordingUrl, 'utf8').trimEnd().split('\n')
+  const at = recorded.findIndex((line, index) => line.trimEnd() !== lines[index]?.trimEnd())
+  t.equal(lines[at], recorded[at], `${recorded.length} responses`)
+  t.equal(lines.length, recorded.length)
+})
+
+await t.test('every member reads a write that another has acknowledged', async t => {
+  const read: unknown[] = []
+  for (let round = 0; round < 30; round++) {
+    await clients[round % 3]!.put('fresh', String(round))
+    read.push(await Promise.all(clients.map(client => client.get('fresh'))))
+  }
+  t.same(read, read.map((_, round) => clients.map(() => String(round))))
+})
+
+await t.test('global config', async t => {
+  const watch = (revision: bigint) => {
+    const stream = pd.stream('WatchGlobalConfig').on('error', () => {})
+    stream.end(codecOf<{ revision: bigint }>('pdpb.WatchGlobalConfigRequest').encode({ revision }))
+    return (count: number) => answersOf<WatchGlobalConfigResponse>(stream, 'pdpb.WatchGlobalConfigResponse', count)
+  }
+  await pd.call('StoreGlobalConfig', { changes: [{ name: 'a', value: '1' }, { name: 'b', payload: bytes('\xff') }] })
+  t.match((await pd.call('LoadGlobalConfig', { names: ['b', 'none'] })).items,
+    [{ name: 'b', payload: bytes('\xff') }, { name: 'none', error: { type: ErrorType.GLOBAL_CONFIG_NOT_FOUND } }])
+  const { items, revision } = await pd.call('LoadGlobalConfig', {})
+  t.same(items.map(({ name }) => name), ['/global/config/a', '/global/config/b'])
+  await pd.call('StoreGlobalConfig', { configPath: '/elsewhere', changes: [{ name: 'a', value: '2' }] })
+  t.equal(await follower.get('/elsewhere/a'), '2')
+  await pd.call('StoreGlobalConfig', { changes: [{ name: 'a', kind: EventType.DELETE }] })
+  t.match(await watch(revision + 1n)(1),
+    [{ revision: revision + 2n, changes: { length: 1, 0: { name: '/global/config/a', kind: EventType.DELETE, payload: bytes('1') } } }])
+  await follower.kv.call('Compact', { revision: revision + 2n })
+  t.match(await watch(revision)(1), [{ header: { error: { type: ErrorType.DATA_COMPACTED } } }])
+  await t.rejects(pd.call('LoadGlobalConfig', { names: Array.from({ length: 1_025 }, String) }), /at most 1024 names/)
+})
+
+await t.test('resource groups are stored where meta storage shows them', async t => {
+  const group = { name: 'rg', mode: 1, priority: 3, ruSettings: { ru: { settings: { fillRate: 100n } } } }
+  const names = async (): Promise<string[]> => (await groups.call('ListResourceGroups', {})).groups.map(({ name }) => name)
+  await t.rejects(groups.call('ModifyResourceGroup', { group }), /NOT_FOUND/)
+  await groups.call('AddResourceGroup', { group })
+  t.match((await groups.call('GetResourceGroup', { resourceGroupName: 'rg' })).group, group)
+  t.same(await names(), ['default', 'rg'])
+  t.same((await meta.call('Get', prefixed('resource_group/'))).kvs.map(({ key }) => text(key)), ['resource_group/settings/rg'])
+  await groups.call('DeleteResourceGroup', { resourceGroupName: 'rg' })
+  t.same(await names(), ['default'])
+})
+
+await t.test('a slow watcher gets every event in order, and a large revision in fragments', async t => {
+  const watch = await follower.watch({ ...prefixed('large/'), fragment: true })
+  const success = [1, 2, 3].map(at => ({ requestPut: { key: bytes(`large/${at}`), value: Buffer.alloc(300_000) } }))
+  await follower.kv.call('Txn', { success })
+  const parts = [await watch.next(), await watch.next(), await watch.next()]
+  t.same(parts.map(({ fragment, events }) => [fragment, text(events[0]!.kv!.key)]), [[true, 'large/1'], [true, 'large/2'], [false, 'large/3']])
+  const revisions = await Promise.all(Array.from({ length: 200 }, (_, at) => clients[at % 3]!.put(`large/${at}`, 'x'.repeat(2_000))))
+  revisions.sort((left, right) => Number(left - right))
+  t.same((await watch.until(revisions.at(-1)!) as Event[]).map(({ kv }) => kv!.modRevision), revisions)
+  watch.close()
+  await t.rejects(follower.watch({ key: Buffer.alloc(17 << 10) }), /the limit is 16384/)
+})
+
+await t.test('a lease, a watcher and an election survive the PD leader', async t => {
+  const stoppedAt = await leaderAt()
+  const [left, right] = clients.filter((_, at) => at !== stoppedAt) as [EtcdClient, EtcdClient]
+  const [first, second] = [await Contender.join(left, 'ddl/', 21n), await Contender.join(right, 'ddl/', 22n)]
+  const elected = second.elected().then(() => right.get('ddl/21'))
+  const watch = await right.watch(prefixed('seen/'))
+  const revisions = [await left.put('seen/1', '')]
+  await cluster.stopPd(stoppedAt)
+  revisions.push(await left.put('seen/2', ''))
+  t.equal((await left.keepAlive(21n)).TTL, 600n)
+  t.same((await watch.until(revisions[1]!) as Event[]).map(({ kv }) => kv!.modRevision), revisions)
+  watch.close()
+  t.ok(await first.resign())
+  t.equal(await elected, undefined, 'the second contender leads only after the first has resigned')
+
+  await cluster.startPd(stoppedAt)
+  const restarted = new EtcdClient(cluster.pdAddresses[stoppedAt]!)
+  t.teardown(() => { restarted.close() })
+  const replay = await restarted.watch({ ...prefixed('seen/'), startRevision: revisions[0] })
+  t.same((await replay.until(revisions[1]!) as Event[]).map(({ kv }) => kv!.modRevision), revisions, 'the restarted member has the history')
+  replay.close()
+  t.same((await restarted.leases.call('LeaseTimeToLive', { ID: 22n, keys: true })).keys.map(text), ['ddl/22'])
+})
