@@ -17,6 +17,7 @@ const ownTypes = {
   ReplicaRead: 'ReplicaRead', SafeTsChange: 'SafeTsChange', HoldingLock: 'HoldingLock', BlockedRead: "Responses['KvReadIndex']['blocked'][number]",
   ReplicaVerdict: "Responses['CheckRegion']['replicas'][number]", ReplicaReport: "Responses['SurveyReplicas']['replicas'][number]",
   RequestLatencies: "Responses['StoreVitals']['requests'][number]", SlowRequest: "Responses['StoreVitals']['slow'][number]",
+  ProcessLoad: "NonNullable<Responses['StoreVitals']['process']>", CoprocessorLoad: "NonNullable<Responses['StoreVitals']['coprocessor']>",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",
   Traffic: "NonNullable<StoreStats['traffic']>",

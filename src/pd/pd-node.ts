@@ -213,6 +213,8 @@ export class PdNode implements MemberNode {
     return this.#isStopped || this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
   }
 
+  channelTo(memberId: number): RpcChannel | undefined { return this.#isStopped ? undefined : this.#greetings.channelTo(memberId) }
+
   notLeader(): ServerError {
     const { leaderId } = this.#group
     const isOther = leaderId !== 0 && leaderId !== this.#deps.memberId

@@ -98,6 +98,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_stores_locked_out: 'Stores that can reach other PD members but not the leader.',
   pd_stores_low_space: 'Stores that receive no new replicas because their disks are nearly full.',
   pd_tso_clock_ahead_seconds: 'How far this member\'s wall clock is ahead of the timestamps that PD issues.',
+  log_lines_dropped_total: 'Log lines dropped because their reader hangs or their disk is full. If it grows, check the log collector.',
   process_cpu_system_seconds_total: 'System CPU time of this process.',
   process_cpu_user_seconds_total: 'User CPU time of this process.',
   process_external_memory_bytes: 'Memory of buffers outside the JavaScript heap.',

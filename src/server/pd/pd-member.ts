@@ -40,6 +40,7 @@ import type { PdFace } from '../http/pd-pages.js'
 import { StartupError } from '../process/startup-error.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
+import { startupErrorOf } from '../data/storage.js'
 import type { LogStorage } from '../data/storage.js'
 
 export interface PdMemberOptions {
@@ -140,7 +141,7 @@ export class PdProcess implements PdFace {
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
       await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
-      throw error
+      throw startupErrorOf(error, this.#options.settings.dataDir)
     })
     return this.#starting
   }
@@ -196,7 +197,7 @@ export class PdProcess implements PdFace {
       ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
     })
-    const forwarded = await this.#openStatus(isGroup)
+    const forwarded = await this.#openStatus(isGroup, storage.folder)
     this.#goOn()
     this.#assembly.serve(forwarded)
     this.#closers.add(() => { this.#ports.close() })
@@ -253,14 +254,14 @@ export class PdProcess implements PdFace {
   }
 
   /** @returns what answers the requests that other members forward */
-  async #openStatus(isGroup: boolean): Promise<RpcHandlers> {
+  async #openStatus(isGroup: boolean, folder: string | undefined): Promise<RpcHandlers> {
     const { settings } = this.#options
     const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketFigures)
-    const dashboard = openDashboard(this.node, this.timings)
+    const dashboard = openDashboard(this.node, this.timings, { folder, channelTo: id => this.node.channelTo(id) })
     this.#closers.add(() => { dashboard.close() })
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, answer } = new LeaderPages(this.node, pages)

@@ -18,6 +18,7 @@ import { StoreGrpc } from '../network/store-grpc.js'
 import { IdentityKeeper } from './identity.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
+import { coprocessorLoad, processLoad } from '../metrics/node-load.js'
 import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-files.js'
 import { StartupError } from '../process/startup-error.js'
@@ -143,7 +144,7 @@ export class StoreNode implements StoreFace {
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
       await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
-      throw error
+      throw startupErrorOf(error, this.#storage?.folder ?? this.settings.dataDir)
     })
     return this.#starting
   }
@@ -166,7 +167,7 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => assembly.close())
     this.#goOn()
     this.#wait.signal.addEventListener('abort', () => { if (this.#state === 'starting') assembly.giveUp() }, { once: true })
-    await assembly.join().catch((error: unknown) => { throw startupErrorOf(error, storage.folder ?? 'the data') })
+    await assembly.join()
     env.log('info', 'store.ready', {
       store: this.storeId, cluster: this.clusterId, addr: this.address, status: this.statusAddress, version: karstVersion(),
       grpc: this.standardGrpcAddress, grpcApi: this.#grpc!.view('standard'),
@@ -205,6 +206,7 @@ export class StoreNode implements StoreFace {
     if (!this.#tls) warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
     const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
     this.#closers.add(() => coprocessor.close())
+    assembly.vitals.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
     this.#server = await assembly.listen(settings.address, {
       handlers: { SurveyStore: surveyHandler(() => this.#surveyed()) }, budgets: settings.budgets,
     }).catch((error: unknown) => {
