@@ -1,0 +1,37 @@
+/** docs/coprocessor-functions.md is generated: `node dist/test/docs/functions-page.test.js --rewrite`. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { signatures } from '../../src/coprocessor/functions/registry.js'
+import { signatureNames } from '../../src/coprocessor/tipb/signature-names.js'
+import { pushedSignatures } from '../coprocessor/pushed-signatures.js'
+import { read, root } from './markdown.js'
+
+const path = 'docs/coprocessor-functions.md'
+const pushed = [...signatureNames].filter(([, name]) => pushedSignatures.includes(name))
+const missing = pushedSignatures.filter(name => !signatures.has(name))
+
+const page = `# Functions that TiDB pushes down
+
+TiDB 8.5 can send ${pushed.length} scalar function signatures to a store, and karst evaluates ${pushed.length - missing.length} of them.
+The names and numbers are those of tipb's \`ScalarFuncSig\`. A plan with an unknown signature fails before it reads a row.
+
+The aggregates are COUNT, SUM, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_OR and BIT_XOR.
+
+\`node dist/test/docs/functions-page.test.js --rewrite\` generates this page from the function registry.
+
+| number | signature | result | restriction |
+|--:|---|---|---|
+${pushed.map(([number, name]) => {
+  const signature = signatures.get(name)
+  return `| ${number} | ${name} | ${signature?.result ?? 'not supported'} | ${signature?.note ?? ''} |`
+}).join('\n')}
+`
+if (process.argv.includes('--rewrite')) writeFileSync(join(root, path), page)
+
+t.test('every signature that TiDB pushes has a number and an implementation, and the page lists it', t => {
+  t.equal(pushed.length, pushedSignatures.length)
+  t.same(missing, [])
+  t.equal(read(path), page)
+  t.end()
+})
