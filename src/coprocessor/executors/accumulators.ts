@@ -45,17 +45,26 @@ export class Count implements Accumulator {
     counts[0]! += count - nullCount
   }
 
+  /** Gives each group from `first` on a count of one. */
+  markFrom(first: number, groupCount: number): void { this.#counts.reserve(groupCount).fill(1, first, groupCount) }
+
   result(group: number): number { return this.#counts.values[group]! }
 }
 
 /** A sum that is NULL for a group without values. With `withCount`, the count comes first, as AVG needs. */
 export class NullableSum implements Accumulator {
   readonly #count: Count
+  #groupCount = 0
+  #hasSeenNull = false
 
   constructor(readonly sum: Accumulator, readonly withCount: boolean, held: HeldValues) { this.#count = new Count(held) }
 
   add(input: Vector<unknown>, selection: Selection, ids: Int32Array, groupCount: number): void {
-    this.#count.add(input, selection, ids, groupCount)
+    // Until a NULL appears every group has a value, which saves a pass over the rows.
+    this.#hasSeenNull ||= input.nulls.includes(1, selection.rows[0])
+    if (this.withCount || this.#hasSeenNull) this.#count.add(input, selection, ids, groupCount)
+    else this.#count.markFrom(this.#groupCount, groupCount)
+    this.#groupCount = groupCount
     this.sum.add(input, selection, ids, groupCount)
   }
 

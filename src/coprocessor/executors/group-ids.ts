@@ -10,6 +10,8 @@ class Dictionary {
   #count = 0
   /** Three words per slot: the pair, and the id plus one. */
   #slots = new Int32Array(3 * 64)
+  /** The ids plus one of small integers that were seen. It is compact enough to stay in the processor's cache. */
+  #direct = new Int32Array(16)
   #shift = 32 - 6
   #pairCount = 0
   readonly #others = new Map<HashKey | null, number>()
@@ -27,8 +29,14 @@ class Dictionary {
     }
   }
 
+  idOfInt(value: number): number {
+    const direct = this.#direct
+    if (value < 0 || value >= direct.length) return this.idOfPair(value, 0)
+    return (direct[value] ||= this.idOfPair(value, 0) + 1) - 1
+  }
+
   idOf(key: HashKey | null): number {
-    if (typeof key === 'number' && (key | 0) === key) return this.idOfPair(key | 0, 0)
+    if (typeof key === 'number' && (key | 0) === key) return this.idOfInt(key | 0)
     const id = this.#others.get(key)
     if (id !== undefined) return id
     this.held.add(40)
@@ -46,7 +54,10 @@ class Dictionary {
 
   #grow(): void {
     const old = this.#slots
-    this.held.add(old.byteLength)
+    const direct = new Int32Array(2 * old.length / 3)
+    this.held.add(old.byteLength + direct.byteLength - this.#direct.byteLength)
+    direct.set(this.#direct)
+    this.#direct = direct
     const slots = this.#slots = new Int32Array(2 * old.length)
     this.#shift--
     for (let from = 0; from < old.length; from += 3) {
@@ -85,7 +96,7 @@ function assignNumbers(dictionary: Dictionary, values: Float64Array, nulls: Uint
     const row = rows[at]!
     const value = values[row]!
     if (nulls[row] === 1) ids[at] = dictionary.idOf(null)
-    else ids[at] = (value | 0) === value ? dictionary.idOfPair(value | 0, 0) : dictionary.idOf(value)
+    else ids[at] = (value | 0) === value ? dictionary.idOfInt(value | 0) : dictionary.idOf(value)
   }
 }
 

@@ -1,5 +1,5 @@
 import type { CallExpression, ColumnExpression, ConstantExpression, Expression } from '../plan/expression.js'
-import type { Context } from '../types/context.js'
+import type { Context, Host } from '../types/context.js'
 import { PlanError } from '../types/errors.js'
 import { MysqlType, fieldType, isHybrid, kindOf } from '../types/field-type.js'
 import type { FieldType, Kind } from '../types/field-type.js'
@@ -32,10 +32,12 @@ export class Compiler {
   compile(expression: Expression, schema: readonly FieldType[], wanted: Kind | 'any' = 'any', depth = 1): Operand {
     if (depth > expressionDepthMax) throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
     const operand = expression.node === 'call' ? this.#call(expression, schema, depth)
-      : expression.node === 'column' ? column(expression, schema) : constant(expression, wanted)
+      : expression.node === 'column' ? column(expression, schema) : constant(expression, wanted, this.context.host)
     if (wanted === 'any' || operand.kind === wanted) return operand
     const stored = expression.node === 'column' ? schema[expression.offset]! : expression.type
-    if (wanted === 'string' && operand.kind === 'int' && isHybrid(stored)) return hybridAsString(operand as Operand<Int>, stored)
+    if (wanted === 'string' && operand.kind === 'int' && isHybrid(stored)) {
+      return hybridAsString(operand as Operand<Int>, stored, this.context.host)
+    }
     throw new PlanError(`an expression of kind ${operand.kind} stands where ${wanted} is required`)
   }
 
@@ -86,21 +88,26 @@ function column({ offset, type }: ColumnExpression, schema: readonly FieldType[]
   return { type, kind: kindOf(stored), evaluate: (batch, selection) => batch.column(offset, selection) }
 }
 
-function constant({ type, kind, value }: ConstantExpression, wanted: Kind | 'any'): Operand {
+const noneNull = new Uint8Array(batchRowsMax)
+const allNull = new Uint8Array(batchRowsMax).fill(1)
+
+function constant({ type, kind, value }: ConstantExpression, wanted: Kind | 'any', host: Host): Operand {
   // The vector is made on first use, because a long IN list reads its constants without evaluating them.
   let vector: Vector<unknown> | undefined
-  const fill = (): Vector<unknown> => ({
-    values: typeof value === 'number' ? new Float64Array(batchRowsMax).fill(value) : new Array<unknown>(batchRowsMax).fill(value),
-    nulls: new Uint8Array(batchRowsMax).fill(value === null ? 1 : 0),
-  })
+  const fill = (): Vector<unknown> => {
+    host.allocate(8 * batchRowsMax)
+    const values = typeof value === 'number' ? new Float64Array(batchRowsMax).fill(value) : new Array<unknown>(batchRowsMax).fill(value)
+    return { values, nulls: value === null ? allNull : noneNull }
+  }
   return { type, kind: value === null && wanted !== 'any' ? wanted : kind, constant: { value }, evaluate: () => vector ??= fill() }
 }
 
-function hybridAsString(input: Operand<Int>, stored: FieldType): Operand {
+function hybridAsString(input: Operand<Int>, stored: FieldType, host: Host): Operand {
   const textOf = (value: Int | null): string | null => value === null ? null : hybridText(value, stored)
   if (input.constant !== undefined) {
-    return constant({ node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) }, 'string')
+    return constant({ node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) }, 'string', host)
   }
+  host.allocate(9 * batchRowsMax)
   const out = newVector<string>()
   return {
     type: input.type, kind: 'string', evaluate: (batch, selection) => {

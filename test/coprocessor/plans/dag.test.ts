@@ -86,6 +86,8 @@ t.test('a response larger than the memory limit is paged, or refused without pag
   t.throws(() => run(RequestType.dag, request, source(), { memoryBytesMax: 8 << 20 }), { name: 'MemoryLimitError' })
   const page = run(RequestType.dag, request, source(), { memoryBytesMax: 8 << 20, pagingSize: 128 })
   t.same([page.isComplete, page.data.length < 4 << 20], [false, true])
+  const wide = dagRequest([types.int], [filter(call('Concat', types.text, ...new Array<Expression>(5_000).fill(text('a'))))], [0]).finish()
+  t.throws(() => run(RequestType.dag, wide, new ArraySource([[1]]), { memoryBytesMax: 8 << 20 }), { name: 'MemoryLimitError' }, 'constants count')
   t.end()
 })
 

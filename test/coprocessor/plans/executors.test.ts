@@ -142,6 +142,9 @@ t.test('executors agree with a model for any batch size', t => {
     const partitions = [...new Set(rows.map(([x]) => x))].map(key => rows.filter(([x]) => x === key))
     const totals = partitions.map(part => [part.length, String(part.reduce((sum, row) => sum + row[2], 0)), part[0]![1], part[0]![0]])
     const aggregates = [count, of('sum', c, types.decimal), of('first', b)]
+    const sumOf = (values: readonly (number | null)[]): string | null =>
+      values.every(value => value === null) ? null : String(values.reduce<number>((sum, value) => sum + (value ?? 0), 0))
+    same(rows, group([a], [of('sum', b, types.decimal)]), partitions.map(part => [sumOf(part.map(row => row[1])), part[0]![0]]))
     same(rows, group([a], aggregates), totals)
     same(partitions.flat(), group([a], aggregates, true), totals)
     same(partitions.flat(), limit(n, [a]), partitions.flatMap(part => part.slice(0, n)))

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Differences, answerTo } from '../answers.js'
 import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
@@ -44,6 +45,7 @@ const queries = [
   'select /*+ hash_agg() agg_to_cop() */ k, s, e, count(*), avg(n) from T group by k, s, e order by k, s, e',
   'select count(distinct k), sum(distinct n) from T', 'select id, j->"$.a" from T order by id',
   'select id from (select id, row_number() over (partition by id order by i) n from T) q where n <= 1 order by id',
+  'select /*+ agg_to_cop() */ e, approx_count_distinct(s) from T group by e order by e',
   ...names.flatMap(name => [
     `select count(${name}), min(${name}), max(${name}) from T ignore index (${indexed.map(it => `by_${it}`).join()})`,
     `select /*+ hash_agg() agg_to_cop() */ ${name}, count(*), min(id) from T group by ${name} order by 3`,
@@ -57,13 +59,24 @@ const queries = [
 async function compareQueries(sql: Sql, differences: Differences): Promise<void> {
   for (const query of queries) {
     const expected = await answerTo(sql, query.replace(' T', ' reference'))
+    if (expected.error !== undefined) differences.add(query, `TiDB itself fails: ${expected.error.message}`)
     for (const chunks of ['on', 'off']) {
       await sql.query(`set tidb_enable_chunk_rpc = ${chunks}`)
       const actual = await answerTo(sql, query.replace(' T', ' t'))
       const at = [...expected.rows, undefined].findIndex((row, index) => JSON.stringify(row) !== JSON.stringify(actual.rows[index]))
-      if (at < 0 && actual.error?.code === expected.error?.code) continue
+      if (at < 0 && actual.error === undefined) continue
       differences.add(query, `chunks ${chunks}: ${JSON.stringify([actual.error ?? actual.rows[at], expected.error ?? expected.rows[at]])}`)
     }
+  }
+}
+
+/** TiDB loads statistics in the background, and marks a plan that it made without them. */
+async function estimateOf(sql: Sql, query: string): Promise<number> {
+  for (let attempt = 0; ; attempt++) {
+    const plan = await rows(sql, `explain ${query}`)
+    if (!plan.join().includes('stats:pseudo')) return Number(plan[0]![1])
+    assert.ok(attempt < 60, `TiDB did not load the statistics: ${plan.join('\n')}`)
+    await sleep(500)
   }
 }
 
@@ -79,7 +92,7 @@ async function checkStatistics(sql: Sql, table: string, version: number): Promis
     assert.deepEqual(await stored(0, names.indexOf(name) + 3), expected, `version ${version}, column ${name} of ${table}`)
   }
   for (const condition of ['i = 7', "s = 'b'", 'n = 1.1', "tm = '01:02:03.45'", 'k = 7 and i = -1']) {
-    const estimate = Number((await rows(sql, `explain select * from ${table} where ${condition}`))[0]![1])
+    const estimate = await estimateOf(sql, `select * from ${table} where ${condition}`)
     const actual = Number(await scalar(sql, `select count(*) from reference where ${condition}`))
     assert.ok(Math.abs(estimate - actual) <= 2 + actual / 10, `version ${version}, ${table}, ${condition}: ${estimate} for ${actual} rows`)
   }
@@ -91,6 +104,7 @@ export const check: Check = {
     await testbed.startCluster({ stores: 1 })
     const sql = await connectSql(await testbed.startTidb())
     await sql.query(`set sql_mode = '', time_zone = 'Asia/Shanghai', tidb_opt_derive_topn = on, tidb_opt_distinct_agg_push_down = on`)
+    await sql.query('set tidb_stats_load_sync_wait = 30000')
     await fill(sql, 'create temporary table', 'reference', 'id')
     await fill(sql, 'create table', 't', 'id')
     await fill(sql, 'create table', 'clustered_key', 'k, id')
@@ -101,6 +115,7 @@ export const check: Check = {
     const differences = new Differences()
     await compareQueries(sql, differences)
     differences.print(2)
+    console.log(`# ${queries.length} queries, ${differences.count} differences`)
     for (const table of ['t', 'clustered_key']) {
       for (const isFast of ['on', 'off']) await sql.query(`set tidb_enable_fast_table_check = ${isFast}; admin check table ${table}`)
       for (const version of [2, 1]) await checkStatistics(sql, table, version)
