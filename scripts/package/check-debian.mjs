@@ -43,7 +43,10 @@ async function withBootedSystem(root, work) {
   }
   try {
     await untilItSucceeds(shell, 'systemctl is-active multi-user.target')
-    await work(shell)
+    await work(shell).catch(error => {
+      console.error(shell('journalctl --no-pager --lines 40 --unit "karst-*" --unit "compose-*"'))
+      throw error
+    })
   } finally {
     machine.kill('SIGTERM')
     await ended

@@ -20,9 +20,18 @@ const output = (program, args, cwd = packageRoot) => execFileSync(program, args,
 
 /** @returns {string[]} the folders of the packages that a node needs, relative to the package root */
 function runtimeDependencies() {
-  const direct = Object.keys(manifest.dependencies).filter(name => !buildTools.includes(name)).map(name => `[path$="/node_modules/${name}"]`)
-  const selector = direct.map(one => `:root > ${one}, :root > ${one} *`).join(', ')
-  return JSON.parse(output('npm', ['query', selector])).map((/** @type {{ location: string }} */ found) => found.location)
+  /** @type {Record<string, { dependencies?: object, optionalDependencies?: object }>} */
+  const locked = JSON.parse(readFileSync(join(packageRoot, 'package-lock.json'), 'utf8')).packages
+  const folders = new Set(Object.keys(manifest.dependencies).filter(name => !buildTools.includes(name)).map(name => `node_modules/${name}`))
+  for (const folder of folders) {
+    for (const name of Object.keys({ ...locked[folder]?.dependencies, ...locked[folder]?.optionalDependencies })) {
+      // The nearest installed copy, as Node resolves it. Optional packages for other platforms have none.
+      let parent = folder
+      while (parent !== '.' && !existsSync(join(packageRoot, parent, 'node_modules', name))) parent = dirname(parent)
+      if (existsSync(join(packageRoot, parent, 'node_modules', name))) folders.add(join(parent, 'node_modules', name))
+    }
+  }
+  return [...folders]
 }
 
 /** @param {string} folder  becomes /opt/karst */
