@@ -3,6 +3,7 @@
  * sends the request to the real gRPC servers, behind which a store and a PD only record what they are asked. A field that changes
  * neither those calls nor the response is ignored.
  */
+import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
@@ -21,9 +22,10 @@ import { pdServices } from '../../src/gateway/pd/pd-services.js'
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
-import { putOp } from '../../src/pd/api.js'
+import { EtcdError, putOp } from '../../src/pd/api.js'
 import type { EtcdCommand, EtcdMember, EtcdOutcome, TxnRequest } from '../../src/pd/api.js'
 import { EtcdState } from '../../src/pd/core/etcd/etcd-state.js'
+import { checkTxn } from '../../src/pd/core/etcd/request-checks.js'
 import type { RpcChannel, RpcHandlers } from '../../src/transport/api.js'
 import { GrpcClient } from './grpc-client.js'
 
@@ -36,7 +38,7 @@ const harmless: Readonly<Record<string, string>> = {
   'hints for caches': 'Context.notFillCache BroadcastTxnStatusRequest.txnStatus',
   'every write is synced': 'Context.syncLog',
   'allows a shortcut that karst does not take': `Context.appliedIndex Context.busyThresholdMs PessimisticLockRequest.isFirstLock
-    ResolveLockRequest.isAsync ScatterRegionRequest.skipStoreLimit RangeRequest.serializable`,
+    ResolveLockRequest.isAsync ScatterRegionRequest.skipStoreLimit`,
   'the kind of write decides what a full disk accepts; the rest gets DiskFull': 'Context.diskFullOpt',
   'the keyspace is the prefix of each key': 'Context.keyspaceName Context.keyspaceId',
   'there are no buckets, as in a TiKV that has them switched off': `Context.bucketsVersion GetRegionRequest.needBuckets
@@ -45,11 +47,11 @@ const harmless: Readonly<Record<string, string>> = {
   'every raw write is atomic with compare-and-swap': `RawPutRequest.forCas RawBatchPutRequest.forCas RawDeleteRequest.forCas
     RawBatchDeleteRequest.forCas`,
   'TiKV does not read it either, and uses start_ts + 1': 'FlushRequest.minCommitTs',
-  'set only in responses': 'KvPair.error KvPair.commitTs ResponseHeader.error',
+  'set only in responses': 'KvPair.error KvPair.commitTs ResponseHeader.error GlobalConfigItem.error',
   'splits and scatters are retried for a fixed time, and the response says how far they got':
     'SplitRegionsRequest.retryLimit SplitAndScatterRegionsRequest.retryLimit ScatterRegionRequest.retryLimit',
   'a region that PD does not know is reported as REGION_NOT_FOUND': 'ScatterRegionRequest.region ScatterRegionRequest.leader',
-  'there is at most one result': 'GetAllKeyspacesRequest.limit RangeRequest.limit RangeRequest.sortOrder RangeRequest.sortTarget',
+  'there is at most one result': 'GetAllKeyspacesRequest.limit',
   'members always come from the leader': 'MemberListRequest.linearizable',
   'a delay for TiKV\'s own tests': 'EmptyRequest.delayTime',
 }
@@ -97,10 +99,11 @@ const pdAnswers: Readonly<Record<string, (...args: Uint8Array[]) => unknown>> = 
   // No region is known at the start of the range.
   scanRegions: start => [{ region: regionAt(Buffer.concat([start!, Buffer.of(0)])) }], scatterRegions: () => [], getOperators: () => [],
 }
+const barriers = ['backup', 'global:backup'].map(owner => ({ owner, ts: 9n, leftMs: 1_000 }))
 const client = {
   pd: recorder({ clusterId: 5n }, (name, args) => {
     if (name !== 'getStores') calls.push([name, args])
-    return Promise.resolve((pdAnswers[name] ?? (() => ({ safePoint: 1n, barriers: [] })))(...args as Uint8Array[]))
+    return Promise.resolve((pdAnswers[name] ?? (() => ({ safePoint: 1n, barriers })))(...args as Uint8Array[]))
   }),
   raw: recorder({ scan: () => ({ toArray: () => Promise.resolve([]) }) }, (name, args) => {
     if (args[0] !== 'doors/pd') calls.push([name, args])
@@ -122,12 +125,16 @@ const groupValue = codecOf<{ name: string }>('resource_manager.ResourceGroup').e
 const applied = (command: EtcdCommand, ...more: unknown[]): Promise<EtcdOutcome> => {
   calls.push([command, ...more])
   const result = etcdState.apply(command)
-  return Promise.resolve(result.ok ? result.value : { revision: 0n })
+  return result.ok ? Promise.resolve(result.value) : Promise.reject(new EtcdError(result.error))
 }
 const etcd = {
   isEnabled: true, isClosed: true, get state() { return etcdState }, status: { clusterId: 5n, memberId: 1, leaderId: 1, term: 1, applied: 1 },
   sync: () => Promise.resolve(), leaseLeftMs: () => 0, propose: applied,
-  txn: async (txn: TxnRequest, isSerializable: boolean) => (await applied({ kind: 'txn', txn }, isSerializable)).txn ?? { header: {}, responses: [{}] },
+  txn: async (txn: TxnRequest, isSerializable: boolean) => {
+    const mistake = checkTxn(txn)
+    if (mistake !== undefined) throw new EtcdError(mistake)
+    return (await applied({ kind: 'txn', txn }, isSerializable)).txn
+  },
   subscribe: (listener: () => void) => {
     const timer = setTimeout(listener, 0)
     return () => { clearTimeout(timer) }
@@ -157,18 +164,28 @@ const pd = await listen(pdServices({
 
 const context = { regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2 }
 
+/** Where a field's name has another meaning. */
+const special: Readonly<Record<string, Message>> = {
+  LeaseGrant: { ID: 2n }, Compact: { revision: 2n }, LeaseTimeToLive: { keys: false }, WatchGlobalConfig: { revision: 2n },
+  AcquireTokenBuckets: { requests: [{ ruItems: { items: [{}] } }] },
+}
+
 /** A valid request: each of these fields is set in every message that has it. */
 function usual(method: string, apiVersion: number): Message {
   const key = method.startsWith('Raw') ? rawKey : txnKey
   const range = { startKey: key('a'), endKey: key('y') }
   const mutation = { op: method === 'KvPessimisticLock' ? Op.PessimisticLock : Op.Put, key: key('a') }
+  const operation = { requestPut: { key: key('a') } }
   return {
     context: { ...context, apiVersion }, header: { clusterId: 5n }, key: key('a'), keys: [key('a')], primaryLock: key('a'),
     primaryKey: key('a'), ...range, ranges: [range], keyRange: range, mutations: [mutation, { ...mutation, key: key('b') }],
-    pairs: [{ key: key('a') }], limit: method === 'Range' ? 0n : 5, eachLimit: 5, startVersion: 3n, startTs: 3n, forUpdateTs: 3n,
+    pairs: [{ key: key('a') }], limit: ['Range', 'Get'].includes(method) ? 0n : 5, eachLimit: 5, startVersion: 3n, startTs: 3n, forUpdateTs: 3n,
     useAsyncCommit: true, pessimisticActions: [0, 0], forUpdateTsConstraints: [{ index: 0, expectedForUpdateTs: 3n }],
     splitKeys: [key('m')], count: 1, storeId: 1n, regionId: 7n, TTL: 5n, timestamp: 5n, serviceId: Buffer.from('backup'),
-    name: 'DEFAULT', requests: [{ Empty: { testId: 1n } }], requestIds: [1n],
+    name: 'DEFAULT', requests: [{ Empty: { testId: 1n } }], requestIds: [1n], ID: 1n, startRevision: 2n, resourceGroupName: 'DEFAULT',
+    compare: [{ key: key('a') }], success: [operation], failure: [operation], target: 1n, barrierId: 'backup', ttlSeconds: 5n,
+    keyspaceScope: { keyspaceId: 0xffff_ffff }, changes: [{ name: 'a' }], names: ['a'],
+    group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {} }, ...special[method],
   }
 }
 
@@ -191,6 +208,9 @@ function variants(field: protobuf.Field, value: unknown): readonly unknown[] {
 const isOpaque = (field: protobuf.Field): boolean =>
   field.parent!.name === 'BatchedRequest' ? field.name !== 'Empty' : field.name === 'error' || field.name === 'requestTxn'
 
+/** Meta storage has messages with the same names as those of TiKV and etcd. */
+const nameOf = (type: protobuf.Type): string => type.parent!.name === 'meta_storagepb' ? `meta.${type.name}` : type.name
+
 /** Each field at any depth, with the message after a change to it. */
 function* changes(type: protobuf.Type, message: Message): Generator<readonly [field: string, changed: Message]> {
   for (const field of type.fieldsArray) {
@@ -202,7 +222,9 @@ function* changes(type: protobuf.Type, message: Message): Generator<readonly [fi
       // Without the enclosing message, its mere presence would count as an effect of each field.
       if (value === undefined) for (const [name] of changes(field.resolvedType, {})) yield [name, message]
       else for (const [name, inner] of changes(field.resolvedType, value as Message)) yield [name, put(inner)]
-    } else if (type.name !== 'BatchedRequest') for (const one of variants(field, value)) yield [`${type.name}.${field.name}`, put(one)]
+    } else if (type.name !== 'BatchedRequest') {
+      for (const one of variants(field, value)) yield [`${nameOf(type)}.${field.name}`, put(one)]
+    }
   }
 }
 
@@ -219,7 +241,10 @@ async function send(address: string, service: string, method: string, request: M
     if (!codecs.isStream) return await grpc.call(method, request as Sent<unknown>)
     const stream = grpc.stream(method)
     stream.end(codecs.request.encode(request as Sent<unknown>))
-    return (await stream.toArray() as Buffer[]).map(bytes => codecs.response.decode(bytes))
+    const responses: unknown[] = []
+    stream.on('data', (bytes: Buffer) => responses.push(codecs.response.decode(bytes)))
+    await once(stream, 'end').catch((error: unknown) => { if (!String(error).includes('server stopped')) throw error })
+    return responses
   } catch (error) {
     return { status: (error as Error).message }
   }
@@ -234,7 +259,9 @@ t.test('a request field has an effect or is listed as harmless, and a harmless o
     const service = fullName.slice(1)
     for (const { name, resolvedRequestType } of methodsArray) {
       // Its request is a query plan, which a recording store cannot run.
-      if (name === 'Coprocessor') continue
+      if (name.includes('Coprocessor')) continue
+      // These need a sequence of requests: etcd/members.test.ts and the ingest tests send them.
+      if (['etcdserverpb.Watch', 'import_sstpb.ImportSST'].includes(service)) continue
       if (resolvedRequestType!.name === 'UnsupportedRequest' || ['cdcpb.ChangeData', 'backup.Backup'].includes(service)) continue
       // Only API V1 encodes raw and transactional split keys differently.
       const [address, apiVersion] = service !== 'tikvpb.Tikv' ? [pd, 2] : name === 'SplitRegion' ? [storeV1, 0] : [storeV2, 2]
@@ -288,10 +315,12 @@ t.test('what karst does not implement is refused by name, before anything is rea
     ['pdpb.PD', 'Tso', { dcLocation: 'dc-1' }, /dc_location/],
     ['keyspacepb.Keyspace', 'LoadKeyspace', { namespace: Buffer.of(8, 1) }, /namespaces/],
     ['keyspacepb.Keyspace', 'GetAllKeyspaces', { startKeyspaceIdentity: Buffer.of(8, 1) }, /namespaces/],
-    ['etcdserverpb.KV', 'Range', { minModRevision: 1n }, /UNIMPLEMENTED: a revision filter/],
-    ['etcdserverpb.KV', 'Put', { prevKv: true }, /UNIMPLEMENTED: prev_kv/],
-    ['etcdserverpb.KV', 'Put', { ignoreValue: true }, /UNIMPLEMENTED: ignore_value/],
     ['etcdserverpb.KV', 'Put', { key: none }, /key is not provided/],
+    ['etcdserverpb.KV', 'Range', { sortOrder: 3 }, /invalid sort option/],
+    ['etcdserverpb.KV', 'Txn', { compare: [{ key: txnKey('a'), target: 5 }] }, /unknown comparison/],
+    ['pdpb.PD', 'AdvanceTxnSafePoint', { keyspaceScope: { keyspaceId: 1 } }, /keyspace 1 has no GC of its own/],
+    ['pdpb.PD', 'GetGCState', { keyspaceScope: { keyspaceIdentity: Buffer.of(8, 1) } }, /keyspace_identity/],
+    ['pdpb.PD', 'StoreGlobalConfig', { changes: [{ kind: 2 }] }, /kind 2/],
     ['grpc.health.v1.Health', 'Check', { service: 'other' }, /NOT_FOUND/],
   ]
   for (const [service, method, fields, message] of refused) {

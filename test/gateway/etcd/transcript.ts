@@ -21,6 +21,9 @@ export function show(value: unknown): string {
   return `{${fields.filter(([, shown]) => shown !== '').map(field => field.join(':')).sort().join(' ')}}`
 }
 
+/** If both the key and the lease are missing, etcd's Put reports the lease. Its Txn reports the key, as karst does for both. */
+const withOneMistake = (put: Sent<PutRequest>): Sent<PutRequest> => put.ignoreValue ? { ...put, lease: undefined } : put
+
 class Transcript {
   readonly lines: string[] = []
   readonly #client: EtcdClient
@@ -55,10 +58,10 @@ class Transcript {
     }
   }
 
-  #put(): Sent<PutRequest> {
+  #put(mayIgnore = true): Sent<PutRequest> {
     return {
       key: this.#keyRange().key, value: this.#value(), lease: this.#sometimes(0.25, this.#pick(leases)), prevKv: this.#chance(0.4),
-      ignoreValue: this.#chance(0.08), ignoreLease: this.#chance(0.08),
+      ignoreValue: mayIgnore && this.#chance(0.08), ignoreLease: mayIgnore && this.#chance(0.08),
     }
   }
 
@@ -74,11 +77,13 @@ class Transcript {
     return { ...this.#keyRange(), result: this.#pick([0, 1, 2, 3]), target, ...operands[target] }
   }
 
-  #txn(isNested: boolean): Sent<TxnRequest> {
+  /** etcd crashes when a put keeps the value or lease of a key that its transaction has deleted, so none does both. */
+  #txn(isNested: boolean, mayDelete = this.#chance(0.6)): Sent<TxnRequest> {
     const some = <T>(make: () => T): T[] => Array.from({ length: this.#pick([0, 1, 1, 2, 3]) }, make)
+    const [put, range] = [() => ({ requestPut: this.#put(!mayDelete) }), () => ({ requestRange: this.#range() })]
     const op = (): Sent<RequestOp> => this.#pick<() => Sent<RequestOp>>([
-      () => ({ requestPut: this.#put() }), () => ({ requestPut: this.#put() }), () => ({ requestRange: this.#range() }),
-      () => ({ requestDeleteRange: this.#delete() }), () => isNested ? { requestRange: this.#range() } : { requestTxn: this.#txn(true) },
+      put, put, range, mayDelete ? () => ({ requestDeleteRange: this.#delete() }) : range,
+      isNested ? range : () => ({ requestTxn: this.#txn(true, mayDelete) }),
     ])()
     return { compare: some(() => this.#compare()), success: some(op), failure: some(op) }
   }
@@ -95,7 +100,7 @@ class Transcript {
     const { kv, leases: lease } = this.#client
     const ID = this.#pick(leases)
     const [, run] = this.#pick(([
-      [8, () => this.#log('Put', this.#put(), request => kv.call('Put', request))],
+      [8, () => this.#log('Put', withOneMistake(this.#put()), request => kv.call('Put', request))],
       [6, () => this.#log('Range', this.#range(), request => kv.call('Range', request))],
       [1, () => this.#log('DeleteRange', this.#delete(), request => kv.call('DeleteRange', request))],
       [8, () => this.#log('Txn', this.#txn(false), request => kv.call('Txn', request))],

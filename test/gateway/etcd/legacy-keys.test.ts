@@ -1,0 +1,100 @@
+/** The import of the keys that release 290b2f5 kept in the stores. `npm run upgrade` does the same with that release's processes. */
+import t from 'tap'
+import type { KarstClient } from '../../../src/client/client.js'
+import { EtcdAccess } from '../../../src/gateway/etcd/etcd-access.js'
+import { kvCalls } from '../../../src/gateway/etcd/kv-calls.js'
+import { legacyPut } from '../../../src/gateway/etcd/legacy-keys.js'
+import type { PutRequest, RangeRequest } from '../../../src/gateway/generated/etcdserverpb.js'
+import { metadataKeyspace, MetadataStore } from '../../../src/gateway/pd/metadata-store.js'
+import type { EtcdMember } from '../../../src/pd/api.js'
+import { connectFrom } from '../../../src/sim/cluster/connect-from.js'
+import { play } from '../../pd/cluster-kit.js'
+import type { Cluster } from '../../pd/cluster-kit.js'
+import { withDefaults } from '../messages.js'
+import { bytes, prefixed, text } from './etcd-client.js'
+
+const caller = { remote: 'test', arrivedAtMs: 0, bytes: 0 }
+const large = 64 << 10
+const putOf = (key: string, value: string): PutRequest => withDefaults<PutRequest>('etcdserverpb.PutRequest', { key: bytes(key), value: bytes(value) })
+
+/** A member's gateway. @param change  wraps the member's replica */
+function gatewayOf(cluster: Cluster, name: string, change: Partial<EtcdMember> = {}) {
+  const client: KarstClient = connectFrom(cluster.env, ['pd-1:2379', 'pd-2:2379'], { pdTimeoutMs: 10_000, keyspace: metadataKeyspace })
+  const replica = cluster.members.get(name)!.etcd
+  const etcd = new Proxy(replica, {
+    get: (target, field: keyof EtcdMember) => {
+      const value: unknown = change[field] ?? target[field]
+      return typeof value === 'function' ? value.bind(target) as unknown : value
+    },
+  })
+  const options = { env: cluster.env, pd: client.pd, kept: new MetadataStore(client.raw), etcd }
+  const calls = kvCalls(new EtcdAccess(options), options)
+  const range = (request: Partial<RangeRequest>) => calls.Range(withDefaults<RangeRequest>('etcdserverpb.RangeRequest', request), caller)
+  return {
+    client, range, replica, put: (key: string, value: string) => calls.Put(putOf(key, value), caller),
+    get: async (key: string) => text((await range({ key: bytes(key) })).kvs?.[0]?.value),
+    putAsRelease: async (key: string, value: string) => (await legacyPut(options, putOf(key, value))).header.revision,
+    oldKeys: async () => (await client.raw.scan({ prefix: 'etcd/' }).toArray()).length,
+  }
+}
+
+const enabled = (cluster: Cluster) => cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
+
+t.test('the old keys stay until all are imported, also if an import is interrupted', t => play(t, { members: 2, stores: 1 }, async cluster => {
+  await enabled(cluster)
+  let chunks = 0
+  const interrupted = gatewayOf(cluster, 'pd-1', {
+    propose: command => chunks++ === 0 ? cluster.members.get('pd-1')!.etcd.propose(command) : Promise.reject(new Error('interrupted')),
+  })
+  const written = new Map<string, readonly [string, bigint]>()
+  for (const key of ['\0', '\xff', 'empty', ...'abcdefghijkl']) {
+    const value = key.length === 1 ? key.repeat(large) : ''
+    written.set(key, [value, await interrupted.putAsRelease(key, value)])
+  }
+  await t.rejects(interrupted.get('a'), /interrupted/)
+  t.equal(await interrupted.oldKeys(), written.size)
+
+  const [first, second] = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')]
+  const [{ header }] = await Promise.all([first.put('new', '1'), second.put('other', '2')])
+  t.ok([...written.values()].every(([, revision]) => revision < header!.revision!), 'revisions continue above the old ones')
+  const { kvs = [] } = await second.range({ key: bytes('\0'), rangeEnd: bytes('\0') })
+  const found = new Map(kvs.map(kv => [text(kv.key), [text(kv.value), kv.modRevision]]))
+  t.same([...written].filter(([key, one]) => found.get(key)?.join() !== one.join()).map(([key]) => key), [])
+  t.equal(found.size, written.size + 2)
+  await cluster.until('the old keys are deleted', async () => await first.oldKeys() === 0)
+}))
+
+t.test('a put on a member that does not know of the import yet is not lost', t => play(t, { members: 2, stores: 1 }, async cluster => {
+  await enabled(cluster)
+  const first = gatewayOf(cluster, 'pd-1')
+  await first.putAsRelease('k', 'old')
+  const replica = cluster.members.get('pd-2')!.etcd
+  let isBehind = true
+  const behind = gatewayOf(cluster, 'pd-2', {
+    get isEnabled() { return !isBehind },
+    get state() { return isBehind ? { ...replica.state, isImported: false } : replica.state },
+    sync: () => replica.sync().then(() => { isBehind = false }),
+  })
+  t.equal(await first.get('k'), 'old')
+  await behind.put('k', 'new')
+  t.equal(await first.get('k'), 'new')
+}))
+
+t.test('keys that exceed the store stay where they are, and are served as before', t => play(t, { members: 1, stores: 1 }, async cluster => {
+  await enabled(cluster)
+  const gateway = gatewayOf(cluster, 'pd-1')
+  const keys = Array.from({ length: 130 }, (_, at) => `k${at}`)
+  await Promise.all(keys.map(key => gateway.putAsRelease(key, key.padEnd(large))))
+  const missing = async (some: readonly string[]): Promise<string[]> => {
+    const values = await Promise.all(some.map(gateway.get))
+    return some.filter((key, at) => values[at] !== key.padEnd(large))
+  }
+  await t.rejects(gateway.range(prefixed('k')), /exceed the etcd store's 8388608 bytes.*raw keys under "etcd\/"/)
+  await gateway.put('later', 'written')
+  t.same([await missing(keys), await gateway.oldKeys(), gateway.replica.state.history.liveBytes], [[], 131, 0])
+
+  for (const key of keys.splice(0, 5)) await gateway.client.raw.delete(`etcd/${key}`)
+  await cluster.sleep(61_000)
+  t.equal((await gateway.range({ ...prefixed('k'), countOnly: true })).count, 125n, 'they are imported once they fit')
+  t.same([await missing(keys), await gateway.get('later')], [[], 'written'])
+}))
