@@ -16,6 +16,14 @@ class RowDecoder {
   bool Decode(const Slice& engineKey, const Slice& value, ColumnWriter& out);
   const std::string& problem() const { return problem_; }
 
+  /** Where each column is written. */
+  std::vector<Cell> cells() const {
+    std::vector<Cell> cells;
+    cells.reserve(columns_.size());
+    for (const Column& column : columns_) cells.push_back(column.cell);
+    return cells;
+  }
+
  private:
   enum class Mode : uint8_t { kTable, kIndex, kPairs };
   enum class Source : uint8_t { kValue, kIntHandle, kCommonHandle, kIndexKey, kTableId, kWholeKey, kWholeValue };

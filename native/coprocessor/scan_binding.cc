@@ -6,7 +6,7 @@
 
 #include "../common/modules.h"
 #include "../engine/reader.h"
-#include "range_scan.h"
+#include "column_cache.h"
 
 namespace karst::coprocessor {
 namespace {
@@ -40,23 +40,92 @@ bool ParsePosition(Slice previous, Position* position) {
   return true;
 }
 
-napi_value Packed(napi_env env, const Summary& summary, std::initializer_list<Slice> parts) {
+std::string Packed(const Summary& summary, std::initializer_list<Slice> parts) {
   std::string bytes(reinterpret_cast<const char*>(&summary), sizeof summary);
   for (const Slice& part : parts) {
     const uint32_t length = Saturated(part.size());
     bytes.append(reinterpret_cast<const char*>(&length), sizeof length).append(part.data(), part.size());
   }
-  return Bytes(env, bytes.data(), bytes.size());
+  return bytes;
+}
+
+napi_value BytesOf(napi_env env, const std::string& bytes) { return Bytes(env, bytes.data(), bytes.size()); }
+
+/** The caches of this process, by a number that can be sent to a worker. */
+class Caches {
+ public:
+  static Caches& All() {
+    // Never destroyed: a worker may still be scanning when the process exits.
+    static auto* const all = new Caches();
+    return *all;
+  }
+
+  int32_t Open(size_t bytesMax) {
+    const std::lock_guard lock(mutex_);
+    open_.emplace(++last_, std::make_shared<ColumnCache>(bytesMax));
+    return last_;
+  }
+
+  std::shared_ptr<ColumnCache> Find(int32_t id) {
+    const std::lock_guard lock(mutex_);
+    const auto found = open_.find(id);
+    return found == open_.end() ? nullptr : found->second;
+  }
+
+  void Close(int32_t id) {
+    const std::lock_guard lock(mutex_);
+    open_.erase(id);
+  }
+
+ private:
+  std::mutex mutex_;
+  std::unordered_map<int32_t, std::shared_ptr<ColumnCache>> open_;
+  int32_t last_ = 0;
+};
+
+/** Scans of more ranges are index look-ups, which rarely repeat. */
+constexpr size_t kCachedRangesMax = 16;
+/** A smaller batch is cheap to read again. */
+constexpr size_t kCachedRowsMin = 64;
+
+/** Everything that decides the rows of a batch, but the region's version and the timestamp. */
+std::string CacheKey(const Slice& columns, bool isReverse, const RangeList& ranges, const Position& position) {
+  std::string key(1, isReverse ? 'r' : 'f');
+  const auto append = [&key](const Slice& part) {
+    const uint32_t length = Saturated(part.size());
+    key.append(reinterpret_cast<const char*>(&length), sizeof length).append(part.data(), part.size());
+  };
+  append(columns);
+  for (size_t done = position.rangesDone; done < ranges.size(); done++) {
+    const size_t range = isReverse ? ranges.size() - 1 - done : done;
+    const Slice near = isReverse ? ranges.end(range) : ranges.start(range);
+    append(done == position.rangesDone && !position.key.empty() ? Slice(position.key) : near);
+    append(isReverse ? ranges.start(range) : ranges.end(range));
+  }
+  return key;
+}
+
+/** Writes a cached batch as if it had been scanned. @returns its summary */
+std::string Replay(const CachedBatch& batch, const RowDecoder& decoder, Span heap, uint32_t rangesBefore) {
+  std::string bytes = batch.summary;
+  auto summary = Load<Summary>(bytes.data());
+  RestoreColumns(batch.columns, decoder.cells(), summary.rows);
+  if (!batch.heap.empty()) std::memcpy(heap.data, batch.heap.data(), batch.heap.size());
+  summary.rangesDone += rangesBefore - batch.rangesBefore;
+  // A snapshot may include entries after its version, so the next batch looks for the locks of its own snapshot.
+  summary.locks = Position::kUnknown;
+  std::memcpy(bytes.data(), &summary, sizeof summary);
+  return bytes;
 }
 
 bool IsBatchSize(int32_t rows, Span heap) { return rows >= 1 && static_cast<size_t>(rows) <= kBatchRows && heap.size <= UINT32_MAX; }
 
 /**
- * scanColumns(engine, snapshot, read, columns, ranges, previous, rowsMax, blocks, heap, cancelled): fills `blocks` and `heap` with one
- * batch, and returns its summary. `cancelled` is one byte of shared memory. Reads the disk.
+ * scanColumns(engine, snapshot, read, columns, ranges, previous, rowsMax, blocks, heap, cancelled, cache, region, index): fills `blocks`
+ * and `heap` with one batch, and returns its summary. `cancelled` is one byte of shared memory. `cache` may be 0. Reads the disk.
  */
 napi_value ScanColumns(napi_env env, napi_callback_info info) {
-  Args<10> args(env, info);
+  Args<13> args(env, info);
   Reader reader;
   if (Failure failure = ReaderOf(env, args.Int(0), args.Int(1), kFamilyWrite, &reader); !failure.ok()) return Throw(env, failure);
   const Span read = args.Bytes(2);
@@ -72,6 +141,15 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
       !ParsePosition(SliceOf(args.Bytes(5)), &position) || !IsBatchSize(rowsMax, heap) || cancelled.size == 0) {
     return Throw(env, Failure::Of(Code::invalid, "the arguments of scanColumns are malformed"));
   }
+  const uint32_t rangesBefore = position.rangesDone;
+  const bool mayCache = static_cast<size_t>(rowsMax) == kBatchRows && ranges.size() <= kCachedRangesMax;
+  const std::shared_ptr<ColumnCache> cache = mayCache ? Caches::All().Find(args.Int(10)) : nullptr;
+  const RegionVersion version{args.U64(11), args.U64(12)};
+  const uint64_t readTs = ~LoadBig64(request.ts);
+  const std::string key = cache ? CacheKey(SliceOf(args.Bytes(3)), request.Has(ReadRequest::kReverse), ranges, position) : std::string();
+  if (const auto batch = cache ? cache->Find(version, key, readTs) : nullptr; batch && batch->heap.size() <= heap.size) {
+    return BytesOf(env, Replay(*batch, decoder, heap, rangesBefore));
+  }
   static_assert(sizeof(std::atomic<bool>) == 1);
   RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data));
   ColumnWriter out(heap);
@@ -81,7 +159,13 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
   if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
   const Summary summary{status, Saturated(out.rows()), Saturated(out.heapBytes()), scan.hasMetNewer(), scan.steps(), scan.totalVersions(),
                         Saturated(scan.processedBytes()), position.rangesDone, position.locks};
-  return Packed(env, summary, {position.key, position.nextLock, scan.stopKey(), scan.stopReason(), scan.rangeEnds()});
+  const std::string packed = Packed(summary, {position.key, position.nextLock, scan.stopKey(), scan.stopReason(), scan.rangeEnds()});
+  if (cache && out.rows() >= kCachedRowsMin && !scan.hasMetNewer()) {
+    std::string strings(reinterpret_cast<const char*>(heap.data), std::min(out.heapBytes(), heap.size));
+    CachedBatch batch{readTs, packed, rangesBefore, SaveColumns(decoder.cells(), out.rows()), std::move(strings)};
+    cache->Insert(version, key, std::make_shared<const CachedBatch>(std::move(batch)));
+  }
+  return BytesOf(env, packed);
 }
 
 /** decodeColumns(columns, rows, rowsMax, blocks, heap): like scanColumns, for packed rows that another engine has read. */
@@ -110,7 +194,23 @@ napi_value DecodeColumns(napi_env env, napi_callback_info info) {
   }
   summary.rows = summary.steps = summary.totalVersions = Saturated(out.rows());
   summary.heapBytes = Saturated(out.heapBytes());
-  return Packed(env, summary, {Slice(), Slice(), engineKey, decoder.problem(), Slice()});
+  return BytesOf(env, Packed(summary, {Slice(), Slice(), engineKey, decoder.problem(), Slice()}));
+}
+
+/** columnCacheOpen(bytesMax): returns the id of a new cache. */
+napi_value ColumnCacheOpen(napi_env env, napi_callback_info info) { return Int(env, Caches::All().Open(Args<1>(env, info).U64(0))); }
+
+/** columnCacheClose(cache): its memory is freed when no scan uses it any more. */
+napi_value ColumnCacheClose(napi_env env, napi_callback_info info) {
+  Caches::All().Close(Args<1>(env, info).Int(0));
+  return nullptr;
+}
+
+/** columnCacheFigures(cache): bytes, hits, misses and evictions as four u64. */
+napi_value ColumnCacheFigures(napi_env env, napi_callback_info info) {
+  const std::shared_ptr<ColumnCache> cache = Caches::All().Find(Args<1>(env, info).Int(0));
+  const ColumnCache::Figures figures = cache ? cache->figures() : ColumnCache::Figures();
+  return Bytes(env, &figures, sizeof figures);
 }
 
 /** lowerThreadPriority(steps): adds to the nice value of the calling thread alone. */
@@ -127,5 +227,8 @@ napi_value LowerThreadPriority(napi_env env, napi_callback_info info) {
 void karst::InitCoprocessor(napi_env env, napi_value exports) {
   Export<coprocessor::ScanColumns>(env, exports, "scanColumns");
   Export<coprocessor::DecodeColumns>(env, exports, "decodeColumns");
+  Export<coprocessor::ColumnCacheOpen>(env, exports, "columnCacheOpen");
+  Export<coprocessor::ColumnCacheClose>(env, exports, "columnCacheClose");
+  Export<coprocessor::ColumnCacheFigures>(env, exports, "columnCacheFigures");
   Export<coprocessor::LowerThreadPriority>(env, exports, "lowerThreadPriority");
 }

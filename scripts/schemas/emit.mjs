@@ -5,9 +5,10 @@ const header = '// Generated from schemas/*.fbs by scripts/generate-schemas.mjs.
 
 const scheduleTypes = ['DecisionRecord', 'HotRegion', 'OperatorRecord', 'RegionFlow', 'Rejection', 'SchedulerStatus', 'StoreLoad', 'StoreProgress',
   'StoreStatus']
+const queryTypes = ['PlanColumn', 'PlanExpression', 'PlanNode', 'PlanStep', 'QueryPlan', 'QueryResult', 'ResultChunk', 'ResultColumn']
 /** Our own types for tables that are not the request or response of an RPC. */
 const ownTypes = {
-  ...Object.fromEntries(scheduleTypes.map(name => [name, name])),
+  ...Object.fromEntries([...scheduleTypes, ...queryTypes].map(name => [name, name])),
   Epoch: 'Epoch', PeerRef: 'PeerRef', RequestContext: 'RequestContext', RequestExtras: 'RequestExtras', PeerInfo: 'PeerInfo', StoreMeta: 'StoreMeta',
   StoreStats: 'StoreStats', RegionBeat: 'RegionBeat', Member: 'Member', SplitIds: 'SplitIds', Hello: 'Hello',
   StoreHealth: 'StoreHealth', HealthProblem: 'HealthProblem', LedRegions: 'LedRegions',
@@ -132,6 +133,7 @@ export function emitCodec(schema) {
     "import * as raftBlock from '../raft-block.js'",
     "import type { Layout } from '../layout.js'",
     `import type { ${only(types.messages)} } from '../messages.js'`,
+    `import type { ${queryTypes.join(', ')} } from '../query-messages.js'`,
     `import type { ${scheduleTypes.join(', ')} } from '../schedule-messages.js'`,
     "import * as txnBlocks from '../txn-blocks.js'",
     `import type { ${only(types.txnMessages)} } from '../txn-messages.js'`,

@@ -2,12 +2,13 @@ import type { ServerError } from '../common/errors.js'
 import type { EngineRange, KeyCodec } from '../common/key-codec.js'
 import type { KeyError } from '../common/key-error.js'
 import type { Result } from '../common/result.js'
+import type { PackedRows } from '../common/rows.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RequestContext } from '../wire/messages.js'
 
 /** An encoded plan. Only a worker decodes it (pool/programs.ts). */
 export interface Program {
-  readonly format: 'tipb'
+  readonly format: 'tipb' | 'query'
   /** The kind of request, in the format's own numbering. */
   readonly type: number
   readonly bytes: Uint8Array
@@ -20,6 +21,10 @@ export interface CoprocessorRequest {
   /** They must lie in the region. Ranges that are out of order or overlap are read as their union, without paging. */
   readonly ranges: readonly EngineRange[]
   readonly program: Program
+  /** Rows with stored keys, which the plan reads instead of the ranges: a transaction's uncommitted writes. */
+  readonly givenRows?: PackedRows | undefined
+  /** The scan neither reads nor fills the column cache. */
+  readonly skipsCache?: boolean
   /** If positive, the response may end after about this many rows. */
   readonly pagingSize: number
   /** The `dataVersion` of a response to the same request that the client has cached. */
@@ -70,9 +75,13 @@ export interface CoprocessorSettings {
   /** Tasks that may be queued or running. */
   readonly tasksMax: number
   readonly taskMemoryBytesMax: number
+  /** 0 turns the column cache off. */
+  readonly cacheBytes: number
 }
 
-export const defaultCoprocessorSettings: CoprocessorSettings = { workers: 0, tasksMax: 1_024, taskMemoryBytesMax: 256 << 20 }
+export const defaultCoprocessorSettings: CoprocessorSettings = {
+  workers: 0, tasksMax: 1_024, taskMemoryBytesMax: 256 << 20, cacheBytes: 64 << 20,
+}
 
 /** Key ranges in one request. TiDB sends at most 25,000. */
 export const rangesMax = 100_000

@@ -14,8 +14,9 @@ import { CoprocessorMetrics } from './metrics.js'
 import type { TaskData, TaskSpec } from './pool/messages.js'
 import { WorkerPool } from './pool/worker-pool.js'
 import type { PoolOutcome } from './pool/worker-pool.js'
+import { ColumnCache } from './scan/column-cache.js'
 import { areInRegion, normalizeRanges, packRanges } from './scan/ranges.js'
-import { readPage } from './scan/row-pages.js'
+import { givenPage, readPage } from './scan/row-pages.js'
 import type { PageRequest, RowPage } from './scan/row-pages.js'
 
 export interface CoprocessorOptions {
@@ -45,6 +46,7 @@ interface Running {
 export class CoprocessorService implements Coprocessor {
   readonly #options: CoprocessorOptions
   readonly #pool: WorkerPool
+  readonly #cache: ColumnCache
   readonly #metrics = new CoprocessorMetrics()
   readonly #running = new Set<Running>()
   #isClosed = false
@@ -52,6 +54,7 @@ export class CoprocessorService implements Coprocessor {
   constructor(options: CoprocessorOptions) {
     this.#options = options
     this.#pool = new WorkerPool(options.env, options.settings)
+    this.#cache = new ColumnCache(options.settings.cacheBytes)
   }
 
   run(request: CoprocessorRequest, done: (result: CoprocessorResult) => void): () => void {
@@ -77,10 +80,13 @@ export class CoprocessorService implements Coprocessor {
     this.#isClosed = true
     const closed = this.#pool.close()
     for (const { finish } of this.#running) finish(stopping)
+    this.#cache.close()
     return closed
   }
 
-  metrics(): Readonly<Record<string, number>> { return { ...this.#metrics.figures(), ...this.#pool.metrics() } }
+  metrics(): Readonly<Record<string, number>> {
+    return { ...this.#metrics.figures(), ...this.#pool.metrics(), ...this.#cache.metrics() }
+  }
 
   #contained(running: Running, step: () => void): void {
     try {
@@ -105,7 +111,8 @@ export class CoprocessorService implements Coprocessor {
   }
 
   #submit(running: Running, view: RegionView, at: ReadAt): void {
-    const { request: { codec, program, cachedVersion, deadlineAtMs }, ranges, pagingSize, cleanups, finish } = running
+    const { ranges, pagingSize, cleanups, finish } = running
+    const { codec, program, cachedVersion, deadlineAtMs, givenRows, skipsCache } = running.request
     if (!areInRegion(ranges, view.region, codec)) {
       return finish(err({ kind: 'InvalidArgument', reason: `a key range is outside region ${view.region.regionId}: split it by region` }))
     }
@@ -113,13 +120,16 @@ export class CoprocessorService implements Coprocessor {
     const pinned = view.pin({ readTs: at.ts, forMs: deadlineAtMs - running.startMs })
     if (!pinned.ok) return finish(pinned)
     const pin = pinned.value
+    const snapshot = givenRows === undefined ? pin.shared : undefined
     const spec: TaskSpec = {
-      program: { ...program, bytes: new Uint8Array(program.bytes) }, at, layout: codec.layout, ranges: packRanges(ranges),
-      snapshot: pin.shared, pagingSize, memoryBytesMax: this.#options.settings.taskMemoryBytesMax,
+      program: { ...program, bytes: new Uint8Array(program.bytes) }, at, layout: codec.layout, snapshot, pagingSize,
+      ranges: packRanges(givenRows === undefined ? ranges : [codec.space]), memoryBytesMax: this.#options.settings.taskMemoryBytesMax,
+      cached: snapshot === undefined || skipsCache === true ? undefined : this.#cache.of(pin.region.regionId, pin.visibleIndex),
     }
+    const pageOf = (request: PageRequest): RowPage => givenRows ? givenPage(givenRows) : this.#readPage(running, view, pin, at, request)
     cleanups.push(() => { pin.release() })
     const cancel = this.#pool.submit({
-      spec, readPage: spec.snapshot === undefined ? request => this.#readPage(running, view, pin, at, request) : undefined,
+      spec, readPage: snapshot === undefined ? pageOf : undefined,
       done: outcome => { this.#contained(running, () => { finish(this.#resultOf(running, outcome, view, pin)) }) },
     })
     if (cancel === undefined) finish(busy('the coprocessor queue is full'))

@@ -32,7 +32,10 @@ export interface Addon {
     count: number, flags: number, rowsMax: number, bytesMax: number, tailBytes: number, hiddenMax: number): number
   recordsRead(engine: number, snapshot: number, requestBytes: number, tier: number): number
   scanColumns(engine: number, snapshot: number, read: Uint8Array, columns: Uint8Array, ranges: Uint8Array, previous: Uint8Array,
-    rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array): Uint8Array
+    rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array, cache: number, region: number, index: number): Uint8Array
+  columnCacheOpen(bytesMax: number): number
+  columnCacheClose(cache: number): void
+  columnCacheFigures(cache: number): Uint8Array
   decodeColumns(columns: Uint8Array, rows: Uint8Array, rowsMax: number, blocks: Uint8Array, heap: Uint8Array): Uint8Array
   lowerThreadPriority(steps: number): void
   engineReadCancel(engine: number, read: number): void

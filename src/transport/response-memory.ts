@@ -17,7 +17,7 @@ export const busyBackoffMs = 100
 export function reservedBytes(name: RpcName, request: Requests[RpcName]): number {
   switch (name) {
     case 'RawScan': case 'RawExport': return pageBytes
-    case 'RawBatchGet': return pageBytes
+    case 'RawBatchGet': case 'Query': return pageBytes
     case 'KvScan': case 'KvScanLock': case 'KvInspect': case 'KvBufferGet': case 'ListLockWaits': return pageBytes
     case 'KvGet': return (request as Requests['KvGet']).keys.length > 1 ? pageBytes : 0
     case 'ScanRegions': {

@@ -14,6 +14,7 @@ import type { Traffic } from '../common/traffic.js'
 import type { Explainable, RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { GcBarrier, GcStatus, PdPosition } from './pd-state-messages.js'
+import type { QueryRequests, QueryResponses } from './query-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
@@ -248,7 +249,7 @@ export interface StoreSurvey {
 }
 
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests {
+export interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests {
   // store: raw keys
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
   RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
@@ -324,7 +325,7 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses {
+export interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses {
   RawGet: Explainable & { readonly value: Uint8Array | undefined }
   RawPut: Explainable
   RawDelete: Empty
@@ -463,7 +464,7 @@ export const FrameKind = {
   KvGet: 100, KvScan: 101, KvPrewrite: 102, KvPessimisticLock: 103, KvPessimisticRollback: 104, KvTxnHeartBeat: 105, KvCheckTxnStatus: 106,
   KvCheckSecondaryLocks: 107, KvCommit: 108, KvCleanup: 109, KvBatchRollback: 110, KvScanLock: 111, KvResolveLock: 112, KvFlush: 113,
   KvBufferGet: 114, KvInspect: 115, ReportWaits: 116, ListLockWaits: 117, KvDeleteRange: 118, SurveyLocks: 120,
-  TellSafeTs: 119, GetSafeTs: 121, KvWatch: 122, KvReadIndex: 123,
+  TellSafeTs: 119, GetSafeTs: 121, KvWatch: 122, KvReadIndex: 123, Query: 126,
 } as const satisfies Record<RpcName | 'Hello' | 'Raft' | 'ProtocolError' | 'Cancel' | 'Proof', number>
 export const responseBit = 0x80
 export const protocolVersion = 1

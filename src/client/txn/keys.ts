@@ -6,7 +6,7 @@ import type { Bytes, KeyRangeInput } from '../arguments.js'
 const txnMode = 0x78
 
 /** Also of the end of the last keyspace, which is the next mode byte alone. @param key  of our own */
-function inTxnMode(key: Uint8Array): Uint8Array {
+export function inTxnMode(key: Uint8Array): Uint8Array {
   key[0] = key[0]! + txnMode - rawMode
   return key
 }

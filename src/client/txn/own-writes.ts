@@ -58,7 +58,9 @@ export interface OwnScan {
 }
 
 /** The newest write of each key in the range, in the order of the scan. */
-function* writesIn(runs: readonly Run[], { start, end, isReverse }: OwnScan): Generator<OwnWrite, undefined, undefined> {
+export function* writesIn(
+  runs: readonly Run[], { start, end, isReverse }: Pick<OwnScan, 'start' | 'end' | 'isReverse'>,
+): Generator<OwnWrite, undefined, undefined> {
   const step = isReverse ? -1 : 1
   const cursors = runs.map(run => {
     const [low, high] = [lowerBound(run, start), lowerBound(run, end)]

@@ -9,9 +9,12 @@ import type { Backoff } from '../backoff.js'
 import { explaining } from '../explain.js'
 import type { Explained } from '../explain.js'
 import { outcomeError, ownValue } from '../raw-scan.js'
+import type { ReadOptions } from '../raw-client.js'
+import type { CallSettings } from '../region-call.js'
 import type { Route } from '../region-cache.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import type { LockResolver, Passes } from './lock-resolver.js'
+import type { OwnWrite } from './own-writes.js'
 
 export interface PageRange {
   /** Engine keys; `end` is never empty. */
@@ -28,11 +31,23 @@ export interface SnapshotSource {
   readonly readFrom?: ReadFrom | undefined
 }
 
+/** What tables need from a transaction or a snapshot. */
+export interface ReadAccess {
+  readonly keyspace: number
+  reads(options: ReadOptions): Promise<SnapshotReads>
+  deadline(options: ReadOptions): Deadline
+  /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */
+  ownWrites(start: Uint8Array, end: Uint8Array): readonly OwnWrite[]
+  bufferedBytes(): number
+  /** Keeps a transaction from counting as idle while a page is fetched. */
+  pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>
+}
+
 type ReadAt = Requests['KvGet']['at']
 
 /** What was committed at a timestamp, whatever locks stand in the way. Wire keys in, values out. */
 export class SnapshotReads implements Passes {
-  readonly #calls: TxnCalls
+  readonly calls: TxnCalls
   readonly #resolver: LockResolver
   readonly ts: Ts
   resolved: readonly Ts[] = []
@@ -44,32 +59,32 @@ export class SnapshotReads implements Passes {
   constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn = false, readFrom }: SnapshotSource = {}) {
     this.#own = isOwn ? [ts] : []
     this.#from = readFrom
-    this.#calls = calls
+    this.calls = calls
     this.#resolver = resolver
     this.ts = ts
   }
 
   // hot path: bench txn
   async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
-    for (let backoff: Backoff | undefined; ; backoff ??= this.#calls.backoff()) {
-      const { errors, rows, waterfall } = await this.#calls.ask('KvGet', key,
-        context => ({ context: isExplained ? explaining(context) : context, at: this.#at(), keys: [key] }), deadline, this.#from)
+    for (let backoff: Backoff | undefined; ; backoff ??= this.calls.backoff()) {
+      const { errors, rows, waterfall } = await this.calls.ask('KvGet', key,
+        context => ({ context: isExplained ? explaining(context) : context, at: this.readAt(), keys: [key] }), deadline, this.#from)
       if (errors.length === 0) return { value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value), waterfall }
-      await this.#resolver.pass(errors, this, deadline, backoff ?? this.#calls.backoff())
+      await this.#resolver.pass(errors, this, deadline, backoff ?? this.calls.backoff())
     }
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {
     const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined)
-    const backoff = this.#calls.backoff()
+    const backoff = this.calls.backoff()
     for (let wanted: readonly number[] = keys.map((_, at) => at); wanted.length > 0;) {
       const round = wanted
       const errors: KeyError[] = []
       const again: number[] = []
-      await this.#calls.batch({
+      await this.calls.batch({
         name: 'KvGet', keys: round.map(at => keys[at]!), valueBytes: () => 0,
-        request: (context, part) => ({ context, at: this.#at(), keys: part.map(at => keys[round[at]!]!) }),
+        request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[round[at]!]!) }),
         take: (part, answer) => {
           if (answer.errors.length > 0) {
             errors.push(...answer.errors)
@@ -103,10 +118,10 @@ export class SnapshotReads implements Passes {
   ): Promise<{ readonly rows: Row[]; readonly resume: Uint8Array | undefined; readonly route: Route }> {
     const place = { key: isReverse ? end : start, isBefore: isReverse }
     const startIn = ({ region }: Route): Uint8Array => isReverse && compareBytes(region.startKey, start) > 0 ? region.startKey : start
-    for (const backoff = this.#calls.backoff(); ;) {
-      const outcome = await this.#calls.router.call('KvScan', place, (context, route) => ({
-        context, at: this.#at(), start: startIn(route), end, isReverse, rowsMax: pageRows, keysOnly, sampleStep: 0,
-      }), this.#calls.reading(deadline, this.#from))
+    for (const backoff = this.calls.backoff(); ;) {
+      const outcome = await this.calls.router.call('KvScan', place, (context, route) => ({
+        context, at: this.readAt(), start: startIn(route), end, isReverse, rowsMax: pageRows, keysOnly, sampleStep: 0,
+      }), this.calls.reading(deadline, this.#from))
       if (outcome.kind !== 'done') throw outcomeError(outcome)
       const { errors, rows, resume } = outcome.value
       if (errors.length === 0) return { rows: rows.unpack(wirePrefixBytes), resume, route: outcome.route }
@@ -114,7 +129,15 @@ export class SnapshotReads implements Passes {
     }
   }
 
-  #at(): ReadAt {
+  /** The settings of a read that another module sends. */
+  reading(deadline: Deadline): CallSettings { return this.calls.reading(deadline, this.#from) }
+
+  /** Handles the locks that such a read met. Send it again afterwards, with a new `readAt`. */
+  pass(errors: readonly KeyError[], deadline: Deadline, backoff: Backoff): Promise<void> {
+    return this.#resolver.pass(errors, this, deadline, backoff)
+  }
+
+  readAt(): ReadAt {
     const committedLocks = this.#own.length === 0 ? this.committed : [...this.#own, ...this.committed]
     return {
       ts: this.ts, isolation: 'SI', resolvedLocks: this.resolved, committedLocks, isReplicaRead: false, needCommitTs: false,

@@ -14,7 +14,7 @@ import type { LockResolver } from './lock-resolver.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import type { SnapshotSource } from './snapshot-reads.js'
+import type { ReadAccess, SnapshotSource } from './snapshot-reads.js'
 
 /** What the transactions of one client share. */
 export interface TxnContext {
@@ -80,6 +80,14 @@ export class Snapshot {
     this.#source = { readFrom: options.readFrom ?? context.readFrom }
     this.#agoMs = options.agoMs ?? 0
     if (ts !== undefined) this.#reads = new SnapshotReads(context.calls, context.resolver, ts, this.#source)
+  }
+
+  static accessOf(snapshot: Snapshot): ReadAccess {
+    const deadline = (options: ReadOptions): Deadline => deadlineOf(snapshot.#context, options)
+    return {
+      keyspace: snapshot.#context.keyspace, deadline, reads: options => snapshot.#at(deadline(options)), ownWrites: () => [],
+      bufferedBytes: () => 0, pages: pages => pages,
+    }
   }
 
   /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */

@@ -20,7 +20,7 @@ import type { TxnEnd } from './errors.js'
 import { committing } from './keeper.js'
 import type { Keeper, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
-import { overlaid, pageRowsOf } from './own-writes.js'
+import { overlaid, pageRowsOf, writesIn } from './own-writes.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
 import { toScanSettings, TxnScan } from './scan.js'
@@ -29,6 +29,7 @@ import { withFirstRow } from './scan-starts.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
+import type { ReadAccess } from './snapshot-reads.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
 import { within } from './within.js'
 import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
@@ -115,6 +116,14 @@ export class Transaction {
     this.#activity = new Activity(services.calls)
     this.#startedAtMs = services.calls.nowMs
     this.#latestMs = attempt.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
+  }
+
+  static accessOf(txn: Transaction): ReadAccess {
+    return {
+      keyspace: txn.#services.keyspace, reads: options => txn.#use(options, deadline => txn.#at(deadline)),
+      deadline: options => txn.#deadline(options), pages: pages => txn.#activity.pages(pages), bufferedBytes: () => txn.#buffer.bytes,
+      ownWrites: (start, end) => [...writesIn(txn.#buffer.runs(), { start, end, isReverse: false })],
+    }
   }
 
   /** The start timestamp. undefined before the first read, lock or commit. */

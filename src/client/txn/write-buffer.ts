@@ -36,7 +36,7 @@ export interface TakenLock {
 /** Of one transaction, in this process and on the wire. */
 export const txnBytesMax = 256 << 20
 /** A record has more than its key and value. */
-const entryOverheadBytes = 64
+export const entryOverheadBytes = 64
 
 /** The transaction's own writes, over which the snapshot is read. */
 export class WriteBuffer {

@@ -6,6 +6,7 @@ import type { KeyError } from '../../common/key-error.js'
 import type { SharedSnapshot } from '../../engine/api.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { Program, Resume } from '../api.js'
+import type { CachedRegion } from '../scan/column-cache.js'
 import type { ScanStatistics } from '../scan/row-source.js'
 
 /** A worker interleaves up to this many tasks. Each has a slot, which is a byte of `WorkerData.flags`: 1 cancels the task. */
@@ -32,6 +33,8 @@ export interface TaskSpec {
   readonly ranges: Uint8Array
   /** Undefined for the in-memory engine. */
   readonly snapshot: SharedSnapshot | undefined
+  /** Undefined: the scan bypasses the column cache. */
+  readonly cached?: CachedRegion | undefined
   readonly pagingSize: number
   readonly memoryBytesMax: number
 }

@@ -15,6 +15,7 @@ import { DecodeError, MemoryLimitError, PlanError } from '../types/errors.js'
 import { runningFlag } from './messages.js'
 import type { TaskMessage, TaskOutcome, WorkerData } from './messages.js'
 import type { Programs } from './programs.js'
+import { TimeBudget } from './time-budget.js'
 
 const sliceMs = 4
 /** The short lane's budget. The steps normally decide; the time catches expensive expressions and slow disks. */
@@ -40,6 +41,7 @@ export class TaskRun {
   readonly #message: TaskMessage
   readonly #worker: WorkerState
   readonly #task: Task
+  readonly #shortTime = new TimeBudget(shortMsMax)
   #source: ScanSource | undefined
   #sliceStartMs = 0
 
@@ -85,7 +87,7 @@ export class TaskRun {
     if (this.#worker.lane !== 'short') return
     const source = this.#source
     const hasReadMuch = source !== undefined && source.statistics.steps >= shortStepsMax && source.reader.resume !== undefined
-    if (hasReadMuch || this.processMs + this.#sliceMs > shortMsMax) throw new Interrupted('tooLong')
+    if (hasReadMuch || this.#shortTime.isSpent(this.processMs + this.#sliceMs)) throw new Interrupted('tooLong')
   }
 
   #open(scan: Scan, context: Context): ScanSource {
@@ -93,10 +95,11 @@ export class TaskRun {
   }
 
   #readerOf(descending: boolean): BatchReader {
-    const { spec: { snapshot, at, ranges }, slot, pages } = this.#message
+    const { spec: { snapshot, at, ranges, cached }, slot, pages } = this.#message
     if (snapshot !== undefined) {
       const cancelled = this.#worker.flags.subarray(slot, slot + 1)
-      return new SnapshotReader({ engine: this.#worker.engineAt(snapshot.path), snapshot: snapshot.id, at, ranges, descending, cancelled })
+      const engine = this.#worker.engineAt(snapshot.path)
+      return new SnapshotReader({ engine, snapshot: snapshot.id, at, ranges, descending, cancelled, cached })
     }
     return new PageReader(ranges, descending, async request => {
       pages!.postMessage(request)

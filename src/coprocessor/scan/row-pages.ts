@@ -30,6 +30,11 @@ const pageBytesMax = 1 << 20
 const pageKeysMax = 1_024
 const pageRangesMax = 256
 
+/** The only page of a scan of one range. */
+export const givenPage = ({ bytes, length }: PackedRows): RowPage => ({
+  rows: new Uint8Array(bytes), rowRanges: new Array<number>(length).fill(0), next: { rangesDone: 1, key: undefined }, blocked: undefined,
+})
+
 export function readPage(source: RecordSource, at: ReadAt, ranges: readonly EngineRange[], request: PageRequest): RowPage {
   const { from, descending } = request
   const rows: ReadRow[] = []

@@ -5,6 +5,7 @@ import { addon, storageError } from '../../engine/native.js'
 import { blockedRead, packedRows } from '../../mvcc/packed-read.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { BatchMemory } from './batch-memory.js'
+import type { CachedRegion } from './column-cache.js'
 import { rangeAt, rangeCountOf } from './ranges.js'
 import { BlockedError } from './row-source.js'
 import type { BatchReader } from './row-source.js'
@@ -12,6 +13,7 @@ import { BatchStatus, BatchSummary } from './summary.js'
 
 /** The work of one native call, visible rows or not: about a millisecond. */
 const stepsPerBatch = 4_096
+const uncached: CachedRegion = { cache: 0, regionId: 0, index: 0 }
 
 export interface SnapshotRead {
   /** This thread's handle of the engine. */
@@ -23,6 +25,7 @@ export interface SnapshotRead {
   readonly descending: boolean
   /** One byte, which another thread may set to 1. */
   readonly cancelled: Uint8Array
+  readonly cached?: CachedRegion | undefined
 }
 
 /** Scans a RocksDB snapshot in native code. */
@@ -46,9 +49,10 @@ export class SnapshotReader implements BatchReader {
   }
 
   read(columns: Uint8Array, rowsMax: number, { blocks, heap }: BatchMemory): BatchSummary {
-    const { engine, snapshot, at, ranges, cancelled } = this.#read
+    const { engine, snapshot, at, ranges, cancelled, cached: { cache, regionId, index } = uncached } = this.#read
     try {
-      this.#previous = addon.scanColumns(engine, snapshot, this.#request, columns, ranges, this.#previous, rowsMax, blocks, heap, cancelled)
+      this.#previous = addon.scanColumns(
+        engine, snapshot, this.#request, columns, ranges, this.#previous, rowsMax, blocks, heap, cancelled, cache, regionId, index)
     } catch (error) {
       throw storageError(error)
     }

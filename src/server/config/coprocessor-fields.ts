@@ -19,9 +19,13 @@ export const coprocessorFields: readonly Field[] = [
     key: 'coprocessor.task-memory-limit', kind: 'size', default: initial.taskMemoryBytesMax, min: 4 * sizes.mib, max: sizes.gib,
     doc: 'Memory for the state and the response of one push-down request. At the limit, a paged request ends its page and any other fails.',
   },
+  {
+    key: 'coprocessor.column-cache-capacity', kind: 'size', default: initial.cacheBytes, min: sizes.mib, max: 1_024 * sizes.gib,
+    mayBeZero: true, doc: 'Memory for the decoded columns of regions that have not changed since a push-down scan read them. 0: no cache.',
+  },
 ]
 
 export const coprocessorSettings = (values: ConfigValues): CoprocessorSettings => ({
   workers: values.number('coprocessor.workers'), tasksMax: values.number('coprocessor.max-tasks'),
-  taskMemoryBytesMax: values.number('coprocessor.task-memory-limit'),
+  taskMemoryBytesMax: values.number('coprocessor.task-memory-limit'), cacheBytes: values.number('coprocessor.column-cache-capacity'),
 })

@@ -10,6 +10,7 @@ import * as blocks from '../blocks.js'
 import * as raftBlock from '../raft-block.js'
 import type { Layout } from '../layout.js'
 import type { Empty, Hello, Member, ReceivedOperator, PeerInfo, RaftEnvelope, RegionBeat, RequestContext, RequestExtras, Requests, Responses, RpcName, SplitIds, StoreMeta, StoreStats, StoreHealth, HealthProblem, LedRegions, GcBarrier, HoldingLock } from '../messages.js'
+import type { PlanColumn, PlanExpression, PlanNode, PlanStep, QueryPlan, QueryResult, ResultChunk, ResultColumn } from '../query-messages.js'
 import type { DecisionRecord, HotRegion, OperatorRecord, RegionFlow, Rejection, SchedulerStatus, StoreLoad, StoreProgress, StoreStatus } from '../schedule-messages.js'
 import * as txnBlocks from '../txn-blocks.js'
 import type { LockedKeyAnswer, LockQueue, ReplicaRead, SafeTsChange, TxnFate } from '../txn-messages.js'
@@ -2061,6 +2062,224 @@ export function readForwardHttpResponse(r: BodyReader, t: number): Responses['Fo
     contentType: r.string(t, vt, 8),
     body: r.bytes(t, vt, 10),
     cursor: r.string(t, vt, 12),
+  }
+}
+
+export function writePlanColumn(w: FrameWriter, v: PlanColumn): number {
+  const t = w.table(layouts.planColumnLayout)
+  w.setU32(t + 4, v.id)
+  w.setU8(t + 8, layouts.valueTypeNumbers[v.type])
+  w.setU8(t + 9, v.isHandle ? 1 : 0)
+  return t
+}
+
+export function readPlanColumn(r: BodyReader, t: number): PlanColumn {
+  const vt = r.vtable(t)
+  return {
+    id: r.fieldU32(t, vt, 4),
+    type: layouts.valueTypeNames[r.fieldU8(t, vt, 6)]!,
+    isHandle: r.fieldU8(t, vt, 8) !== 0,
+  }
+}
+
+export function writePlanNode(w: FrameWriter, v: PlanNode): number {
+  const t = w.table(layouts.planNodeLayout)
+  w.setU8(t + 16, layouts.planNodeKindNumbers[v.kind])
+  w.setU8(t + 17, layouts.valueTypeNumbers[v.type])
+  w.setU32(t + 4, v.number)
+  if (v.signature === undefined) w.absent(t, 10)
+  else w.string(t + 8, v.signature)
+  if (v.value === undefined) w.absent(t, 12)
+  else w.bytes(t + 12, v.value)
+  return t
+}
+
+export function readPlanNode(r: BodyReader, t: number): PlanNode {
+  const vt = r.vtable(t)
+  return {
+    kind: layouts.planNodeKindNames[r.fieldU8(t, vt, 4)]!,
+    type: layouts.valueTypeNames[r.fieldU8(t, vt, 6)]!,
+    number: r.fieldU32(t, vt, 8),
+    signature: r.stringOrNone(t, vt, 10),
+    value: r.bytesOrNone(t, vt, 12),
+  }
+}
+
+export function writePlanExpression(w: FrameWriter, v: PlanExpression): number {
+  const t = w.table(layouts.planExpressionLayout)
+  {
+    const list = w.offsetVector(t + 4, v.nodes.length)
+    for (let i = 0; i < v.nodes.length; i++) w.link(list + i * 4, writePlanNode(w, v.nodes[i]!))
+  }
+  if (v.aggregate === undefined) w.absent(t, 6)
+  else w.string(t + 8, v.aggregate)
+  w.setU8(t + 12, v.descending ? 1 : 0)
+  return t
+}
+
+export function readPlanExpression(r: BodyReader, t: number): PlanExpression {
+  const vt = r.vtable(t)
+  return {
+    nodes: r.tables(t, vt, 4, readPlanNode),
+    aggregate: r.stringOrNone(t, vt, 6),
+    descending: r.fieldU8(t, vt, 8) !== 0,
+  }
+}
+
+export function writePlanStep(w: FrameWriter, v: PlanStep): number {
+  const t = w.table(layouts.planStepLayout)
+  w.setU8(t + 16, layouts.planStepKindNumbers[v.kind])
+  {
+    const list = w.offsetVector(t + 4, v.expressions.length)
+    for (let i = 0; i < v.expressions.length; i++) w.link(list + i * 4, writePlanExpression(w, v.expressions[i]!))
+  }
+  {
+    const list = w.offsetVector(t + 8, v.aggregates.length)
+    for (let i = 0; i < v.aggregates.length; i++) w.link(list + i * 4, writePlanExpression(w, v.aggregates[i]!))
+  }
+  w.setU32(t + 12, v.limit)
+  return t
+}
+
+export function readPlanStep(r: BodyReader, t: number): PlanStep {
+  const vt = r.vtable(t)
+  return {
+    kind: layouts.planStepKindNames[r.fieldU8(t, vt, 4)]!,
+    expressions: r.tables(t, vt, 6, readPlanExpression),
+    aggregates: r.tables(t, vt, 8, readPlanExpression),
+    limit: r.fieldU32(t, vt, 10),
+  }
+}
+
+export function writeQueryPlan(w: FrameWriter, v: QueryPlan): number {
+  const t = w.table(layouts.queryPlanLayout)
+  w.setU8(t + 16, v.isIndex ? 1 : 0)
+  w.setU8(t + 17, v.descending ? 1 : 0)
+  {
+    const list = w.offsetVector(t + 4, v.columns.length)
+    for (let i = 0; i < v.columns.length; i++) w.link(list + i * 4, writePlanColumn(w, v.columns[i]!))
+  }
+  {
+    const list = w.offsetVector(t + 8, v.steps.length)
+    for (let i = 0; i < v.steps.length; i++) w.link(list + i * 4, writePlanStep(w, v.steps[i]!))
+  }
+  w.setU32(t + 12, v.scanRowsMax)
+  return t
+}
+
+export function readQueryPlan(r: BodyReader, t: number): QueryPlan {
+  const vt = r.vtable(t)
+  return {
+    isIndex: r.fieldU8(t, vt, 4) !== 0,
+    descending: r.fieldU8(t, vt, 6) !== 0,
+    columns: r.tables(t, vt, 8, readPlanColumn),
+    steps: r.tables(t, vt, 10, readPlanStep),
+    scanRowsMax: r.fieldU32(t, vt, 12),
+  }
+}
+
+export function writeResultColumn(w: FrameWriter, v: ResultColumn): number {
+  const t = w.table(layouts.resultColumnLayout)
+  if (v.numbers === undefined) w.absent(t, 4)
+  else w.bytes(t + 4, v.numbers)
+  w.bytes(t + 8, v.ends)
+  w.bytes(t + 12, v.data)
+  return t
+}
+
+export function readResultColumn(r: BodyReader, t: number): ResultColumn {
+  const vt = r.vtable(t)
+  return {
+    numbers: r.bytesOrNone(t, vt, 4),
+    ends: r.bytes(t, vt, 6),
+    data: r.bytes(t, vt, 8),
+  }
+}
+
+export function writeResultChunk(w: FrameWriter, v: ResultChunk): number {
+  const t = w.table(layouts.resultChunkLayout)
+  w.setU32(t + 4, v.rows)
+  {
+    const list = w.offsetVector(t + 8, v.columns.length)
+    for (let i = 0; i < v.columns.length; i++) w.link(list + i * 4, writeResultColumn(w, v.columns[i]!))
+  }
+  return t
+}
+
+export function readResultChunk(r: BodyReader, t: number): ResultChunk {
+  const vt = r.vtable(t)
+  return {
+    rows: r.fieldU32(t, vt, 4),
+    columns: r.tables(t, vt, 6, readResultColumn),
+  }
+}
+
+export function writeQueryResult(w: FrameWriter, v: QueryResult): number {
+  const t = w.table(layouts.queryResultLayout)
+  {
+    const list = w.offsetVector(t + 4, v.chunks.length)
+    for (let i = 0; i < v.chunks.length; i++) w.link(list + i * 4, writeResultChunk(w, v.chunks[i]!))
+  }
+  if (v.failure === undefined) w.absent(t, 6)
+  else w.string(t + 8, v.failure)
+  if (v.tooLargeAt === undefined) w.absent(t, 8)
+  else w.setU32(t + 12, v.tooLargeAt)
+  return t
+}
+
+export function readQueryResult(r: BodyReader, t: number): QueryResult {
+  const vt = r.vtable(t)
+  return {
+    chunks: r.tables(t, vt, 4, readResultChunk),
+    failure: r.stringOrNone(t, vt, 6),
+    tooLargeAt: r.fieldU32OrNone(t, vt, 8),
+  }
+}
+
+export function writeQueryRequest(w: FrameWriter, v: Requests['Query']): number {
+  const t = w.table(layouts.queryRequestLayout)
+  w.link(t + 4, writeRequestContext(w, v.context))
+  w.link(t + 8, writeReadAt(w, v.at))
+  w.setU32(t + 12, v.keyspace)
+  blocks.writeKeys(w, t + 16, v.bounds)
+  w.bytes(t + 20, v.plan)
+  blocks.writeRows(w, t + 24, v.rows)
+  w.setU8(t + 28, v.skipsCache ? 1 : 0)
+  return t
+}
+
+export function readQueryRequest(r: BodyReader, t: number): Requests['Query'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    at: readReadAt(r, r.target(t, vt, 6)),
+    keyspace: r.fieldU32(t, vt, 8),
+    bounds: blocks.readKeys(r, r.target(t, vt, 10))!,
+    plan: r.bytes(t, vt, 12),
+    rows: blocks.readRows(r, r.target(t, vt, 14))!,
+    skipsCache: r.fieldU8(t, vt, 16) !== 0,
+  }
+}
+
+export function writeQueryResponse(w: FrameWriter, v: Responses['Query']): number {
+  const t = w.table(layouts.queryResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.errors.length)
+    for (let i = 0; i < v.errors.length; i++) w.link(list + i * 4, writeKeyError(w, v.errors[i]!))
+  }
+  w.bytes(t + 12, v.result)
+  if (v.resume === undefined) w.absent(t, 10)
+  else w.bytes(t + 16, v.resume)
+  return t
+}
+
+export function readQueryResponse(r: BodyReader, t: number): Responses['Query'] {
+  const vt = r.vtable(t)
+  return {
+    errors: r.tables(t, vt, 6, readKeyError),
+    result: r.bytes(t, vt, 8),
+    resume: r.bytesOrNone(t, vt, 10),
   }
 }
 
@@ -4545,6 +4764,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.kvReadIndexRequestLayout, responseLayout: layouts.kvReadIndexResponseLayout,
     writeRequest: writeKvReadIndexRequest, readRequest: readKvReadIndexRequest,
     writeResponse: writeKvReadIndexResponse, readResponse: readKvReadIndexResponse,
+  },
+  Query: {
+    name: 'Query', kind: 126,
+    requestLayout: layouts.queryRequestLayout, responseLayout: layouts.queryResponseLayout,
+    writeRequest: writeQueryRequest, readRequest: readQueryRequest,
+    writeResponse: writeQueryResponse, readResponse: readQueryResponse,
   },
 }
 

@@ -93,6 +93,34 @@ export const operatorKindNumbers: Readonly<Record<OperatorKindName, number>> = {
 }
 export const operatorKindNames: NameList<OperatorKindName> = namesOf(operatorKindNumbers, [{ from: 1, name: 'other' }])
 
+export type ValueTypeName = 'integer' | 'real' | 'decimal' | 'text' | 'bytes'
+export const valueTypeNumbers: Readonly<Record<ValueTypeName, number>> = {
+  integer: 0,
+  real: 1,
+  decimal: 2,
+  text: 3,
+  bytes: 4,
+}
+export const valueTypeNames: NameList<ValueTypeName> = namesOf(valueTypeNumbers, [])
+
+export type PlanNodeKindName = 'column' | 'constant' | 'call'
+export const planNodeKindNumbers: Readonly<Record<PlanNodeKindName, number>> = {
+  column: 0,
+  constant: 1,
+  call: 2,
+}
+export const planNodeKindNames: NameList<PlanNodeKindName> = namesOf(planNodeKindNumbers, [])
+
+export type PlanStepKindName = 'filter' | 'projection' | 'aggregation' | 'topN' | 'limit'
+export const planStepKindNumbers: Readonly<Record<PlanStepKindName, number>> = {
+  filter: 0,
+  projection: 1,
+  aggregation: 2,
+  topN: 3,
+  limit: 4,
+}
+export const planStepKindNames: NameList<PlanStepKindName> = namesOf(planStepKindNumbers, [])
+
 export type IsolationName = 'SI' | 'RC' | 'RcCheckTs'
 export const isolationNumbers: Readonly<Record<IsolationName, number>> = {
   SI: 0,
@@ -1200,6 +1228,105 @@ export const forwardHttpResponseLayout: Layout = {
     { path: 'contentType', slot: 8, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'body', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'cursor', slot: 12, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const planColumnLayout: Layout = {
+  name: 'PlanColumn', isResponse: false, tableBytes: 12, vtable: [10, 12, 4, 8, 9],
+  fields: [
+    { path: 'id', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'type', slot: 6, bytes: 1, kind: FieldKind.Name, required: false, names: valueTypeNames, struct: undefined, table: undefined },
+    { path: 'isHandle', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const planNodeLayout: Layout = {
+  name: 'PlanNode', isResponse: false, tableBytes: 20, vtable: [14, 20, 16, 17, 4, 8, 12],
+  fields: [
+    { path: 'kind', slot: 4, bytes: 1, kind: FieldKind.Name, required: false, names: planNodeKindNames, struct: undefined, table: undefined },
+    { path: 'type', slot: 6, bytes: 1, kind: FieldKind.Name, required: false, names: valueTypeNames, struct: undefined, table: undefined },
+    { path: 'number', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'signature', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'value', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const planExpressionLayout: Layout = {
+  name: 'PlanExpression', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'nodes', slot: 4, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planNodeLayout },
+    { path: 'aggregate', slot: 6, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'descending', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const planStepLayout: Layout = {
+  name: 'PlanStep', isResponse: false, tableBytes: 20, vtable: [12, 20, 16, 4, 8, 12],
+  fields: [
+    { path: 'kind', slot: 4, bytes: 1, kind: FieldKind.Name, required: false, names: planStepKindNames, struct: undefined, table: undefined },
+    { path: 'expressions', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planExpressionLayout },
+    { path: 'aggregates', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planExpressionLayout },
+    { path: 'limit', slot: 10, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const queryPlanLayout: Layout = {
+  name: 'QueryPlan', isResponse: false, tableBytes: 20, vtable: [14, 20, 16, 17, 4, 8, 12],
+  fields: [
+    { path: 'isIndex', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'descending', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'columns', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planColumnLayout },
+    { path: 'steps', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planStepLayout },
+    { path: 'scanRowsMax', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const resultColumnLayout: Layout = {
+  name: 'ResultColumn', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'numbers', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'ends', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'data', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const resultChunkLayout: Layout = {
+  name: 'ResultChunk', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'rows', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'columns', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => resultColumnLayout },
+  ],
+}
+
+export const queryResultLayout: Layout = {
+  name: 'QueryResult', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'chunks', slot: 4, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => resultChunkLayout },
+    { path: 'failure', slot: 6, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tooLargeAt', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const queryRequestLayout: Layout = {
+  name: 'QueryRequest', isResponse: false, tableBytes: 32, vtable: [18, 32, 4, 8, 12, 16, 20, 24, 28],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'at', slot: 6, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => readAtLayout },
+    { path: 'keyspace', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'bounds', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'plan', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rows', slot: 14, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'skipsCache', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const queryResponseLayout: Layout = {
+  name: 'QueryResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'errors', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => keyErrorLayout },
+    { path: 'result', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'resume', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -25,4 +25,4 @@ function* run(type: number, _bytes: Uint8Array, { openSource, host, pagingSize }
   }
 }
 
-export const programs: Programs = { tipb: run }
+export const programs: Programs = { tipb: run, query: run }

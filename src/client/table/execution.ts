@@ -1,0 +1,108 @@
+/** Runs a statement: reads the partial results, merges them, and delivers typed rows. */
+import { checkOptions, checkSignal } from '../arguments.js'
+import { AbortedError, InvalidArgumentError } from '../errors.js'
+import type { ReadAccess } from '../txn/snapshot-reads.js'
+import { choosePath } from './access-path.js'
+import { prefixEnd } from './keys.js'
+import { comparatorOf, GroupMerger, resultTypeOf, Sorter } from './merging.js'
+import { rowsOf } from './result-chunks.js'
+import { checkedChunk, Sources, wireKeyOf } from './sources.js'
+import type { Aggregation, Statement } from './statement.js'
+import { resultPlan } from './store-plan.js'
+import { describe, toValue } from './values.js'
+import type { Cell, Value } from './values.js'
+
+export interface QueryOptions {
+  /** The time limit for each request to a store, with its retries. Default: that of the transaction or the client. */
+  readonly timeoutMs?: number
+  readonly signal?: AbortSignal
+  /** The most regions that are read at once, from 1 to 64. Default 8. */
+  readonly concurrency?: number
+  /** The most groups, or rows to sort, that the client holds. With more, the query fails with LimitExceededError. Default 2,000,000. */
+  readonly bufferRows?: number
+  /** With false, the stores neither read nor fill their column cache. */
+  readonly cache?: boolean
+}
+
+const concurrencyMax = 64
+/** A Map holds no more. */
+const bufferRowsMax = 16_000_000
+const pageRows = 4_096
+
+function whole(name: string, value: number, max: number): number {
+  if (Number.isInteger(value) && value >= 1 && value <= max) return value
+  throw new InvalidArgumentError(`${name} must be a whole number from 1 to ${max}, not ${describe(value)}`)
+}
+
+export async function* execute(
+  statement: Statement, open: () => ReadAccess, options: QueryOptions = {},
+): AsyncGenerator<Record<string, Value>[], void, undefined> {
+  checkOptions(options)
+  checkSignal(options.signal)
+  const { timeoutMs, signal, concurrency = 8, bufferRows = 2_000_000, cache = true } = options
+  whole('concurrency', concurrency, concurrencyMax)
+  whole('bufferRows', bufferRows, bufferRowsMax)
+  const [access, left, { layout }] = [open(), new AbortController(), statement]
+  const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
+  const each = { ...timeoutMs !== undefined && { timeoutMs }, signal: either }
+  const { keyspace } = access
+  const own = access.ownWrites(wireKeyOf(keyspace, layout.rows.prefix), wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)))
+  try {
+    const run = { reads: await access.reads(each), keyspace, deadline: () => access.deadline(each), concurrency, skipsCache: !cache }
+    if (statement.limit === 0) return
+    const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
+    const { aggregation } = statement
+    const pages = aggregation === undefined ? plainRows(sources, bufferRows) : aggregatedRows(sources, aggregation, bufferRows)
+    for await (const page of access.pages(typedPages(statement, pages))) {
+      if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
+      yield page
+    }
+  } finally {
+    left.abort()
+  }
+}
+
+async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<Cell[][], void> {
+  const { statement, statement: { fields, orderBy, limit }, path } = sources
+  const isSorted = orderBy.length > 0 && (path.direction === undefined || path.looksUpRows)
+  const types = [...fields.values(), ...isSorted ? orderBy.map(({ term }) => term) : []].map(({ type }) => type)
+  const keys = orderBy.map(({ descending }, at) => ({ offset: fields.size + at, descending }))
+  const sorter = isSorted && path.direction === undefined ? new Sorter(keys, limit, bufferRows) : undefined
+  for await (const chunks of sources.pages(resultPlan(statement, path, isSorted))) {
+    const rows = chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types)))
+    if (sorter === undefined) yield isSorted ? rows.sort(comparatorOf(keys)) : rows
+    else sorter.add(rows)
+  }
+  if (sorter !== undefined) yield sorter.sorted()
+}
+
+async function* aggregatedRows(sources: Sources, { aggregates, orderBy }: Aggregation, bufferRows: number): AsyncGenerator<Cell[][], void> {
+  const { statement, path } = sources
+  const groups = new GroupMerger([...aggregates.values()], [...statement.fields.values()].map(({ type }) => type), bufferRows)
+  for await (const chunks of sources.pages(resultPlan(statement, path, false))) {
+    for (const chunk of chunks) groups.add(checkedChunk(chunk, groups.types))
+  }
+  yield orderBy.length === 0 ? groups.rows() : groups.rows().sort(comparatorOf(orderBy))
+}
+
+/** Applies the limit, and turns cells into the program's objects. */
+async function* typedPages(statement: Statement, pages: AsyncIterable<Cell[][]>): AsyncGenerator<Record<string, Value>[], void> {
+  const columns = [
+    ...[...statement.fields].map(([name, { type }]) => ({ name, type })),
+    ...[...statement.aggregation?.aggregates ?? []].map(([name, aggregate]) => ({ name, type: resultTypeOf(aggregate) })),
+  ]
+  const objectOf = (cells: readonly Cell[]): Record<string, Value> => {
+    const row: Record<string, Value> = {}
+    for (let at = 0; at < columns.length; at++) {
+      const { name, type } = columns[at]!
+      row[name] = toValue(type, cells[at]!, name)
+    }
+    return row
+  }
+  let wanted = statement.limit
+  for await (const rows of pages) {
+    const count = Math.min(rows.length, wanted)
+    for (let from = 0; from < count; from += pageRows) yield rows.slice(from, Math.min(count, from + pageRows)).map(objectOf)
+    if ((wanted -= count) === 0) return
+  }
+}

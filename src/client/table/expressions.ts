@@ -1,0 +1,117 @@
+/** The typed expressions that `where`, `select` and `aggregate` build. */
+import { InvalidArgumentError } from '../errors.js'
+import { prefixEnd } from './keys.js'
+import { asDouble, callTerm, checkType, constantTerm, kindName, literal, typedCall, unified } from './term.js'
+import type { Term } from './term.js'
+import { describe, toCell } from './values.js'
+import type { ColumnType } from './values.js'
+
+/** A value, or another expression of the same type. */
+export type Operand<T> = NonNullable<T> | Expr<T | null>
+/** As in SQL, a comparison with a null value is null, and `where` keeps only the rows for which a condition is true. */
+export type Condition = Expr<boolean | null>
+/** The expression of each column of a row. */
+export type Fields<Row> = { readonly [Name in keyof Row]: Expr<Row[Name]> }
+
+type Numeric = Expr<number | null> | Expr<bigint | null>
+type Textual = Expr<string | null> | Expr<Uint8Array | null>
+type NullIn<Other> = Other extends Expr<infer T> ? Extract<T, null> : never
+
+const numeric: readonly ColumnType[] = ['integer', 'bigint', 'double']
+const backslash = 0x5c
+
+/** A function of all rows of a group, with a result of type T. */
+export class Aggregate<T> {
+  /** Only the compiler uses it. */
+  declare readonly valueType?: T
+
+  constructor(readonly name: 'count' | 'sum' | 'avg' | 'min' | 'max', readonly argument: Term) {}
+}
+
+/** The number of rows. */
+export const count = (): Aggregate<number> => new Aggregate('count', constantTerm('integer', 1))
+
+/** A value of type T that the stores compute for each row. */
+export class Expr<T> {
+  /** Only the compiler uses it. */
+  declare readonly valueType?: T
+
+  constructor(readonly term: Term) {}
+
+  eq(other: Operand<T>): Condition { return this.#compare('EQ', 'eq', [other]) }
+  ne(other: Operand<T>): Condition { return this.#compare('NE', 'ne', [other]) }
+  lt(other: Operand<T>): Condition { return this.#compare('LT', 'lt', [other]) }
+  lte(other: Operand<T>): Condition { return this.#compare('LE', 'lte', [other]) }
+  gt(other: Operand<T>): Condition { return this.#compare('GT', 'gt', [other]) }
+  gte(other: Operand<T>): Condition { return this.#compare('GE', 'gte', [other]) }
+  /** Includes both ends. */
+  between(low: Operand<T>, high: Operand<T>): Condition { return this.gte(low).and(this.lte(high)) }
+
+  in(values: readonly NonNullable<T>[]): Condition {
+    if (!Array.isArray(values)) throw new InvalidArgumentError(`in needs an array, not ${describe(values)}`)
+    return values.length === 0 ? new Expr(constantTerm('boolean', 0)) : this.#compare('In', 'in', values)
+  }
+
+  isNull(): Expr<boolean> { return new Expr(callTerm('IsNull', 'boolean', [this.term], `${kindName(this.term.type)}IsNull`)) }
+  isNotNull(): Expr<boolean> { return this.isNull().not() }
+
+  and(this: Condition, other: Condition): Condition { return logical('LogicalAnd', 'and', this, other) }
+  or(this: Condition, other: Condition): Condition { return logical('LogicalOr', 'or', this, other) }
+  not(this: Condition): Expr<T> { return logical('UnaryNotInt', 'not', this) }
+
+  /** Unlike `like`, it can use an index. */
+  startsWith(this: Textual, prefix: NonNullable<T>): Condition {
+    const { term } = this
+    const start = toCell(checkType(term, ['text', 'bytes'], 'startsWith').type, prefix, 'the prefix') as string
+    const bound = (operator: string, cell: string): Condition =>
+      new Expr(typedCall(operator, 'boolean', [term, constantTerm(term.type, cell)]))
+    return prefixEnd(start) === '' ? bound('GE', start) : bound('GE', start).and(bound('LT', prefixEnd(start)))
+  }
+
+  /** SQL's LIKE, case-sensitive: `%` matches any text and `_` one character. A backslash escapes them. */
+  like(this: Expr<string | null>, pattern: string): Condition {
+    const args = [checkType(this.term, ['text'], 'like'), literal(pattern, 'text', 'like'), constantTerm('integer', backslash)]
+    return new Expr(callTerm('LikeSig', 'boolean', args))
+  }
+
+  plus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> { return computed('Plus', 'plus', this, other) }
+  minus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> { return computed('Minus', 'minus', this, other) }
+  times<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
+    return computed('Multiply', 'times', this, other)
+  }
+
+  /** Divides as doubles. A division by zero is null. */
+  dividedBy(this: Numeric, other: Operand<T>): Expr<number | null> {
+    const args = operandsOf(checkType(this.term, numeric, 'dividedBy'), [other], 'dividedBy')
+    return new Expr(typedCall('Divide', 'double', args.map(asDouble)))
+  }
+
+  /** The number of rows in which the value is not null. */
+  count(): Aggregate<number> { return new Aggregate('count', this.term) }
+  /** Aggregates skip null values, and are null if there is no other. Integers are summed exactly. */
+  sum(this: Numeric): Aggregate<T | null> { return new Aggregate('sum', checkType(this.term, numeric, 'sum')) }
+  avg(this: Numeric): Aggregate<number | null> { return new Aggregate('avg', checkType(this.term, numeric, 'avg')) }
+  min(): Aggregate<T | null> { return new Aggregate('min', this.term) }
+  max(): Aggregate<T | null> { return new Aggregate('max', this.term) }
+
+  #compare(operator: string, operation: string, others: readonly unknown[]): Condition {
+    return new Expr(typedCall(operator, 'boolean', operandsOf(this.term, others, operation)))
+  }
+}
+
+/** @throws InvalidArgumentError */
+export function termOf(given: unknown, operation: string): Term {
+  if (given instanceof Expr) return given.term
+  throw new InvalidArgumentError(`${operation} needs an expression such as row.price.gt(5), not ${describe(given)}`)
+}
+
+const operandsOf = (first: Term, others: readonly unknown[], operation: string): readonly Term[] =>
+  unified([first, ...Array.from(others, other => other instanceof Expr ? other.term : literal(other, first.type, operation))], operation)
+
+const logical = <T>(operator: string, operation: string, ...args: unknown[]): Expr<T> =>
+  new Expr(callTerm(operator, 'boolean', args.map(arg => checkType(termOf(arg, operation), ['boolean'], operation))))
+
+function computed<T>(operator: string, operation: string, { term }: Numeric, other: unknown): Expr<T> {
+  const args = operandsOf(checkType(term, numeric, operation), [other], operation)
+  return new Expr(typedCall(operator, args[0]!.type, args))
+}

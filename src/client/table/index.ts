@@ -1,0 +1,11 @@
+/** The public API of tables. */
+export type { QueryOptions } from './execution.js'
+export { count } from './expressions.js'
+export type { Aggregate, Condition, Expr, Fields, Operand } from './expressions.js'
+export type { AggregateQuery, Direction, Groups, Query, QueryExplanation, QueryRows } from './query.js'
+export { DuplicateRowError } from './row-writes.js'
+export { tableLimits } from './schema.js'
+export type { ColumnSpec, ColumnSpecs, IndexDefinition, NewRow, RowOf, TableDefinition } from './schema.js'
+export { openTable } from './table.js'
+export type { Table } from './table.js'
+export type { ColumnType, ColumnValues } from './values.js'

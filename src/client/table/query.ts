@@ -1,0 +1,182 @@
+/** The query builder. Each method returns a new query, so a query can be extended and run many times. */
+import { InvalidArgumentError } from '../errors.js'
+import type { ReadAccess } from '../txn/snapshot-reads.js'
+import { choosePath } from './access-path.js'
+import { execute } from './execution.js'
+import type { QueryOptions } from './execution.js'
+import { Aggregate, count, Expr, termOf } from './expressions.js'
+import type { Condition, Fields } from './expressions.js'
+import type { Layout } from './keys.js'
+import type { Flat } from './schema.js'
+import type { Statement } from './statement.js'
+import { checkType, columnTerm, conjunctsOf } from './term.js'
+import type { Term } from './term.js'
+import { describe, isRecord } from './values.js'
+
+export type Direction = 'asc' | 'desc'
+type Computed<Shape> = { -readonly [Name in keyof Shape]: Shape[Name] extends Expr<infer T> | Aggregate<infer T> ? T : never } & unknown
+type Picked<Row, Name extends keyof Row> = { [Each in Name]: Row[Each] } & unknown
+type Aggregates = Readonly<Record<string, Aggregate<unknown>>>
+
+/** How a query finds its rows. */
+export interface QueryExplanation {
+  /** The index that is scanned, or `primary`. */
+  readonly index: string
+  /** The index does not hold all columns that the query needs, so each entry's row is read too. */
+  readonly looksUpRows: boolean
+  /** The number of key ranges. */
+  readonly ranges: number
+  /** The condition does not narrow the scan. */
+  readonly isFullScan: boolean
+  /** The scan delivers the requested order, so rows stream without a sort. */
+  readonly isOrdered: boolean
+}
+
+/** The rows of a query. Nothing is read until you iterate, and leaving the loop cancels the rest. */
+export class QueryRows<Row> implements AsyncIterable<Row> {
+  constructor(protected readonly statement: Statement, protected readonly access: () => ReadAccess) {}
+
+  /** Yields the rows in arrays, which is the fastest way to read many. No page is empty. */
+  pages(options?: QueryOptions): AsyncGenerator<Row[], void, undefined> {
+    return execute(this.statement, this.access, options) as AsyncGenerator<Row[], void, undefined>
+  }
+
+  /** For `for await`, with options. */
+  async* rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined> {
+    for await (const page of this.pages(options)) yield* page
+  }
+
+  [Symbol.asyncIterator](): AsyncGenerator<Row, void, undefined> { return this.rows() }
+
+  /** Returns all rows in one array. Set a limit unless you know that they are few. */
+  async toArray(options?: QueryOptions): Promise<Row[]> {
+    const rows: Row[] = []
+    for await (const page of this.pages(options)) for (const row of page) rows.push(row)
+    return rows
+  }
+
+  /** @returns undefined if there is no row */
+  async first(options?: QueryOptions): Promise<Row | undefined> { return (await this.limit(1).toArray(options))[0] }
+
+  /** Keeps the first rows. */
+  limit(rows: number): QueryRows<Row> {
+    if (!Number.isSafeInteger(rows) || rows < 0) throw new InvalidArgumentError(`limit must be a whole number, not ${describe(rows)}`)
+    return new QueryRows({ ...this.statement, limit: Math.min(rows, this.statement.limit) }, this.access)
+  }
+
+  explain(): QueryExplanation {
+    const { order, looksUpRows, ranges, isFullScan, direction } = choosePath(this.statement, false)
+    return { index: order.name, looksUpRows, ranges: ranges.length, isFullScan, isOrdered: direction !== undefined }
+  }
+}
+
+/** One row per group. */
+export class AggregateQuery<Row> extends QueryRows<Row> {
+  /** Sorts by a group key or an aggregate. A further call breaks ties. Null is smallest. */
+  orderBy(name: keyof Row & string, direction: Direction = 'asc'): AggregateQuery<Row> {
+    const { statement } = this
+    const aggregation = statement.aggregation!
+    const names = [...statement.fields.keys(), ...aggregation.aggregates.keys()]
+    if (!names.includes(name)) throw unknownField(name, names)
+    const orderBy = [...aggregation.orderBy, { offset: names.indexOf(name), descending: isDescending(direction) }]
+    return new AggregateQuery({ ...statement, aggregation: { ...aggregation, orderBy } }, this.access)
+  }
+}
+
+export interface Groups<Row, Keys> {
+  /** Returns the group keys and these aggregates of each group. */
+  aggregate<Shape extends Aggregates>(build: (row: Fields<Row>) => Shape): AggregateQuery<Flat<Keys & Computed<Shape>>>
+}
+
+export class Query<Row> extends QueryRows<Row> {
+  static of<Row>(layout: Layout, access: () => ReadAccess): Query<Row> {
+    const fields = new Map(layout.columns.map(column => [column.name, columnTerm(column)]))
+    return new Query({ layout, fields, conditions: [], orderBy: [], limit: Infinity }, access)
+  }
+
+  /** Keeps the rows for which the condition is true: `where(row => row.price.gt(5))`. Further calls add to it. */
+  where(build: (row: Fields<Row>) => Condition): Query<Row> {
+    const condition = checkType(termOf(this.#built(build, 'where'), 'where'), ['boolean'], 'where')
+    return this.#with({ conditions: [...this.statement.conditions, ...conjunctsOf(condition)] })
+  }
+
+  /** Keeps these columns. */
+  select<Name extends keyof Row & string>(...names: Name[]): Query<Picked<Row, Name>>
+  /** Computes new columns. Later calls refer to these. */
+  select<Shape extends Readonly<Record<string, Expr<unknown>>>>(build: (row: Fields<Row>) => Shape): Query<Computed<Shape>>
+  select(...args: unknown[]): Query<never> {
+    const fields = typeof args[0] !== 'function' ? this.#named(args)
+      : new Map(entriesOf(this.#built(args[0], 'select'), 'select').map(([name, given]) => [name, termOf(given, 'select')]))
+    if (fields.size === 0) throw new InvalidArgumentError('select needs at least one column')
+    return this.#with({ fields })
+  }
+
+  /** A further call breaks ties. Null is smallest, and text sorts by code point. Without it, rows come in no particular order. */
+  orderBy(key: keyof Row & string | ((row: Fields<Row>) => Expr<unknown>), direction: Direction = 'asc'): Query<Row> {
+    const term = typeof key === 'function' ? termOf(this.#built(key, 'orderBy'), 'orderBy') : this.#named([key]).get(key)!
+    return this.#with({ orderBy: [...this.statement.orderBy, { term, descending: isDescending(direction) }] })
+  }
+
+  /** Overrides the choice of index. @param name  an index of the table, or `primary` */
+  useIndex(name: string): Query<Row> {
+    const names = ['primary', ...this.statement.layout.indexes.map(index => index.name)]
+    if (!names.includes(name)) throw new InvalidArgumentError(`there is no index ${describe(name)}; choose from ${names.join(', ')}`)
+    return this.#with({ indexName: name })
+  }
+
+  groupBy<Name extends keyof Row & string>(...names: Name[]): Groups<Row, Picked<Row, Name>> {
+    const keys = this.#named(names)
+    return { aggregate: build => this.#aggregated(keys, build) }
+  }
+
+  /** Aggregates all rows. The result has exactly one row, even if the table has none. */
+  aggregate<Shape extends Aggregates>(build: (row: Fields<Row>) => Shape): AggregateQuery<Computed<Shape>> {
+    return this.#aggregated(new Map(), build)
+  }
+
+  /** The number of rows. */
+  async count(options?: QueryOptions): Promise<number> {
+    return (await this.#with<Row>({ orderBy: [] }).aggregate(() => ({ rows: count() })).first(options))!.rows
+  }
+
+  #aggregated<Result>(fields: ReadonlyMap<string, Term>, build: unknown): AggregateQuery<Result> {
+    if (this.statement.orderBy.length > 0) throw new InvalidArgumentError('call orderBy after aggregate: grouping does not keep an order')
+    const aggregates = new Map(entriesOf(this.#built(build, 'aggregate'), 'aggregate').map(([name, given]) => {
+      if (fields.has(name)) throw new InvalidArgumentError(`${name} is both a group key and an aggregate: rename the aggregate`)
+      if (given instanceof Aggregate) return [name, given as Aggregate<unknown>]
+      throw new InvalidArgumentError(`${name} must be an aggregate such as count() or row.price.sum()`)
+    }))
+    if (fields.size + aggregates.size === 0) throw new InvalidArgumentError('aggregate needs at least one aggregate or group key')
+    return new AggregateQuery({ ...this.statement, fields, aggregation: { aggregates, orderBy: [] } }, this.access)
+  }
+
+  #with<Result>(changes: Partial<Statement>): Query<Result> { return new Query({ ...this.statement, ...changes }, this.access) }
+
+  #built(build: unknown, operation: string): unknown {
+    if (typeof build !== 'function') throw new InvalidArgumentError(`${operation} needs a function of the row, not ${describe(build)}`)
+    return (build as (row: object) => unknown)(Object.fromEntries([...this.statement.fields].map(([name, term]) => [name, new Expr(term)])))
+  }
+
+  #named(names: readonly unknown[]): Map<string, Term> {
+    const { fields } = this.statement
+    return new Map((names as string[]).map(name => {
+      if (!fields.has(name)) throw unknownField(name, [...fields.keys()])
+      return [name, fields.get(name)!]
+    }))
+  }
+}
+
+const unknownField = (name: unknown, known: readonly string[]): Error =>
+  new InvalidArgumentError(`the query has no column ${describe(name)}; choose from ${known.join(', ')}`)
+
+function isDescending(direction: unknown): boolean {
+  if (direction !== 'asc' && direction !== 'desc') throw new InvalidArgumentError(`sort asc or desc, not ${describe(direction)}`)
+  return direction === 'desc'
+}
+
+function entriesOf(shape: unknown, operation: string): [string, unknown][] {
+  if (isRecord(shape) && Object.getPrototypeOf(shape) === Object.prototype && !Object.hasOwn(shape, '__proto__')) {
+    return Object.entries(shape)
+  }
+  throw new InvalidArgumentError(`the function of ${operation} must return a plain object that names each result`)
+}

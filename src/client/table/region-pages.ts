@@ -1,0 +1,143 @@
+/** Runs a plan over key ranges, one request at a time. Each response covers a part of the ranges, and only that part is then dropped. */
+import { compareBytes } from '../../common/bytes.js'
+import type { EngineRange } from '../../common/key-codec.js'
+import type { Region } from '../../common/region.js'
+import { PackedRows } from '../../common/rows.js'
+import { decodeResult, encodePlan } from '../../wire/query-codec.js'
+import { resultBytesMax } from '../../wire/query-messages.js'
+import type { QueryPlan, QueryResult, ResultChunk } from '../../wire/query-messages.js'
+import { InvalidArgumentError, RefusedError, UnsupportedError } from '../errors.js'
+import { outcomeError } from '../raw-scan.js'
+import type { Place } from '../route-finder.js'
+import type { Deadline } from '../txn/calls.js'
+import type { SnapshotReads } from '../txn/snapshot-reads.js'
+
+/** What all requests of one run of a query share. */
+export interface Run {
+  readonly reads: SnapshotReads
+  readonly keyspace: number
+  /** The deadline of a request that starts now. */
+  readonly deadline: () => Deadline
+  readonly concurrency: number
+  readonly skipsCache: boolean
+}
+
+const requestRangesMax = 4_096
+const requestBoundBytesMax = 2 << 20
+const noRows = PackedRows.of([])
+
+/** Sorted, disjoint ranges, which are used up from one end. */
+export class RangeQueue {
+  /** In scan order. */
+  readonly #ranges: EngineRange[]
+  #next = 0
+
+  constructor(ranges: readonly EngineRange[], readonly descending: boolean) {
+    this.#ranges = descending ? [...ranges].reverse() : [...ranges]
+  }
+
+  get isEmpty(): boolean { return this.#next === this.#ranges.length }
+
+  get place(): Place {
+    const { start, end } = this.#ranges[this.#next]!
+    return { key: this.descending ? end : start, isBefore: this.descending }
+  }
+
+  /** The next ranges, cut to the region that holds `place`, and as many as fit into a request. They are in key order. */
+  within({ startKey, endKey }: Region): EngineRange[] {
+    const part: EngineRange[] = []
+    for (let at = this.#next, bytes = 0; at < this.#ranges.length && part.length < requestRangesMax && bytes < requestBoundBytesMax; at++) {
+      let { start, end } = this.#ranges[at]!
+      if (compareBytes(start, startKey) < 0) start = startKey
+      if (endKey.length > 0 && compareBytes(end, endKey) > 0) end = endKey
+      if (compareBytes(start, end) >= 0) break
+      part.push({ start, end })
+      bytes += start.length + end.length
+    }
+    return this.descending ? part.reverse() : part
+  }
+
+  /** Drops a result of `within`, or only what lies before `resume`. */
+  drop(part: readonly EngineRange[], resume?: Uint8Array): void {
+    const position = resume ?? (this.descending ? part[0]!.start : part.at(-1)!.end)
+    for (; !this.isEmpty; this.#next++) {
+      const { start, end } = this.#ranges[this.#next]!
+      if (this.descending ? compareBytes(start, position) >= 0 : compareBytes(end, position) <= 0) continue
+      if (compareBytes(start, position) < 0 && compareBytes(position, end) < 0) {
+        this.#ranges[this.#next] = this.descending ? { start, end: position } : { start: position, end }
+      }
+      return
+    }
+  }
+}
+
+/** Splits the ranges by the regions that hold them now, in scan order. It looks up a region only when asked for the next part. */
+export async function* regionParts(run: Run, ranges: readonly EngineRange[], descending: boolean): AsyncGenerator<EngineRange[], void> {
+  const { calls } = run.reads
+  for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty;) {
+    const part = queue.within((await calls.router.locate(queue.place, calls.settings('read', run.deadline()))).region)
+    queue.drop(part)
+    yield part
+  }
+}
+
+/**
+ * The results for the ranges in scan order, however their regions split and merge meanwhile.
+ * @param growsTo  `scanRowsMax` doubles with each page up to this
+ */
+export async function* pagesOf(
+  run: Run, given: QueryPlan, ranges: readonly EngineRange[], growsTo = 0,
+): AsyncGenerator<readonly ResultChunk[], void> {
+  let plan = given
+  for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty;) {
+    let part: EngineRange[] = []
+    const { result: { chunks, tooLargeAt }, resume } = await request(run, plan, queue.place, region => part = queue.within(region), noRows)
+    if (tooLargeAt === undefined) {
+      queue.drop(part, resume)
+      if (plan.scanRowsMax < growsTo) plan = { ...plan, scanRowsMax: Math.min(growsTo, 2 * plan.scanRowsMax) }
+      yield chunks
+    } else {
+      if (tooLargeAt <= 1) throw tooLarge()
+      plan = { ...plan, scanRowsMax: Math.ceil(tooLargeAt / 4) }
+    }
+  }
+}
+
+/** The result for rows that are not stored. Any store can compute it; `place` chooses one. */
+export async function resultOfRows(run: Run, plan: QueryPlan, place: Place, rows: PackedRows): Promise<readonly ResultChunk[]> {
+  const { chunks, tooLargeAt } = (await request(run, plan, place, () => [], rows)).result
+  if (tooLargeAt !== undefined) throw tooLarge()
+  return chunks
+}
+
+const tooLarge = (): Error => new InvalidArgumentError(`a result exceeds ${resultBytesMax} bytes and cannot be split: select fewer columns`)
+
+/** Retries until a store responds with a result, and resolves the locks in the way. */
+async function request(
+  run: Run, plan: QueryPlan, place: Place, rangesIn: (region: Region) => readonly EngineRange[], rows: PackedRows,
+): Promise<{ readonly result: QueryResult; readonly resume: Uint8Array | undefined }> {
+  const { reads, keyspace, skipsCache } = run
+  const [deadline, encoded] = [run.deadline(), encodePlan(plan)]
+  for (const backoff = reads.calls.backoff(); ;) {
+    const settings = reads.reading(deadline)
+    // A busy store runs scans at a low priority, and another attempt would start from the beginning.
+    const attemptMs = Math.max(settings.attemptMs ?? 0, Math.ceil(deadline.timeoutMs / 2))
+    const outcome = await reads.calls.router.call('Query', place, (context, { region }) => ({
+      context, at: reads.readAt(), keyspace, plan: encoded, rows, skipsCache,
+      bounds: rangesIn(region).flatMap(({ start, end }) => [start, end]),
+    }), { ...settings, attemptMs })
+    if (outcome.kind !== 'done') {
+      const error = outcomeError(outcome)
+      throw error instanceof UnsupportedError ? new UnsupportedError('table queries: upgrade every store to this release') : error
+    }
+    const { errors, result, resume } = outcome.value
+    if (errors.length > 0) {
+      await reads.pass(errors, deadline, backoff)
+      continue
+    }
+    const decoded = decodeResult(result)
+    if (!decoded.ok) throw new RefusedError(`its result is malformed: ${decoded.error}`)
+    if (decoded.value.failure !== undefined) throw new InvalidArgumentError(`an expression of the query failed: ${decoded.value.failure}`)
+    return { result: decoded.value, resume }
+  }
+}

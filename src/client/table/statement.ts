@@ -1,0 +1,26 @@
+import type { Aggregate } from './expressions.js'
+import type { Layout } from './keys.js'
+import type { Term } from './term.js'
+
+export interface SortKey { readonly term: Term; readonly descending: boolean }
+
+export interface Aggregation {
+  /** The statement's fields are the group keys. The result has those, and then these. */
+  readonly aggregates: ReadonlyMap<string, Aggregate<unknown>>
+  /** By the offset in the result. */
+  readonly orderBy: readonly { readonly offset: number; readonly descending: boolean }[]
+}
+
+/** A query as data. Its terms refer to the table's columns. */
+export interface Statement {
+  readonly layout: Layout
+  readonly fields: ReadonlyMap<string, Term>
+  /** All must be true. */
+  readonly conditions: readonly Term[]
+  /** Empty with an aggregation. */
+  readonly orderBy: readonly SortKey[]
+  readonly limit: number
+  readonly aggregation?: Aggregation
+  /** The name of the index that the program chose, or `primary`. */
+  readonly indexName?: string
+}

@@ -1,0 +1,91 @@
+/** Translates a statement into the plans that the stores run. */
+import type { PlanExpression, PlanNode, PlanStep, QueryPlan, ValueType } from '../../wire/query-messages.js'
+import { InvalidArgumentError } from '../errors.js'
+import { termsOf } from './access-path.js'
+import type { AccessPath } from './access-path.js'
+import type { KeyOrder } from './keys.js'
+import type { Column } from './schema.js'
+import type { Statement } from './statement.js'
+import { columnsIn, columnTerm } from './term.js'
+import type { Term } from './term.js'
+import { bytesOf } from './values.js'
+import type { ColumnType } from './values.js'
+
+const valueTypes: Readonly<Record<ColumnType, ValueType>> = {
+  integer: 'integer', bigint: 'integer', boolean: 'integer', double: 'real', text: 'text', bytes: 'bytes',
+}
+/** With a higher limit, the stores return every row and the client sorts. */
+const topRowsMax = 100_000
+
+class PlanBuilder {
+  readonly #steps: PlanStep[] = []
+
+  /** @param columns  for an index, all columns of its key */
+  constructor(readonly order: KeyOrder, readonly columns: readonly Column[]) {}
+
+  expression(term: Term, rest: Partial<PlanExpression> = {}): PlanExpression {
+    const nodes: PlanNode[] = []
+    this.#append(term, nodes)
+    return { nodes, descending: false, ...rest }
+  }
+
+  add(kind: PlanStep['kind'], terms: readonly Term[], rest: Partial<PlanStep> = {}): void {
+    if (kind === 'filter' && terms.length === 0) return
+    this.#steps.push({ kind, expressions: terms.map(term => this.expression(term)), aggregates: [], limit: 0, ...rest })
+  }
+
+  finish(descending: boolean): QueryPlan {
+    const { index, isHandle, columns: key } = this.order
+    const columns = this.columns.map(column => ({ id: column.id, type: valueTypes[column.type], isHandle: isHandle && column === key[0] }))
+    return { isIndex: index !== undefined, descending, columns, steps: this.#steps, scanRowsMax: 0 }
+  }
+
+  #append(term: Term, nodes: PlanNode[]): void {
+    const type = valueTypes[term.type]
+    if (term.kind === 'column') {
+      nodes.push({ kind: 'column', type, number: this.columns.indexOf(term.column) })
+    } else if (term.kind === 'constant') {
+      nodes.push({ kind: 'constant', type, number: 0, value: term.cell === null ? undefined : bytesOf(String(term.cell)) })
+    } else {
+      for (const arg of term.args) this.#append(arg, nodes)
+      nodes.push({ kind: 'call', type, number: term.args.length, signature: term.signature })
+    }
+  }
+}
+
+/**
+ * The plan for the rows of the result. It produces the fields and then, if `isSorted`, the sort keys. With an aggregation it produces
+ * the partial aggregates, of which an average has a sum and a count, and then the group keys.
+ */
+export function resultPlan(statement: Statement, path: AccessPath, isSorted: boolean): QueryPlan {
+  const { layout, fields, conditions, orderBy, limit, aggregation } = statement
+  const order = path.looksUpRows ? layout.rows : path.order
+  const needed = [...new Set(termsOf(statement).flatMap(columnsIn))]
+  const foreign = needed.find(column => !layout.columns.includes(column))
+  if (foreign !== undefined) throw new InvalidArgumentError(`the query on ${layout.name} uses column ${foreign.name} of another table`)
+  const plan = new PlanBuilder(order, order.index === undefined ? needed : order.columns)
+  plan.add('filter', conditions)
+  if (aggregation !== undefined) {
+    const aggregates = [...aggregation.aggregates.values()].flatMap(({ name, argument }) =>
+      (name === 'avg' ? ['sum', 'count'] : [name]).map(aggregate => plan.expression(argument, { aggregate })))
+    plan.add('aggregation', [...fields.values()], { aggregates })
+    return plan.finish(false)
+  }
+  plan.add('projection', [...fields.values(), ...isSorted ? orderBy.map(({ term }) => term) : []])
+  if (isSorted && limit <= topRowsMax) {
+    const expressions = orderBy.map(({ term, descending }, at): PlanExpression =>
+      ({ nodes: [{ kind: 'column', type: valueTypes[term.type], number: fields.size + at }], descending }))
+    plan.add('topN', [], { expressions, limit })
+  } else if (!isSorted && limit < 2 ** 32) {
+    plan.add('limit', [], { limit })
+  }
+  return plan.finish(!path.looksUpRows && path.direction === 'desc')
+}
+
+/** The plan that finds the primary keys of the rows to look up. */
+export function lookUpPlan({ layout, conditions }: Statement, { order, direction }: AccessPath): QueryPlan {
+  const plan = new PlanBuilder(order, order.columns)
+  plan.add('filter', conditions.filter(condition => columnsIn(condition).every(column => order.columns.includes(column))))
+  plan.add('projection', layout.primaryKey.map(columnTerm))
+  return plan.finish(direction === 'desc')
+}

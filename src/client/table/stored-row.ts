@@ -1,0 +1,68 @@
+import { InvalidArgumentError } from '../errors.js'
+import { orderedDouble, readOrderedDouble } from './keys.js'
+import type { Column } from './schema.js'
+import { isString, latin1Of, narrowed } from './values.js'
+import type { Cell } from './values.js'
+
+const version = 0x80
+const headerBytes = 6
+const word = Buffer.alloc(8)
+
+/** A row in TiDB's row format 2. A null column is absent. Columns that this program does not declare are kept. */
+export class StoredRow {
+  /** Encoded values by column id. */
+  readonly #values = new Map<number, string>()
+
+  /** @throws InvalidArgumentError */
+  static decode(stored: Uint8Array): StoredRow {
+    const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
+    const foreign = (): never => { throw new InvalidArgumentError('a key of the table holds a value that is not one of its rows') }
+    if (bytes.length < headerBytes || bytes[0] !== version) foreign()
+    const [idBytes, endBytes] = (bytes[1]! & 1) === 1 ? [4, 4] : [1, 2]
+    const count = bytes.readUInt16LE(2)
+    const endsAt = headerBytes + (count + bytes.readUInt16LE(4)) * idBytes
+    if (endsAt + count * endBytes > bytes.length) foreign()
+    const data = latin1Of(bytes.subarray(endsAt + count * endBytes))
+    const row = new StoredRow()
+    for (let at = 0, start = 0; at < count; at++) {
+      const end = bytes.readUIntLE(endsAt + at * endBytes, endBytes)
+      if (end < start || end > data.length) foreign()
+      row.#values.set(bytes.readUIntLE(headerBytes + at * idBytes, idBytes), data.slice(start, start = end))
+    }
+    return row
+  }
+
+  readonly get = ({ id, type }: Column): Cell => {
+    const encoded = this.#values.get(id)
+    if (encoded === undefined || isString(type)) return encoded ?? null
+    if (type === 'double') return readOrderedDouble(encoded)
+    word.write(encoded, 'latin1')
+    return encoded.length === 8 ? narrowed(word.readBigInt64LE()) : word.readIntLE(0, encoded.length)
+  }
+
+  set({ id, type }: Column, cell: Cell): void {
+    if (cell === null) this.#values.delete(id)
+    else this.#values.set(id, typeof cell === 'string' ? cell : type === 'double' ? orderedDouble(cell as number) : compactInteger(cell))
+  }
+
+  encode(): Uint8Array {
+    const ids = [...this.#values.keys()].sort((left, right) => left - right)
+    const data = ids.map(id => this.#values.get(id)!).join('')
+    const isLarge = data.length > 0xffff || ids.at(-1)! > 0xff
+    const [idBytes, endBytes] = isLarge ? [4, 4] : [1, 2]
+    const bytes = Buffer.allocUnsafe(headerBytes + ids.length * (idBytes + endBytes) + data.length)
+    bytes.writeUInt16LE(isLarge ? 0x100 | version : version)
+    let at = bytes.writeUInt32LE(ids.length, 2)
+    let end = 0
+    for (const id of ids) at = bytes.writeUIntLE(id, at, idBytes)
+    for (const id of ids) at = bytes.writeUIntLE(end += this.#values.get(id)!.length, at, endBytes)
+    bytes.write(data, at, 'latin1')
+    return bytes
+  }
+}
+
+function compactInteger(value: number | bigint): string {
+  word.writeBigInt64LE(BigInt(value))
+  const magnitude = value < 0 ? -Number(value) - 1 : value
+  return word.toString('latin1', 0, magnitude < 2 ** 7 ? 1 : magnitude < 2 ** 15 ? 2 : magnitude < 2 ** 31 ? 4 : 8)
+}
