@@ -28,4 +28,5 @@ export type { LockOptions, Transaction, TxnOptions } from '../client/txn/transac
 export type { Watch, WatchOptions } from '../client/txn/watch.js'
 export type { Change } from '../client/txn/watch-feed.js'
 export type { TransactOptions, TxnFate } from '../client/txn/txn-client.js'
+export * from '../client/table/index.js'
 export { limits } from '../common/limits.js'

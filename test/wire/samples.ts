@@ -8,6 +8,7 @@ import type { PeerRef, Region } from '../../src/common/region.js'
 import type { Message } from '../../src/raft/types.js'
 import { load, scheduleRequests, scheduleResponses } from './schedule-samples.js'
 import { bulkRequests, bulkResponses } from './bulk-samples.js'
+import { queryRequests, queryResponses } from './query-samples.js'
 import { txnRequests, txnResponses } from './txn-samples.js'
 import type { RaftEnvelope, ReceivedOperator, RequestContext, Requests, Responses, RpcName, StoreMeta } from '../../src/wire/messages.js'
 
@@ -186,7 +187,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SetStoreLabels: [{ storeId: storeId(7), labels: { zone: 'dc1', host: '' } }],
   SurveyStore: [{ generation: 0, afterRegionId: 0 }, { generation: 2 ** 52, afterRegionId: regionId(9) }],
   Ping: [{ sentAtMs: 1234.5678 }],
-  ...txnRequests, ...bulkRequests,
+  ...txnRequests, Query: queryRequests, ...bulkRequests,
 }
 
 const gcStatus = {
@@ -287,5 +288,5 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       more: false, features: 0n, safePoint: ts(0n) },
   ],
   Ping: [{ sentAtMs: 0 }],
-  ...txnResponses, ...bulkResponses,
+  ...txnResponses, Query: queryResponses, ...bulkResponses,
 }

@@ -1,6 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { queryHandler } from '../../coprocessor/query/handler.js'
 import { CoprocessorService } from '../../coprocessor/service.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
@@ -208,7 +209,7 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => coprocessor.close())
     assembly.vitals.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
     this.#server = await assembly.listen(settings.address, {
-      handlers: { SurveyStore: surveyHandler(() => this.#surveyed()) }, budgets: settings.budgets,
+      handlers: { SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor) }, budgets: settings.budgets,
     }).catch((error: unknown) => {
       throw new StartupError('addressInUse', `${(error as Error).message}. If another store runs here, give this one its own --addr `
         + '(port 0 takes any free one).', { cause: error })
