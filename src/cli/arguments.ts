@@ -1,3 +1,5 @@
+import { isUtf8 } from 'node:buffer'
+import { existsSync, readFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import { timeoutMsMax } from '../client/arguments.js'
 import { fromHex, utf8 } from '../common/bytes.js'
@@ -29,10 +31,23 @@ export const integerOption = (min: number, max: number) => (text: string): numbe
   return value
 }
 
-/** A key or value from the command line: text, or hex with --hex. @throws CommandError */
+/** A value from the command line: text, or hex with --hex. @throws CommandError */
 export function bytesArgument(text: string, isHex: boolean): Uint8Array {
   if (!isHex) return utf8(text)
-  const bytes = fromHex(text.replace(/^0x/, ''))
+  const bytes = fromHex(text.replace(/^0x|^[xX]'(.*)'$/, '$1'))
   if (bytes === undefined) throw usageError(`"${text}" is not hex: an even number of digits 0-9 a-f is expected`)
   return bytes
+}
+
+/**
+ * Node replaces the bytes of an argument that are not UTF-8 with U+FFFD, which would make different keys equal. The character is
+ * accepted only where the kernel shows that it was really given. npx is a Node program too, and has replaced them before.
+ * @throws CommandError
+ */
+export function refuseGarbledArguments(args: readonly string[]): void {
+  const garbled = args.find(arg => arg.includes('\ufffd'))
+  if (garbled === undefined) return
+  const original = '/proc/self/cmdline'
+  if (process.env['npm_command'] !== 'exec' && existsSync(original) && isUtf8(readFileSync(original))) return
+  throw usageError(`the argument "${garbled.substring(0, 80)}" is not valid UTF-8. Pass binary keys and values with --hex`)
 }

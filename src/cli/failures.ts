@@ -2,9 +2,11 @@ import { SetupError } from '#first-use'
 import { KarstError } from '../client/errors.js'
 import { OutdatedError } from '../common/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
+import { TextFileError } from '../server/data/text-file.js'
 import { StartupError } from '../server/process/startup-error.js'
 import { isSecretMismatch, wrongSecretHint } from '../transport/handshake.js'
-import { CommandError, exitCodes, printJson } from './output.js'
+import { CommandError, exitCodes, printJson, printNote } from './output.js'
+import { withConnectionFlags } from './pasting.js'
 
 interface Failure {
   readonly code: string
@@ -35,6 +37,7 @@ export function failureOf(error: unknown): Failure {
   if (error instanceof StartupError) {
     return { code: error.code, message: error.message, exitCode: error.code === 'config' ? exitCodes.usage : exitCodes.failed }
   }
+  if (error instanceof TextFileError) return { code: 'Usage', message: error.message, exitCode: exitCodes.usage }
   if (error instanceof SetupError) return { code: error.code, message: error.message, exitCode: exitCodes.failed }
   if (error instanceof OutdatedError) return { code: 'Outdated', message: error.message, exitCode: exitCodes.failed }
   const { code: errno } = error as NodeJS.ErrnoException
@@ -50,6 +53,6 @@ export function failureOf(error: unknown): Failure {
 export function reportFailure(error: unknown, isJson: boolean): number {
   const { code, message, exitCode, details } = failureOf(error)
   if (isJson) printJson({ error: { code, message, ...(details && { details }) } })
-  else process.stderr.write(`karst: ${message}\n`)
+  else printNote(withConnectionFlags(message))
   return exitCode
 }

@@ -1,6 +1,7 @@
 import { Command, CommanderError } from 'commander'
 import { karstVersion } from '../server/version.js'
 import { exitCodes, usageError } from './output.js'
+import { commentExamples } from './pasting.js'
 import { reportFailure } from './failures.js'
 import { addTlsOptions } from './tls-options.js'
 
@@ -48,6 +49,7 @@ async function optional(name: string, specifier: string): Promise<CommandModule>
 /** Commander writes its own errors; with --json they become one JSON object instead. */
 function prepare(command: Command, isJson: boolean): void {
   command.exitOverride().showHelpAfterError(`(run karst ${pathOf(command)}--help for usage)`).showSuggestionAfterError()
+  command.configureOutput({ writeOut: text => process.stdout.write(commentExamples(text)) })
   if (isJson) command.configureOutput({ writeErr: () => {} })
   addTlsOptions(command)
   for (const child of command.commands) prepare(child, isJson)
@@ -75,6 +77,7 @@ async function main(args: readonly string[]): Promise<number> {
       program.outputHelp()
       return exitCodes.usage
     }
+    if (wanted?.name === 'kv' || wanted?.name === 'ctl') (await import('./arguments.js')).refuseGarbledArguments(args)
     await program.parseAsync([...args], { from: 'user' })
     return typeof process.exitCode === 'number' ? process.exitCode : exitCodes.ok
   } catch (error) {

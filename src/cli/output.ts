@@ -1,6 +1,6 @@
-import { createRequire } from 'node:module'
-import type Table from 'cli-table3'
+import { printable } from '../dashboard/format.js'
 import { toJson } from '../server/http/json.js'
+import { withConnectionFlags } from './pasting.js'
 
 /** What a command ends with. 3: a write may or may not have happened. */
 export const exitCodes = { ok: 0, failed: 1, usage: 2, undetermined: 3 } as const
@@ -16,48 +16,44 @@ export class CommandError extends Error {
 
 export const usageError = (message: string): CommandError => new CommandError('Usage', message, exitCodes.usage)
 
-export const printLine = (text: string): void => { process.stdout.write(`${text}\n`) }
-/** As printLine, at the pace of whoever reads: for output without bounds. */
-export async function printSlowly(text: string): Promise<void> {
-  if (process.stdout.write(`${text}\n`) || process.stdout.destroyed) return
-  await new Promise<void>(resolve => {
-    const go = (): void => {
-      process.stdout.off('drain', go).off('close', go).off('error', go)
-      resolve()
-    }
-    process.stdout.on('drain', go).on('close', go).on('error', go)
-  })
+/** A name or message from the cluster, as part of a line. A terminal gets its control characters as `\x1b`. */
+export const safe = (text: string): string => process.stdout.isTTY ? printable(text) : text
+/** Lines and tabs are the command's own layout. No other control character reaches a terminal. */
+const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string => isTTY ? text.replace(/[^\n\t]+/g, printable) : text
+
+export const printLine = (text: string): void => { process.stdout.write(`${safeLines(text, process.stdout)}\n`) }
+/** A line that may advise a `karst ctl` command. */
+export const printAdvice = (text: string): void => { printLine(withConnectionFlags(safe(text))) }
+/** To standard error. */
+export const printNote = (text: string): void => { process.stderr.write(`karst: ${safeLines(text, process.stderr)}\n`) }
+
+/**
+ * Writes at the pace of the reader, for output without bounds. The caller escapes the text.
+ * @returns false if the reader has gone, as `head` does
+ */
+export const writeSlowly = (text: string): Promise<boolean> =>
+  new Promise(resolve => { process.stdout.write(text, error => { resolve(!error) }) })
+
+/** JSON.stringify leaves DEL, C1 controls and format characters as they are. */
+export function jsonText(value: unknown): string {
+  const escaped = (sign: string): string => sign.replace(/[^]/g, unit => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return process.stdout.isTTY ? toJson(value).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, escaped) : toJson(value)
 }
-export const printNote = (text: string): void => { process.stderr.write(`karst: ${text}\n`) }
-export const printJson = (value: unknown): void => { printLine(toJson(value)) }
+export const printJson = (value: unknown): void => { process.stdout.write(`${jsonText(value)}\n`) }
+
+const wide = /[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}]/gu
+
+/** Columns on a terminal. */
+export const widthOf = (text: string): number =>
+  /^[ -~]*$/.test(text) ? text.length : [...text.replace(/\p{M}/gu, '').replace(wide, '  ')].length
+export const padded = (text: string, width: number): string => text + ' '.repeat(Math.max(0, width - widthOf(text)))
 
 export const printTable = (...table: Parameters<typeof tableLines>): void => { printLine(tableLines(...table).join('\n')) }
 
-/** Borderless, two spaces between columns: reads well and cuts well. */
+/** Borderless, with two spaces between columns. */
 export function tableLines(head: readonly string[], rows: readonly (readonly unknown[])[]): string[] {
-  const none = {
-    top: '', 'top-mid': '', 'top-left': '', 'top-right': '', bottom: '', 'bottom-mid': '', 'bottom-left': '', 'bottom-right': '',
-    left: '', 'left-mid': '', mid: '', 'mid-mid': '', right: '', 'right-mid': '', middle: '  ',
-  }
-  // Loaded late: most commands print no table.
-  const TableClass = createRequire(import.meta.url)('cli-table3') as typeof Table
-  const table = new TableClass({ head: [...head], chars: none, style: { 'padding-left': 0, 'padding-right': 0, head: [], border: [] } })
-  for (const row of rows) table.push(row.map(cell => cell === undefined ? '' : String(cell)))
-  return table.toString().split('\n').map(line => line.trimEnd())
-}
-
-/** Printable ASCII as it is, anything else as `x'6B6579'`. */
-export function showBytes(bytes: Uint8Array): string {
-  const text = Buffer.from(bytes)
-  for (const byte of bytes) if (byte < 0x20 || byte > 0x7e) return `x'${text.toString('hex').toUpperCase()}'`
-  return text.toString('latin1')
-}
-
-export const isUtf8Text = (bytes: Uint8Array): boolean => Buffer.from(Buffer.from(bytes).toString('utf8'), 'utf8').equals(bytes)
-
-/** One JSON shape for a value everywhere: `{"text": …}` or `{"hex": …}` when it is no text. */
-export function bytesJson(bytes: Uint8Array, isHex: boolean): string | { hex: string } {
-  const buffer = Buffer.from(bytes)
-  if (isHex) return buffer.toString('hex')
-  return isUtf8Text(bytes) ? buffer.toString('utf8') : { hex: buffer.toString('hex') }
+  const cells = [...head.length > 0 ? [head] : [], ...rows].map(row => row.map(cell => cell === undefined ? '' : safe(String(cell))))
+  const widths: number[] = []
+  for (const row of cells) for (const [at, cell] of row.entries()) widths[at] = Math.max(widths[at] ?? 0, widthOf(cell))
+  return cells.map(row => row.map((cell, at) => padded(cell, widths[at]!)).join('  ').trimEnd())
 }

@@ -1,5 +1,5 @@
 import { compareBytes, equalBytes } from '../common/bytes.js'
-import { engineKeyOf } from '../rawkv/codec.js'
+import { engineKeyOf, sharedKeyspace } from '../rawkv/codec.js'
 import type { RawPair, RpcName } from '../wire/messages.js'
 import {
   checkEntry, checkList, checkOptions, checkSignal, checkTtl, toBytes, toTimeoutMs, toWireKey, toWireKeys, toWireRange,
@@ -83,6 +83,9 @@ export class RawClient {
     const plain = (kind: CallKind): CallSettings => ({ kind, timeoutMs, signal: undefined })
     this.#plain = { read: plain('read'), write: plain('write'), idempotentWrite: plain('idempotentWrite') }
   }
+
+  /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
+  static overSharedSpace(raw: RawClient): RawClient { return new RawClient(raw.#router, sharedKeyspace, raw.#timeoutMs) }
 
   /** @returns undefined if the key does not exist or has expired */
   get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>

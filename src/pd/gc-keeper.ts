@@ -1,3 +1,4 @@
+import { shellWord } from '../common/shell.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import type { ServerError } from '../common/errors.js'
@@ -113,7 +114,7 @@ export class GcKeeper {
     return this.#barriers().flatMap(({ owner, unmovedMs = 0 }) => unmovedMs < unmovedMsMax ? [] : {
       kind: 'gc-hold-stale', subject: 0,
       text: `GC is held by ${owner}, which has no time limit and has not moved for ${Math.floor(unmovedMs / 3_600_000)} h. `
-        + `If its owner is gone, run: karst ctl gc drop ${owner}`,
+        + `If its owner is gone, run: karst ctl gc drop ${owner.startsWith('-') ? '-- ' : ''}${shellWord(owner)}`,
     })
   }
 

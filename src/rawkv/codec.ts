@@ -17,6 +17,8 @@ import type { ExpiringRows } from '../store/api.js'
  */
 export const rawMode = 0x72
 export const keyspaceMax = 0xff_ffff
+/** Not a real keyspace: its prefix is `sharedSpace`. The next number has the prefix that ends that space. */
+export const sharedKeyspace = 0x1ff_fffe
 /** Mode byte and keyspace in front of the user key. */
 export const wirePrefixBytes = 4
 
@@ -47,8 +49,9 @@ export function wireKeyOfText(keyspace: number, text: string): Uint8Array {
 
 /** @returns the position behind it, where the user key goes */
 export function writeWirePrefix(target: Uint8Array, at: number, keyspace: number): number {
-  assert(Number.isInteger(keyspace) && keyspace >= 0 && keyspace <= keyspaceMax, () => `keyspace ${keyspace}`)
-  target[at] = rawMode
+  assert(Number.isInteger(keyspace) && keyspace >= 0 && (keyspace <= keyspaceMax || keyspace >>> 1 === sharedKeyspace >>> 1),
+    () => `keyspace ${keyspace}`)
+  target[at] = keyspace > keyspaceMax ? sharedSpace[0]! : rawMode
   target[at + 1] = keyspace >>> 16
   target[at + 2] = keyspace >>> 8
   target[at + 3] = keyspace

@@ -1,9 +1,8 @@
 import type { Command } from 'commander'
 import { noStoreText } from '../../common/error-text.js'
-import { engineKeyOf, wireKey } from '../../rawkv/codec.js'
 import { openClusterSecret } from '../../server/network/cluster-secret.js'
 import type { Connection } from '../../server/connection.js'
-import { bytesArgument, integerOption } from '../arguments.js'
+import { integerOption } from '../arguments.js'
 import { withConnection } from '../connection.js'
 import { CommandError } from '../output.js'
 import { hasTimeout } from '../time-limit.js'
@@ -18,17 +17,6 @@ export interface CtlOptions {
 
 export const idOption = integerOption(1, Number.MAX_SAFE_INTEGER)
 
-export interface KeyOptions {
-  readonly hex?: true
-  readonly keyspace: number
-}
-
-export const withKeyOptions = (command: Command): Command =>
-  command.option('--hex', 'keys are hex-encoded').option('--keyspace <id>', 'keyspace of the keys', integerOption(0, 0xff_ffff), 0)
-
-export const engineKey = (text: string, { keyspace, hex }: KeyOptions): Uint8Array =>
-  engineKeyOf(wireKey(keyspace, bytesArgument(text, hex === true)))
-
 /** Options may stand before or behind the inner command's name. */
 export async function onCluster<T>(command: Command, run: (connection: Connection, options: CtlOptions) => Promise<T>): Promise<T> {
   const options = command.optsWithGlobals<CtlOptions>()
@@ -38,7 +26,7 @@ export async function onCluster<T>(command: Command, run: (connection: Connectio
 }
 
 /** Every region PD knows, in key order. */
-export async function allRegions(pd: Connection['pd']): Promise<Awaited<ReturnType<Connection['pd']['scanRegions']>>> {
+export async function allRegions(pd: Connection['pd'], limit = Infinity): Promise<Awaited<ReturnType<Connection['pd']['scanRegions']>>> {
   const found: (typeof page)[number][] = []
   let start: Uint8Array = new Uint8Array(0)
   let page: Awaited<ReturnType<Connection['pd']['scanRegions']>>
@@ -46,8 +34,8 @@ export async function allRegions(pd: Connection['pd']): Promise<Awaited<ReturnTy
     page = await pd.scanRegions(start, new Uint8Array(0), 1_000)
     found.push(...page)
     start = page.at(-1)?.region.endKey ?? new Uint8Array(0)
-  } while (page.length > 0 && start.length > 0)
-  return found
+  } while (page.length > 0 && start.length > 0 && found.length < limit)
+  return found.slice(0, limit)
 }
 
 /** @throws CommandError NotFound, which names those that there are */

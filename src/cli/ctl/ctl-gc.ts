@@ -5,7 +5,8 @@ import type { StoreHealth } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { resolvedJson, resolvedOf } from './ctl-resolved.js'
 import type { Resolved } from './ctl-resolved.js'
-import { CommandError, printJson, printLine, printTable, showBytes } from '../output.js'
+import { storedKeyText } from '../key-modes.js'
+import { CommandError, printJson, printLine, printTable, safe } from '../output.js'
 
 /** Up to where old versions are collected, and who keeps them. */
 export function addGc(ctl: Command): void {
@@ -27,7 +28,7 @@ export function addGc(ctl: Command): void {
           : `${status.safePoint}, ${seconds(ageMs)} ago; reads at older timestamps are rejected`
         printLine(`safe point  ${of}`)
         printLine(`life time   ${status.lifeTimeMs === 0 ? 'unlimited' : seconds(status.lifeTimeMs)}`)
-        printLine(`held by     ${status.heldBy === '' ? 'none' : status.heldBy}`)
+        printLine(`held by     ${status.heldBy === '' ? 'none' : safe(status.heldBy)}`)
         printLine(`resolved    ${resolvedText(slowest)}`)
         if (barriers.length === 0) return
         printTable(['barrier', 'needs', 'expires in', 'reason'], barriers.map(one => [one.owner, `${seconds(one.ageMs)} ago`,
@@ -42,7 +43,7 @@ export function addGc(ctl: Command): void {
         if (!isThere) throw new CommandError('NotFound', `${owner} has no barrier: \`karst ctl gc\` lists them`)
         await pd.dropGcBarrier(owner)
         if (options.json) printJson({ ok: true, owner })
-        else printLine(`removed the GC barrier of ${owner}`)
+        else printLine(`removed the GC barrier of ${safe(owner)}`)
       })
     })
 }
@@ -56,8 +57,8 @@ function resolvedText(slowest: Resolved | undefined): string {
   if (slowest === undefined || slowest.behindMs === null) return 'not reported yet'
   const { resolvedTs, behindMs, storeId, lock } = slowest
   const text = `${resolvedTs}, ${seconds(behindMs)} ago, on store ${storeId}`
-  return lock === null ? text : `${text}: held by the lock on ${showBytes(lock.key)} of transaction ${lock.startTs}, `
-    + `which began ${seconds(lock.ageMs)} ago (primary ${showBytes(lock.primary)})`
+  return lock === null ? text : `${text}: held by the lock on ${storedKeyText(lock.key)} of transaction ${lock.startTs}, `
+    + `which began ${seconds(lock.ageMs)} ago (primary ${storedKeyText(lock.primary)})`
 }
 
 const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`

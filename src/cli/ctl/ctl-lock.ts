@@ -2,18 +2,20 @@ import type { Command } from 'commander'
 import { compareBytes } from '../../common/bytes.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
+import type { EngineRange, KeyCodec } from '../../common/key-codec.js'
 import type { LockInfo } from '../../common/key-error.js'
-import { toTxnRange } from '../../client/txn/keys.js'
-import { lockOf, userKey } from '../../client/txn/errors.js'
+import { lockOf } from '../../client/txn/errors.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { Connection } from '../../server/connection.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type { LockQueue } from '../../wire/txn-messages.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
-import { withKeyOptions } from './ctl-mvcc.js'
-import type { KeyOptions } from './ctl-mvcc.js'
-import { bytesJson, printJson, printLine, printTable, showBytes } from '../output.js'
+import { withRecordOptions } from './ctl-mvcc.js'
+import type { RecordOptions } from './ctl-mvcc.js'
+import { bytesJson, showKey } from '../bytes-text.js'
+import { txnCodecOf } from '../key-modes.js'
+import { printJson, printLine, printTable } from '../output.js'
 
 /** A key that transactions wait for. */
 interface Wait extends LockQueue {
@@ -26,11 +28,11 @@ const shownWaiters = 5
 
 export function addLock(ctl: Command): void {
   const about = 'list lock waits (longest queue first), then locks in key order'
-  withKeyOptions(ctl.command('lock').description(about), 100)
-    .action(async (given: KeyOptions, command: Command) => {
+  withRecordOptions(ctl.command('lock').description(about), 100)
+    .action(async (given: RecordOptions, command: Command) => {
       await onCluster(command, async (connection, options) => {
-        const [waits, locks] = [await waitsOf(connection, given), await locksOf(connection, given, toTxnRange(given.keyspace, {}))]
-        const view = new LockView(await connection.pd.tso(1), given.hex === true)
+        const [waits, locks] = [await waitsOf(connection, given), await locksOf(connection, given, txnCodecOf(given).space)]
+        const view = new LockView(await connection.pd.tso(1), given.hex === true, txnCodecOf(given))
         if (options.json) return printJson({ locks: locks.map(lock => view.lockJson(lock)), waits: waits.map(wait => view.waitJson(wait)) })
         if (waits.length > 0) {
           printTable(['key', 'locked by', 'holder began', 'waiter', 'since'], waits.flatMap(wait => view.waitRows(wait)))
@@ -45,14 +47,15 @@ const ago = (ms: number): string => `${seconds(ms)} ago`
 const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
 
 class LockView {
-  constructor(readonly now: Ts, readonly isHex: boolean) {}
+  constructor(readonly now: Ts, readonly isHex: boolean, readonly codec: KeyCodec) {}
 
   #ageMs(txn: Ts): number { return physicalOf(this.now) - physicalOf(txn) }
-  #key(key: Uint8Array): string | { hex: string } { return bytesJson(userKey(key), this.isHex) }
+  #key(key: Uint8Array): string | { hex: string } { return bytesJson(this.codec.toLogical(key), this.isHex) }
+  #text(key: Uint8Array): string { return showKey(this.codec.toLogical(key)) }
 
   lockRow({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): unknown[] {
     const [began, lives] = [ago(this.#ageMs(lockVersion)), seconds(Number(lockTtl))]
-    return [showBytes(userKey(key)), lockType, lockVersion, began, lives, showBytes(userKey(primaryLock))]
+    return [this.#text(key), lockType, lockVersion, began, lives, this.#text(primaryLock)]
   }
 
   lockJson({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): object {
@@ -65,7 +68,7 @@ class LockView {
   /** A line for each that waits, in the order in which they will have the lock. */
   waitRows({ key, holder, waiting, waiters }: Wait): unknown[][] {
     const owner = holder === undefined ? ['none', ''] : [holder.lockVersion, ago(this.#ageMs(holder.lockVersion))]
-    const lock = [showBytes(userKey(key)), ...owner]
+    const lock = [this.#text(key), ...owner]
     const rows = waiters.map(({ txn, waitedMs }, at) => [...at === 0 ? lock : ['', '', ''], txn, ago(waitedMs)])
     return waiting > waiters.length ? [...rows, ['', '', '', `and ${waiting - waiters.length} more`, '']] : rows
   }
@@ -80,8 +83,7 @@ class LockView {
 }
 
 /** Each store knows who waits in the regions that it leads. */
-async function waitsOf(connection: Connection, given: KeyOptions): Promise<Wait[]> {
-  const { start, end } = toTxnRange(given.keyspace, {})
+async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wait[]> {
   const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
   const queues = await Promise.all(stores.map(async ({ storeId, address }) => {
     const request = { queuesMax: given.limit, waitersMax: shownWaiters }
@@ -91,22 +93,21 @@ async function waitsOf(connection: Connection, given: KeyOptions): Promise<Wait[
     process.stderr.write(`could not get lock waits from store ${storeId}: ${reason}\n`)
     return []
   }))
-  const ours = queues.flat().filter(({ key }) => compareBytes(key, start) >= 0 && compareBytes(key, end) < 0)
+  const ours = queues.flat().filter(({ key }) => txnCodecOf(given).contains(key))
     .sort((left, right) => right.waiting - left.waiting).slice(0, given.limit)
   return await Promise.all(ours.map(async queue => {
-    const alone = { start: queue.key, end: Buffer.concat([queue.key, Buffer.alloc(1)]) }
+    const alone = { start: engineKeyOf(queue.key), end: engineKeyOf(Buffer.concat([queue.key, Buffer.alloc(1)])) }
     const [holder] = await locksOf(connection, { ...given, limit: 1 }, alone)
     return { ...queue, holder }
   }))
 }
 
-/** Region by region. @param range  keys as they travel */
-async function locksOf(connection: Connection, { limit }: KeyOptions, range: { readonly start: Uint8Array; readonly end: Uint8Array }):
-Promise<LockInfo[]> {
-  const end = engineKeyOf(range.end)
+/** Region by region. */
+async function locksOf(connection: Connection, { limit }: RecordOptions, range: EngineRange): Promise<LockInfo[]> {
+  const { end } = range
   const maxTs = await connection.pd.tso(1)
   const locks: LockInfo[] = []
-  for (let start = engineKeyOf(range.start); locks.length < limit && compareBytes(start, end) < 0;) {
+  for (let start = range.start; locks.length < limit && compareBytes(start, end) < 0;) {
     const from = start
     // The one that answers: regions move.
     let route: RegionRoute | undefined

@@ -1,43 +1,49 @@
 import type { Command } from 'commander'
-import { toTxnKey } from '../../client/txn/keys.js'
-import { userKey } from '../../client/txn/errors.js'
+import { fromHex } from '../../common/bytes.js'
+import type { KeyCodec } from '../../common/key-codec.js'
 import { decodeInspection, describeInspection } from '../../mvcc/inspect.js'
 import type { KeyInspection } from '../../mvcc/inspect.js'
-import { engineKeyOf } from '../../rawkv/codec.js'
-import { bytesArgument, integerOption } from '../arguments.js'
+import { integerOption } from '../arguments.js'
+import { bytesJson, keyArgument, showKey } from '../bytes-text.js'
+import { txnCodecOf, txnModes, withKeyOptions } from '../key-modes.js'
+import type { KeyOptions } from '../key-modes.js'
+import { printJson, printLine } from '../output.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
-import { bytesJson, printJson, printLine } from '../output.js'
 
-export interface KeyOptions {
-  readonly keyspace: number
-  readonly hex?: true
-  readonly limit: number
-}
+export interface RecordOptions extends KeyOptions { readonly limit: number }
 
-export const withKeyOptions = (command: Command, limit: number): Command => command
-  .option('--keyspace <id>', 'keyspace of the keys', integerOption(0, 0xff_ffff), 0)
-  .option('--limit <count>', 'maximum number of versions or locks', integerOption(1, 1_024), limit)
-  .option('--hex', 'read and print keys as hex')
+export const withRecordOptions = (command: Command, limit: number): Command =>
+  withKeyOptions(command, [...txnModes, 'unprefixed'], 'read and print keys as hex')
+    .option('--limit <count>', 'maximum number of versions or locks', integerOption(1, 1_024), limit)
 
 export function addMvcc(ctl: Command): void {
-  withKeyOptions(ctl.command('mvcc <key>').description('show the lock, commit records and values of a transactional key, newest first'), 20)
-    .action(async (text: string, given: KeyOptions, command: Command) => {
+  const about = 'show the lock, commit records and values of a transactional key, newest first'
+  withRecordOptions(ctl.command('mvcc <key>').description(about), 20)
+    .action(async (text: string, given: RecordOptions, command: Command) => {
+      const [codec, asked] = [txnCodecOf(given), keyArgument(text, given.hex === true)]
       await onCluster(command, async (connection, options) => {
-        const key = toTxnKey(given.keyspace, bytesArgument(text, given.hex === true))
-        const { writes, values, ...found } = await callLeader(connection, () => connection.pd.getRegion(engineKeyOf(key)), 'KvInspect',
+        const key = codec.toStored(asked)
+        const { writes, values, ...found } = await callLeader(connection, () => connection.pd.getRegion(codec.toEngine(asked)), 'KvInspect',
           context => ({ context, key, versionsMax: given.limit }))
-        const inspection = forPeople(decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }))
+        const inspection = forPeople(codec, decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }))
         if (options.json) return printJson(jsonOf(inspection, given.hex === true))
-        printLine(describeInspection(inspection) || `no records for ${text}`)
+        printLine(respelled(describeInspection(inspection)) || `no records for ${showKey(asked)}`)
       })
     })
 }
 
+/** The text of records has `0x6b00`, which `records` in the JSON keeps. Its fields are separated by spaces, so text with one stays hex. */
+const respelled = (records: string): string => records.replace(/(?<=^|[=(,])0x([0-9a-f]*)/gm, (_all, digits: string) => {
+  const shown = showKey(fromHex(digits)!)
+  return /[\s,()]/.test(shown) ? `x'${digits}'` : shown
+})
+
 /** Without the prefix that keys have on the wire. */
-function forPeople({ key, lock, ...rest }: KeyInspection): KeyInspection {
-  const shown = lock && { ...lock, primary: userKey(lock.primary), secondaries: lock.secondaries.map(userKey) }
-  return { ...rest, key: userKey(key), lock: shown }
+function forPeople(codec: KeyCodec, { key, lock, ...rest }: KeyInspection): KeyInspection {
+  const logical = (stored: Uint8Array): Uint8Array => codec.toLogical(stored)
+  const shown = lock && { ...lock, primary: logical(lock.primary), secondaries: lock.secondaries.map(logical) }
+  return { ...rest, key: logical(key), lock: shown }
 }
 
 const jsonOf = (inspection: KeyInspection, isHex: boolean): unknown => ({

@@ -1,14 +1,16 @@
-import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
+import { fromHex } from '../../common/bytes.js'
 import { storeId } from '../../common/ids.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
 import { idOption, onCluster } from './ctl-cluster.js'
-import { CommandError, exitCodes, printJson, printLine, printTable, usageError } from '../output.js'
+import { placementChanges, readPlacement } from './placement-input.js'
+import { boundText } from '../key-modes.js'
+import { CommandError, exitCodes, printAdvice, printJson, printLine, printTable, usageError } from '../output.js'
 
 const whereText = ({ label_constraints: constraints = [] }: RuleJson): string =>
   constraints.length === 0 ? 'anywhere' : constraints.map(({ key, op, values = [] }) => [key, op, ...values].join(' ')).join(', ')
 const keysText = ({ start_key: start, end_key: end }: RuleJson): string =>
-  start === '' && end === '' ? 'all' : `${start || '…'} to ${end || '…'}`
+  start === '' && end === '' ? 'all' : [start, end].map(hex => boundText(fromHex(hex)!, '…')).join(' to ')
 
 /** Where replicas are to stand, and where they do not. */
 export function addPlacement(ctl: Command): void {
@@ -16,11 +18,13 @@ export function addPlacement(ctl: Command): void {
   placement.command('show').description('list the rules in the order in which they apply').action(show)
   placement.command('set <file>').description('load a rule, a group with its rules, or a list of these in PD\'s JSON format; - reads stdin')
     .action(async (file: string, _options: unknown, command: Command) => {
-      const rules = readText(file)
+      const input = await readPlacement(file)
       await onCluster(command, async ({ pd }, options) => {
-        await pd.setPlacement(rules)
+        const changes = placementChanges(input, await bundlesOf(pd.getPlacement()))
+        if (changes.length === 0) throw new CommandError('InvalidArgument', 'the input contains no rule, and matches none to delete')
+        await pd.setPlacement(JSON.stringify(changes))
         if (options.json) printJson({ ok: true })
-        else printLine('the rules are set; run karst ctl placement check to see which regions do not satisfy them yet')
+        else printAdvice('the rules are set. To see which regions do not satisfy them yet, run: karst ctl placement check')
       })
     })
   placement.command('delete <group> [id]').description('delete a rule, or a group with all its rules')
@@ -39,14 +43,6 @@ export function addPlacement(ctl: Command): void {
 }
 
 const bundlesOf = async (text: Promise<string>): Promise<readonly BundleJson[]> => JSON.parse(await text) as readonly BundleJson[]
-
-function readText(file: string): string {
-  try {
-    return readFileSync(file === '-' ? 0 : file, 'utf8')
-  } catch (error) {
-    throw usageError(`${file} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
-  }
-}
 
 async function show(_options: unknown, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {

@@ -8,29 +8,29 @@ import type { PeerRef, Region } from '../../common/region.js'
 import type { Connection } from '../../server/connection.js'
 import type { PeerInfo, RegionRoute } from '../../wire/messages.js'
 import { integerOption } from '../arguments.js'
+import { keyArgument } from '../bytes-text.js'
+import { boundaryModes, boundText, engineKeysOf, withKeyOptions } from '../key-modes.js'
+import type { KeyOptions } from '../key-modes.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
 import { addCheck } from './ctl-check.js'
-import { allRegions, engineKey, idOption, onCluster } from './ctl-cluster.js'
+import { allRegions, idOption, onCluster } from './ctl-cluster.js'
 import { addMergeCommand, addReplicaCommands } from './ctl-operator.js'
 import { addScatter } from './ctl-scatter.js'
-import { CommandError, printJson, printLine, printTable, showBytes, usageError } from '../output.js'
+import { CommandError, printJson, printLine, printTable, usageError } from '../output.js'
 import { pause, timeLeftMs } from '../time-limit.js'
 
-interface RegionOptions {
+interface RegionOptions extends KeyOptions {
   readonly key?: string
   readonly id?: number
   readonly region?: number
   readonly toStore?: number
   readonly limit?: number
-  readonly hex?: true
-  readonly keyspace: number
 }
 
 export function addRegions(ctl: Command): void {
-  const region = ctl.command('region').description('list regions with their key range, leader and replicas')
+  const region = withKeyOptions(ctl.command('region'), boundaryModes).description('list regions with their key range, leader and replicas')
     .option('--key <key>', 'show the region that contains this key').option('--id <id>', 'show the region with this id', idOption)
     .option('--limit <count>', 'maximum number of regions', integerOption(1, 1e9))
-    .option('--hex', 'the key is hex-encoded').option('--keyspace <id>', 'keyspace of the key', integerOption(0, 0xff_ffff), 0)
     .action(async (given: RegionOptions, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         if (given.key !== undefined && given.id !== undefined) throw usageError('give --key or --id, not both')
@@ -42,7 +42,7 @@ export function addRegions(ctl: Command): void {
   region.command('list').description('list all regions')
     .action(async (_given: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
-        const routes = (await allRegions(pd)).slice(0, command.optsWithGlobals<RegionOptions>().limit)
+        const routes = await allRegions(pd, command.optsWithGlobals<RegionOptions>().limit)
         if (options.json) printJson({ regions: routes.map(regionJson) })
         else printRegions(routes)
       })
@@ -84,10 +84,13 @@ async function replicaOf(connection: Connection, { region }: RegionRoute, peer: 
   return { store: peer.storeId, peer: peer.peerId, role: peer.role, raft }
 }
 
+const engineKey = async (text: string, given: KeyOptions, pd: Connection['pd']): Promise<Uint8Array> =>
+  (await engineKeysOf(given, pd))(keyArgument(text, given.hex === true))
+
 async function chosen(pd: Connection['pd'], given: RegionOptions): Promise<readonly RegionRoute[]> {
   if (given.id !== undefined) return [await mustRegion(pd, given.id)]
-  if (given.key === undefined) return (await allRegions(pd)).slice(0, given.limit)
-  const route = await pd.getRegion(engineKey(given.key, given))
+  if (given.key === undefined) return await allRegions(pd, given.limit)
+  const route = await pd.getRegion(await engineKey(given.key, given, pd))
   if (route === undefined) throw new CommandError('NotFound', 'PD knows no region for this key yet')
   return [route]
 }
@@ -96,15 +99,6 @@ async function mustRegion(pd: Connection['pd'], id: number): Promise<RegionRoute
   const route = await pd.getRegionById(regionId(id))
   if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(id))
   return route
-}
-
-/** A boundary as people know it: the user key, with its keyspace when that is not 0. */
-export function boundText(engine: Uint8Array, open: string): string {
-  if (engine.length === 0) return open
-  const plain = decodeBytes(engine)?.plain
-  if (plain === undefined || plain.length < 4 || plain[0] !== 0x72) return `x'${toHex(engine)}'`
-  const keyspace = plain[1]! << 16 | plain[2]! << 8 | plain[3]!
-  return `${keyspace === 0 ? '' : `${keyspace}:`}${showBytes(plain.subarray(4))}`
 }
 
 function regionJson({ region, leader, heard }: RegionRoute): Record<string, unknown> {
@@ -134,14 +128,13 @@ function printRegions(routes: readonly RegionRoute[]): void {
 }
 
 function addSplit(region: Command): void {
-  region.command('split').description('split a region at a key, or roughly in half')
+  withKeyOptions(region.command('split'), boundaryModes).description('split a region at a key, or roughly in half')
     .option('--key <key>', 'split key: the first key of the right region').option('--region <id>', 'region to split in half', idOption)
-    .option('--hex', 'the key is hex-encoded').option('--keyspace <id>', 'keyspace of the key', integerOption(0, 0xff_ffff), 0)
     .action(async (_given: RegionOptions, command: Command) => {
       const given = command.optsWithGlobals<RegionOptions>()
       if (given.key === undefined && given.region === undefined) throw usageError('give --key KEY or --region ID')
       await onCluster(command, async (connection, options) => {
-        const key = given.key === undefined ? undefined : engineKey(given.key, given)
+        const key = given.key === undefined ? undefined : await engineKey(given.key, given, connection.pd)
         const find = async (): Promise<RegionRoute | undefined> => given.region === undefined
           ? await connection.pd.getRegion(key ?? new Uint8Array(0)) : await mustRegion(connection.pd, given.region)
         const { regions } = await callLeader(connection, find, 'SplitRegion',

@@ -5,7 +5,9 @@ import { tsZero } from '../../common/ts-codec.js'
 import { userKey } from '../../client/txn/errors.js'
 import type { StoreHealth } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
-import { bytesJson, printJson, printTable, showBytes } from '../output.js'
+import { bytesJson } from '../bytes-text.js'
+import { storedKeyText } from '../key-modes.js'
+import { printJson, printTable } from '../output.js'
 
 export interface Resolved {
   readonly storeId: StoreId
@@ -20,12 +22,12 @@ export function resolvedOf({ storeId, stats: { resolvedTs, heldBy } }: StoreHeal
   return {
     storeId, resolvedTs, behindMs: resolvedTs === tsZero ? null : ageMs(resolvedTs),
     lock: heldBy === undefined ? null
-      : { key: userKey(heldBy.key), primary: userKey(heldBy.primary), startTs: heldBy.startTs, ageMs: ageMs(heldBy.startTs) },
+      : { key: heldBy.key, primary: heldBy.primary, startTs: heldBy.startTs, ageMs: ageMs(heldBy.startTs) },
   }
 }
 
 export const resolvedJson = ({ lock, ...rest }: Resolved): object =>
-  ({ ...rest, lock: lock && { ...lock, key: bytesJson(lock.key, false), primary: bytesJson(lock.primary, false) } })
+  ({ ...rest, lock: lock && { ...lock, key: bytesJson(userKey(lock.key), false), primary: bytesJson(userKey(lock.primary), false) } })
 
 /** Up to when nothing is committed any more, by store, and the lock that keeps it from going on. */
 export function addResolved(ctl: Command): void {
@@ -38,7 +40,7 @@ export function addResolved(ctl: Command): void {
         if (options.json) return printJson(rows.map(resolvedJson))
         const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
         const ofLock = (lock: Resolved['lock']): readonly unknown[] => lock === null ? ['none', '', '', '']
-          : [showBytes(lock.key), lock.startTs, `${seconds(lock.ageMs)} ago`, showBytes(lock.primary)]
+          : [storedKeyText(lock.key), lock.startTs, `${seconds(lock.ageMs)} ago`, storedKeyText(lock.primary)]
         printTable(['store', 'resolved', 'held by the lock on', 'of transaction', 'began', 'primary'],
           rows.map(({ storeId, behindMs: ms, lock }) => [storeId, ms === null ? 'not reported' : `${seconds(ms)} ago`, ...ofLock(lock)]))
       })

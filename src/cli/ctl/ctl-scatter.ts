@@ -7,8 +7,10 @@ import type { Connection } from '../../server/connection.js'
 import { scatterName } from '../../wire/schedule-messages.js'
 import { durationOption } from '../arguments.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
-import { allRegions, engineKey, idOption, onCluster } from './ctl-cluster.js'
-import type { KeyOptions } from './ctl-cluster.js'
+import { allRegions, idOption, onCluster } from './ctl-cluster.js'
+import { keyArgument } from '../bytes-text.js'
+import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
+import type { KeyOptions } from '../key-modes.js'
 import { isOpen } from './ctl-scheduler.js'
 import { CommandError, exitCodes, printJson, printLine, usageError } from '../output.js'
 import { pause } from '../time-limit.js'
@@ -26,9 +28,9 @@ interface Failure { readonly region: number; readonly reason: string }
 const regionsMax = 1_024
 const lookMs = 250
 
-/** Under `region`, whose --hex and --keyspace hold for the keys. */
 export function addScatter(region: Command): void {
-  region.command('scatter').description('spread regions and their leaders over the stores; exits with 1 if any region fails')
+  withKeyOptions(region.command('scatter'), boundaryModes)
+    .description('spread regions and their leaders over the stores; exits with 1 if any region fails')
     .argument('[ids...]', 'region ids', (text: string, ids: readonly number[]) => [...ids, idOption(text)], [])
     .option('--all', 'scatter all regions').option('--split-at <keys...>', 'split at these keys first, then scatter the regions that '
       + 'start at them')
@@ -38,10 +40,11 @@ export function addScatter(region: Command): void {
 
 async function run(named: readonly number[], _given: unknown, command: Command): Promise<void> {
   const given = command.optsWithGlobals<ScatterOptions>()
-  const keys = (given.splitAt ?? []).map(text => engineKey(text, given)).sort(compareBytes)
-  if (named.length + keys.length === 0 && given.all !== true) throw usageError('give region ids, --split-at KEY… or --all')
+  const splitAt = (given.splitAt ?? []).map(text => keyArgument(text, given.hex === true))
+  if (named.length + splitAt.length === 0 && given.all !== true) throw usageError('give region ids, --split-at KEY… or --all')
   await onCluster(command, async (connection, options) => {
     const { pd } = connection
+    const keys = splitAt.map(await engineKeysOf(given, pd)).sort(compareBytes)
     const wanted = new Set(named.map(regionId))
     // Ids are known after the last split only: the old one stays with the right part.
     for (const key of keys) await regionFrom(connection, key)

@@ -4,9 +4,11 @@ import { regionId } from '../../common/ids.js'
 import { schedulerNamesText } from '../../pd/core/schedule/scheduler-names.js'
 import type { HotRegion } from '../../wire/schedule-messages.js'
 import { integerOption } from '../arguments.js'
-import { engineKey, idOption, onCluster, withKeyOptions } from './ctl-cluster.js'
-import type { KeyOptions } from './ctl-cluster.js'
-import { printJson, printLine, printTable, usageError } from '../output.js'
+import { idOption, onCluster } from './ctl-cluster.js'
+import { keyArgument } from '../bytes-text.js'
+import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
+import type { KeyOptions } from '../key-modes.js'
+import { printAdvice, printJson, printLine, printTable, usageError } from '../output.js'
 
 const actions = [
   ['add', 'added', `add a scheduler: ${schedulerNamesText}`], ['remove', 'removed', 'remove a scheduler'],
@@ -23,12 +25,15 @@ export function addScheduling(ctl: Command): void {
   scheduler.command('show').description('list the schedulers and the last decision of each').action(show)
   for (const [action, done, about] of actions) {
     const child = scheduler.command(`${action} <name...>`).description(about)
-    if (action === 'add') withKeyOptions(child.option('--from <key>', 'start key of a scatter-range').option('--to <key>', 'end key of a '
-      + 'scatter-range (exclusive)'))
+    if (action === 'add') {
+      withKeyOptions(child, boundaryModes)
+        .option('--from <key>', 'start key of a scatter-range').option('--to <key>', 'end key of a scatter-range (exclusive)')
+    }
     child.action(async (words: readonly string[], given: KeyOptions & { from?: string; to?: string }, command: Command) => {
-      const bound = (text: string | undefined): Uint8Array => text === undefined ? emptyBytes : engineKey(text, given)
-      const wish = { action, scheduler: nameOf(words), start: bound(given.from), end: bound(given.to) }
+      const [from, to] = [given.from, given.to].map(text => text === undefined ? undefined : keyArgument(text, given.hex === true))
       await onCluster(command, async ({ pd }, options) => {
+        const bound = async (key: Uint8Array | undefined): Promise<Uint8Array> => key ? (await engineKeysOf(given, pd))(key) : emptyBytes
+        const wish = { action, scheduler: nameOf(words), start: await bound(from), end: await bound(to) }
         await pd.changeScheduling(wish)
         if (options.json) printJson({ ok: true, action, scheduler: wish.scheduler })
         else printLine(`${wish.scheduler} is ${done}`)
@@ -45,7 +50,7 @@ async function show(_given: unknown, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const { isPaused, schedulers } = await pd.getScheduling()
     if (options.json) return printJson({ isPaused, schedulers })
-    if (isPaused) printLine('! all scheduling is paused, including repairs. To resume it, run: karst ctl scheduler resume all')
+    if (isPaused) printAdvice('! all scheduling is paused, including repairs. To resume it, run: karst ctl scheduler resume all')
     printTable(['scheduler', 'operators', 'last decision'], schedulers.map(one => [one.name, one.operators, one.verdict]))
   })
 }

@@ -7,7 +7,9 @@ import { slowKeptMs, slowRequestsMax, worstOf } from '../../wire/vitals-messages
 import type { SlowRequest } from '../../wire/vitals-messages.js'
 import { durationOption, integerOption } from '../arguments.js'
 import { onCluster } from './ctl-cluster.js'
-import { bytesJson, exitCodes, printJson, printLine, printTable, showBytes, usageError } from '../output.js'
+import { bytesJson } from '../bytes-text.js'
+import { storedKeyText } from '../key-modes.js'
+import { exitCodes, printJson, printLine, printTable, usageError } from '../output.js'
 import { msText, waterfallSummary } from '../waterfall.js'
 
 type Found = SlowRequest & { readonly storeId: number }
@@ -45,6 +47,6 @@ async function ask(connection: Connection, store: StoreMeta, request: Requests['
 const jsonOf = (found: Found): object => ({ ...found, key: bytesJson(userKey(found.key), false), wireKey: toHex(found.key) })
 
 const rowOf = ({ storeId, kind, regionId, key, msAgo, outcome, waterfall }: Found): unknown[] => [
-  msText(waterfall.totalMs), `store ${storeId}`, kind, regionId || '', key.length === 0 ? '' : showBytes(userKey(key)),
+  msText(waterfall.totalMs), `store ${storeId}`, kind, regionId || '', key.length === 0 ? '' : storedKeyText(key),
   `${Math.round(msAgo / 1_000)} s ago`, outcome, waterfallSummary(waterfall),
 ]

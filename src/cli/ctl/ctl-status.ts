@@ -5,8 +5,9 @@ import type { Connection } from '../../server/connection.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
+import { laggingReplicas } from './lagging-replicas.js'
 import { isSecretMismatch } from '../../transport/handshake.js'
-import { exitCodes, printJson, printLine, printTable } from '../output.js'
+import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const askMsMax = 1_500
 
@@ -33,7 +34,7 @@ export function addStatus(ctl: Command): void {
         const silent = await silentStores(connection, stores)
         const problems = [
           ...memberProblems(members, known !== undefined), ...storeProblems(silent), ...known?.scheduling?.isPaused ? [pausedProblem] : [],
-          ...known?.health.problems ?? [],
+          ...await laggingReplicas(connection, stores.filter(store => !silent.includes(store))), ...known?.health.problems ?? [],
         ]
         const view = {
           isWell: problems.length === 0, clusterId: connection.pd.clusterId.toString(), members, stores: stores.length,
@@ -181,7 +182,7 @@ function print(view: View, stores: readonly StoreMeta[], silent: ReadonlySet<num
   ])
   if (problems.length === 0) return
   printLine('')
-  for (const { text } of problems) printLine(`! ${text}`)
+  for (const { text } of problems) printAdvice(`! ${text}`)
   if (view.problemCount > problems.length) printLine(`! and ${view.problemCount - problems.length} more`)
 }
 

@@ -6,7 +6,7 @@ import { RecoveryRefusedError, UnsafeRecovery } from '../../server/pd/unsafe-rec
 import type { RecoveredLoss, RecoveryReport } from '../../server/pd/unsafe-recovery.js'
 import { withinTimeLimit } from '../connection.js'
 import { idOption, onCluster } from './ctl-cluster.js'
-import { boundText } from './ctl-region.js'
+import { boundText } from '../key-modes.js'
 import { CommandError, exitCodes, printJson, printLine } from '../output.js'
 import { timeLeftMs } from '../time-limit.js'
 import { openTrusted } from './trusted-channels.js'

@@ -1,39 +1,16 @@
-import { Option } from 'commander'
 import type { Command } from 'commander'
-import type { KeyRangeInput } from '../../client/arguments.js'
-import type { KarstClient } from '../../client/client.js'
 import { ttlSecondsMax } from '../../rawkv/limits.js'
 import { addressesOption, bytesArgument, durationOption, integerOption } from '../arguments.js'
-import { withClient } from '../connection.js'
-import { addTxn } from './kv-txn.js'
-import { addWatch } from './kv-watch.js'
-import type { Row } from '../../engine/api.js'
-import { bytesJson, exitCodes, isUtf8Text, printJson, printLine, printSlowly, printTable, usageError } from '../output.js'
+import { bytesJson, keyArgument, rowValue, showKey } from '../bytes-text.js'
+import { dataModes, txnModes, withKeyOptions } from '../key-modes.js'
+import { exitCodes, printJson, printLine, printNote, usageError } from '../output.js'
 import { hasTimeout, timeoutHelp } from '../time-limit.js'
 import { printWaterfall } from '../waterfall.js'
-import { toHex } from '../../common/bytes.js'
-
-interface KvOptions {
-  readonly pd: readonly string[]
-  readonly timeout: number
-  /** The timeout limits the whole command. */
-  readonly isTotal: boolean
-  readonly keyspace: number
-  readonly hex?: true
-  readonly json?: true
-}
-
-interface RangeOptions extends KvOptions {
-  readonly start?: string
-  readonly end?: string
-  readonly prefix?: string
-}
-
-interface ScanCommandOptions extends RangeOptions {
-  readonly limit: number
-  readonly reverse?: true
-  readonly keysOnly?: true
-}
+import { isHex, rangeOf, withKeys } from './kv-keys.js'
+import type { KvOptions, RangeOptions } from './kv-keys.js'
+import { addBatchGet, addScan, withRange } from './kv-rows.js'
+import { addTxn } from './kv-txn.js'
+import { addWatch } from './kv-watch.js'
 
 const help = `
 Examples:
@@ -52,6 +29,8 @@ Examples:
   karst kv txn 'begin; put a 1; put b 2; commit'    write both keys atomically; without arguments, open a prompt
   karst kv watch --prefix user/                     stream the changes that transactions commit
   karst kv put --hex 00ff 0a0b                      pass keys and values as hex
+  karst kv get "x'00ff'"                            a binary key, as karst prints it
+  karst kv scan --mode v1-txn --prefix t            other kinds of keys: txn, v1-raw and v1-txn
   karst kv put -- -5 --value                        arguments after -- are never options
 
 Exit codes: 0 success, 1 not found, not swapped or failed, 2 usage error, 3 the write may or may not have been applied.`
@@ -62,63 +41,54 @@ export function register(program: Command): void {
   addPut(kv)
   addDelete(kv)
   addSwap(kv)
+  addBatchGet(kv)
   addBatches(kv)
   addScan(kv)
   addDeleteRange(kv)
   addTxn(kv)
-  addWatch(kv, onCluster)
+  addWatch(kv)
   for (const command of kv.commands) {
-    command
+    withKeyOptions(command, ['txn', 'watch'].includes(command.name()) ? txnModes : dataModes, 'read and print keys and values as hex')
       .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, ['127.0.0.1:2379'])
       .option('--timeout <duration>', command.name() === 'watch' ? 'time limit for connecting and for each request' : timeoutHelp,
         durationOption, 10_000)
-      .option('--keyspace <id>', 'keyspace to use; keyspaces are isolated from each other', integerOption(0, 0xff_ffff), 0)
-      .option('--hex', 'read and print keys and values as hex')
       .option('--json', 'print one JSON object on stdout')
       // A watch runs until it is interrupted.
       .hook('preAction', () => { command.setOptionValue('isTotal', hasTimeout(command) && command.name() !== 'watch') })
   }
 }
 
-const isHex = (options: KvOptions): boolean => options.hex === true
-const input = (text: string, options: KvOptions): Uint8Array => bytesArgument(text, isHex(options))
+const keyOf = (text: string, options: KvOptions): Uint8Array => keyArgument(text, isHex(options))
+const valueOf = (text: string, options: KvOptions): Uint8Array => bytesArgument(text, isHex(options))
 
-async function onCluster<T>(options: KvOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
-  return await withClient({ pd: options.pd, timeoutMs: options.timeout, isTotal: options.isTotal, keyspace: options.keyspace }, run)
-}
-
-/** Bytes as they are for a pipe; a terminal gets hex when they are no text. */
-function printBytes(bytes: Uint8Array, options: KvOptions): void {
-  if (isHex(options)) printLine(toHex(bytes))
-  else if (process.stdout.isTTY && !isUtf8Text(bytes)) printLine(`x'${toHex(bytes)}'`)
-  else {
-    process.stdout.write(bytes)
-    process.stdout.write('\n')
-  }
+/** A pipe gets the bytes as they are. */
+function printValue(bytes: Uint8Array, options: KvOptions): void {
+  process.stdout.write(isHex(options) || process.stdout.isTTY ? rowValue(bytes, isHex(options)) : bytes)
+  process.stdout.write('\n')
 }
 
 function notFound(key: string, options: KvOptions, more: object = {}): void {
-  if (options.json) printJson({ found: false, key, ...more })
-  else process.stderr.write(`karst: no key ${key}\n`)
   process.exitCode = exitCodes.failed
+  if (options.json) return printJson({ found: false, key, ...more })
+  const hint = /^x([0-9a-f]{2})+$/.test(key) ? `. If the shell removed the quotes of a binary key, write "x'${key.substring(1)}'"` : ''
+  printNote(`no key ${isHex(options) ? key : showKey(keyOf(key, options))}${hint}`)
 }
 
 function addGet(kv: Command): void {
   kv.command('get <key>').description('print the value of a key').option('--explain', 'also show the store\'s time breakdown')
     .action(async (key: string, options: KvOptions & { explain?: true }) => {
-      const [bytes, { explain }] = [input(key, options), options]
-      const { value, waterfall } = await onCluster(options, async ({ raw }) =>
-        explain ? await raw.get(bytes, { explain }) : { value: await raw.get(bytes), waterfall: undefined })
+      const [bytes, { explain }] = [keyOf(key, options), options]
+      const { value, waterfall } = await withKeys(options, keys => keys.get(bytes, explain === true))
       const explained = explain && { waterfall: waterfall ?? null }
       if (value === undefined) notFound(key, options, explained)
       else if (options.json) printJson({ found: true, key, value: bytesJson(value, isHex(options)), ...explained })
-      else printBytes(value, options)
+      else printValue(value, options)
       if (explain && !options.json) printWaterfall(waterfall)
     })
   kv.command('ttl <key>').description('print the seconds until a key expires; 0 '
     + 'means never').action(async (key: string, options: KvOptions) => {
-    const bytes = input(key, options)
-    const ttl = await onCluster(options, client => client.raw.getTtl(bytes))
+    const bytes = keyOf(key, options)
+    const ttl = await withKeys(options, keys => keys.getTtl(bytes))
     if (ttl === undefined) notFound(key, options)
     else if (options.json) printJson({ found: true, key, ttlSeconds: ttl })
     else printLine(String(ttl))
@@ -129,11 +99,10 @@ function addPut(kv: Command): void {
   kv.command('put <key> <value>').description('write a key')
     .option('--ttl <seconds>', 'expire the key after this many seconds', integerOption(1, ttlSecondsMax))
     .option('--if-absent', 'write only if the key does not exist')
-    .action(async (key: string, value: string, options: KvOptions & { ttl?: number; ifAbsent?: true }) => {
-      const ttl = options.ttl === undefined ? {} : { ttlSeconds: options.ttl }
-      if (options.ifAbsent) return await swap(key, undefined, value, { ...options, ...ttl })
-      const [keyBytes, valueBytes] = [input(key, options), input(value, options)]
-      await onCluster(options, client => client.raw.put(keyBytes, valueBytes, ttl))
+    .action(async (key: string, value: string, options: KvOptions & { ifAbsent?: true }) => {
+      if (options.ifAbsent) return await swap(key, undefined, value, options)
+      const pair = [keyOf(key, options), valueOf(value, options)] as const
+      await withKeys(options, keys => keys.put([pair], false))
       if (options.json) printJson({ ok: true, key })
       else printLine('ok')
     })
@@ -142,8 +111,8 @@ function addPut(kv: Command): void {
 function addDelete(kv: Command): void {
   kv.command('del <key>').alias('delete').description('delete a key; succeeds if the key does not exist')
     .action(async (key: string, options: KvOptions) => {
-      const bytes = input(key, options)
-      await onCluster(options, client => client.raw.delete(bytes))
+      const bytes = keyOf(key, options)
+      await withKeys(options, keys => keys.delete([bytes], false))
       if (options.json) printJson({ ok: true, key })
       else printLine('ok')
     })
@@ -156,115 +125,54 @@ function addSwap(kv: Command): void {
     .option('--delete', 'delete instead of writing')
     .option('--ttl <seconds>', 'expire the key after this many seconds', integerOption(1, ttlSecondsMax))
     .action(async (key: string, value: string | undefined,
-      options: KvOptions & { expect?: string; absent?: true; delete?: true; ttl?: number }) => {
+      options: KvOptions & { expect?: string; absent?: true; delete?: true }) => {
       if ((options.expect === undefined) === (options.absent === undefined)) throw usageError('give either --expect VALUE or --absent')
       if ((value === undefined) !== (options.delete === true)) throw usageError('give a value to write, or --delete')
       if (options.delete && options.absent) throw usageError('--delete needs --expect')
-      await swap(key, options.expect, value, options.ttl === undefined ? options : { ...options, ttlSeconds: options.ttl })
+      await swap(key, options.expect, value, options)
     })
 }
 
-async function swap(
-  key: string, expected: string | undefined, value: string | undefined, options: KvOptions & { ttlSeconds?: number },
-): Promise<void> {
-  const before = expected === undefined ? undefined : input(expected, options)
-  const ttl = options.ttlSeconds === undefined ? {} : { ttlSeconds: options.ttlSeconds }
-  const [keyBytes, valueBytes] = [input(key, options), value === undefined ? undefined : input(value, options)]
-  const result = await onCluster(options, ({ raw }) => valueBytes === undefined
-    ? raw.compareAndDelete(keyBytes, before ?? new Uint8Array(0))
-    : raw.compareAndSwap(keyBytes, before, valueBytes, ttl))
-  const previous = result.previous && bytesJson(result.previous, isHex(options))
-  if (options.json) printJson({ swapped: result.swapped, key, previous: previous ?? null })
-  else if (result.swapped) printLine('ok')
+async function swap(key: string, expected: string | undefined, value: string | undefined, options: KvOptions): Promise<void> {
+  const [before, after] = [expected, value].map(text => text === undefined ? undefined : valueOf(text, options))
+  const bytes = keyOf(key, options)
+  const { swapped, previous } = await withKeys(options, keys => keys.swap(bytes, before, after))
+  if (!swapped) process.exitCode = exitCodes.failed
+  if (options.json) printJson({ swapped, key, previous: previous === undefined ? null : bytesJson(previous, isHex(options)) })
+  else if (swapped) printLine('ok')
+  else if (previous === undefined) printNote('not swapped, there is no such key')
   else {
-    const what = previous === undefined ? 'there is no such key' : `the value is ${JSON.stringify(previous)}`
-    process.stderr.write(`karst: not swapped, ${what}\n`)
+    const shown = bytesJson(previous, isHex(options))
+    printNote(`not swapped, the value is ${typeof shown === 'string' ? JSON.stringify(shown) : rowValue(previous, false)}`)
   }
-  if (!result.swapped) process.exitCode = exitCodes.failed
 }
 
 function addBatches(kv: Command): void {
-  kv.command('batch-get <keys...>').description('print the values of several keys').action(async (keys: string[], options: KvOptions) => {
-    const wanted = keys.map(key => input(key, options))
-    const values = await onCluster(options, client => client.raw.batchGet(wanted))
-    const rows = keys.map((key, at) => ({ key, value: values[at] && bytesJson(values[at], isHex(options)) }))
-    if (options.json) printJson({ rows: rows.map(row => ({ key: row.key, value: row.value ?? null })) })
-    else printTable(['key', 'value'], rows.map(row => [row.key, row.value === undefined ? '(absent)' : shown(row.value)]))
-    if (rows.some(row => row.value === undefined)) process.exitCode = exitCodes.failed
-  })
   kv.command('batch-put <pairs...>').description('write several keys: key value key value …')
     .option('--ttl <seconds>', 'expire the keys after this many seconds', integerOption(1, ttlSecondsMax))
-    .action(async (words: string[], options: KvOptions & { ttl?: number }) => {
+    .action(async (words: string[], options: KvOptions) => {
       if (words.length % 2 !== 0) throw usageError('batch-put takes key-value pairs: give an even number of arguments')
       const pairs = Array.from({ length: words.length / 2 }, (_, at) =>
-        [input(words[at * 2] ?? '', options), input(words[at * 2 + 1] ?? '', options)] as const)
-      await onCluster(options, client => client.raw.batchPut(pairs, options.ttl === undefined ? {} : { ttlSeconds: options.ttl }))
+        [keyOf(words[at * 2] ?? '', options), valueOf(words[at * 2 + 1] ?? '', options)] as const)
+      await withKeys(options, keys => keys.put(pairs, true))
       if (options.json) printJson({ ok: true, keys: pairs.length })
       else printLine(`ok, ${pairs.length} keys`)
     })
   kv.command('batch-del <keys...>').description('delete several keys').action(async (keys: string[], options: KvOptions) => {
-    const doomed = keys.map(key => input(key, options))
-    await onCluster(options, client => client.raw.batchDelete(doomed))
+    const doomed = keys.map(key => keyOf(key, options))
+    await withKeys(options, all => all.delete(doomed, true))
     if (options.json) printJson({ ok: true, keys: keys.length })
     else printLine(`ok, ${keys.length} keys`)
   })
-}
-
-type Shown = string | { readonly hex: string }
-const shown = (value: Shown): string => typeof value === 'string' ? value : `x'${value.hex}'`
-
-function rangeOf(options: RangeOptions): KeyRangeInput {
-  const { start, end, prefix } = options
-  if (prefix !== undefined) {
-    if (start !== undefined || end !== undefined) throw usageError('--prefix cannot be combined with --start or --end')
-    return { prefix: input(prefix, options) }
-  }
-  return { ...(start !== undefined && { start: input(start, options) }), ...(end !== undefined && { end: input(end, options) }) }
-}
-
-const withRange = (command: Command): Command => command
-  .option('--start <key>', 'start key (inclusive)').option('--end <key>', 'end key (exclusive); "" means no upper bound')
-  .option('--prefix <key>', 'all keys with this prefix')
-
-function addScan(kv: Command): void {
-  withRange(kv.command('scan').description('list keys and values in key order'))
-    .addOption(new Option('--limit <rows>', 'maximum number of rows').argParser(integerOption(1, 1e9)).default(100))
-    .option('--reverse', 'scan in descending order').option('--keys-only', 'omit the values')
-    .action(async (options: ScanCommandOptions) => {
-      const { limit, keysOnly = false } = options
-      const range = rangeOf(options)
-      const shownRow = (row: Row): { key: Shown; value?: Shown } =>
-        ({ key: bytesJson(row.key, isHex(options)), ...(keysOnly ? {} : { value: bytesJson(row.value, isHex(options)) }) })
-      await onCluster(options, async ({ raw }) => {
-        // One more than is shown tells whether there is more.
-        const asked = { limit: limit + 1, keysOnly }
-        const scan = options.reverse ? raw.reverseScan(range, asked) : raw.scan(range, asked)
-        if (options.json) {
-          const all = await scan.toArray()
-          const rows = all.slice(0, limit).map(shownRow)
-          return printJson({ rows, count: rows.length, more: all.length > limit })
-        }
-        let count = 0
-        for await (const row of scan) {
-          if (++count > limit) {
-            process.stderr.write(`karst: ${limit} rows shown, there are more: raise --limit to see them\n`)
-            return
-          }
-          const { key, value } = shownRow(row)
-          await printSlowly(value === undefined ? shown(key) : `${shown(key)}\t${shown(value)}`)
-        }
-      })
-    })
 }
 
 function addDeleteRange(kv: Command): void {
   withRange(kv.command('del-range').description('delete all keys of a range or prefix')).action(async (options: RangeOptions) => {
     const range = rangeOf(options)
     const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-    if (!isBounded) throw usageError('give --start or --end, or --prefix (--prefix "" deletes all raw keys of the keyspace)')
-    await onCluster(options, client => client.raw.deleteRange(range))
+    if (!isBounded) throw usageError('give --start or --end, or --prefix (--prefix "" deletes all keys of the mode and keyspace)')
+    await withKeys(options, keys => keys.deleteRange(range))
     if (options.json) printJson({ ok: true })
     else printLine('ok')
   })
 }
-

@@ -1,25 +1,23 @@
-import { createReadStream } from 'node:fs'
+import { statSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
 import type { Transaction } from '../../client/txn/transaction.js'
+import { nameOfFile, streamLines, TextFileError } from '../../server/data/text-file.js'
 import { bytesArgument } from '../arguments.js'
-import { withClient } from '../connection.js'
+import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
-import { bytesJson, CommandError, printJson, printLine, usageError } from '../output.js'
+import { CommandError, jsonText, printLine, printNote, usageError, writeSlowly } from '../output.js'
+import { isHex, onCluster, txnTranslation } from './kv-keys.js'
+import type { KvOptions } from './kv-keys.js'
+import { statementsOfArgument, statementsOfLine } from './txn-syntax.js'
+import type { Statement } from './txn-syntax.js'
 
-export interface TxnCommandOptions {
-  readonly pd: readonly string[]
-  readonly timeout: number
-  readonly isTotal: boolean
-  readonly keyspace: number
-  readonly hex?: true
-  readonly json?: true
-  readonly file?: string
-}
+/** The line of a script that is being read or run. */
+interface Place { readonly file: string; line: number | undefined }
 
-/** Who thinks at a prompt is not gone. */
+/** Long enough for someone who is thinking at the prompt. */
 const idleMs = 30 * 60_000
 
 const help = `
@@ -27,7 +25,8 @@ begin [pessimistic]        commit        rollback
 get KEY                    put KEY VALUE        insert KEY VALUE        del KEY
 lock KEY...                getForUpdate KEY     (reads the latest value and locks the key)
 scan [PREFIX] [LIMIT]      quit
-Put arguments that contain spaces in double quotes. Outside begin … commit, each statement is its own transaction.`
+Put arguments that contain spaces or ; in double quotes. Inside them, \\" is a quote and \\\\ a backslash. # starts a comment line.
+Outside begin … commit, each statement is its own transaction.`
 
 const examples = `
 Examples:
@@ -37,55 +36,70 @@ Examples:
 ${help}
 
 A script stops at the first statement that fails, and rolls back its open transaction.
-Transactional keys are separate from raw keys: karst kv get does not see them.`
+Transactional keys are separate from raw keys: karst kv get sees them only with --mode txn.`
 
 export function addTxn(kv: Command): void {
   kv.command('txn [words...]').description('run transactions at a prompt, from a file or from the command line')
     .option('--file <path>', 'file of statements to run; - reads standard input')
     .addHelpText('after', examples)
-    .action(async (words: string[], options: TxnCommandOptions) => {
+    .action(async (words: string[], options: KvOptions & { readonly file?: string }) => {
       if (words.length > 0 && options.file !== undefined) throw usageError('give either statements or --file')
       // Standard input is a session: there the timeout limits each statement.
       const isTotal = options.isTotal && (words.length > 0 || (options.file ?? '-') !== '-')
-      await withClient({ pd: options.pd, timeoutMs: options.timeout, isTotal, keyspace: options.keyspace }, async client => {
-        const session = new TxnSession(client, options)
-        if (words.length > 0) await session.script(words.join(' ').split(/[;\n]/))
-        else if (options.file !== undefined || !process.stdin.isTTY) await session.script(linesOf(options.file ?? '-'))
-        else await session.prompt()
-      })
+      const place: Place = { file: options.file ?? '-', line: undefined }
+      const inline = words.length > 0 ? statementsOfArgument(words.join(' ')) : undefined
+      try {
+        if (place.file !== '-') await checkScript(place)
+        await onCluster({ ...options, isTotal }, async client => {
+          const session = new TxnSession(client, options)
+          if (inline === undefined && options.file === undefined && process.stdin.isTTY) await session.prompt()
+          else await session.script(inline ?? statementsOfScript(place))
+        })
+      } catch (error) {
+        if (place.line === undefined || error instanceof TextFileError) throw error
+        const { code, message, exitCode, details } = failureOf(error)
+        throw new CommandError(code, `${nameOfFile(place.file)}:${place.line}: ${message}`, exitCode, { ...details, ...place })
+      }
     })
 }
 
-const linesOf = (file: string): AsyncIterable<string> =>
-  createInterface({ input: file === '-' ? process.stdin : createReadStream(file), crlfDelay: Infinity })
+const isQuit = ([first]: Statement): boolean => /^(quit|exit)$/i.test(first!.text)
 
-/** `put "two words" x` → three words. @throws CommandError */
-export function wordsOf(line: string): string[] {
-  const words: string[] = []
-  const pattern = /\s*(?:"((?:[^"\\]|\\.)*)"|([^\s"]+))/y
-  const text = line.trim()
-  while (pattern.lastIndex < text.length) {
-    const match = pattern.exec(text)
-    if (match === null) throw usageError(`a quote is not closed: ${text}`)
-    words.push(match[1] === undefined ? match[2]! : match[1].replace(/\\(.)/g, '$1'))
+async function* statementsOfScript(place: Place): AsyncGenerator<Statement> {
+  for await (const { number, text, mistake } of streamLines(place.file)) {
+    place.line = number
+    if (mistake !== undefined && !text.trimStart().startsWith('#')) throw usageError(mistake)
+    yield* statementsOfLine(text)
   }
-  return words
+  place.line = undefined
 }
 
-/** Runs lines, at most one transaction at a time. */
+/** Reports a missing file, a wrong encoding or an open quote before anything is written. A pipe can be read only once. */
+async function checkScript(place: Place): Promise<void> {
+  try {
+    const found = statSync(place.file)
+    if (!found.isFile() && !found.isDirectory()) return
+  } catch {
+    // Reading it reports the cause.
+  }
+  for await (const statement of statementsOfScript(place)) if (isQuit(statement)) break
+  place.line = undefined
+}
+
+/** Runs statements, at most one transaction at a time. */
 class TxnSession {
   readonly #client: KarstClient
-  readonly #options: TxnCommandOptions
+  readonly #options: KvOptions
   #txn: Transaction | undefined
 
-  constructor(client: KarstClient, options: TxnCommandOptions) {
+  constructor(client: KarstClient, options: KvOptions) {
     this.#client = client
     this.#options = options
   }
 
-  async script(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
+  async script(statements: Iterable<Statement> | AsyncIterable<Statement>): Promise<void> {
     try {
-      for await (const line of lines) if (await this.#line(line) === 'quit') break
+      await this.#runAll(statements)
       if (this.#txn !== undefined) throw new CommandError('TxnOpen', 'the input ended before commit: the transaction was rolled back')
     } finally {
       await this.#txn?.rollback()
@@ -97,10 +111,11 @@ class TxnSession {
     lines.prompt()
     for await (const line of lines) {
       try {
-        if (await this.#line(line) === 'quit') break
+        if (line.includes('\ufffd')) throw usageError('the line is not valid UTF-8. Enter binary keys and values with --hex')
+        if (await this.#runAll(statementsOfLine(line)) === 'quit') break
       } catch (error) {
         if (!(error instanceof KarstError) && !(error instanceof CommandError)) throw error
-        process.stderr.write(`karst: ${failureOf(error).message}\n`)
+        printNote(failureOf(error).message)
       }
       if (this.#txn?.isOpen === false) this.#txn = undefined
       lines.setPrompt(this.#txn === undefined ? 'karst> ' : 'karst (txn)> ')
@@ -110,82 +125,79 @@ class TxnSession {
     await this.#txn?.rollback()
   }
 
-  async #line(line: string): Promise<'quit' | undefined> {
-    const [word = '', ...rest] = wordsOf(line)
-    if (word === '' || word.startsWith('#')) return undefined
+  async #runAll(statements: Iterable<Statement> | AsyncIterable<Statement>): Promise<'quit' | undefined> {
+    for await (const statement of statements) {
+      if (isQuit(statement)) return 'quit'
+      await this.#statement(statement[0]!.text, statement.slice(1))
+    }
+    return undefined
+  }
+
+  async #statement(word: string, rest: Statement): Promise<void> {
     switch (word.toLowerCase()) {
-      case 'quit': case 'exit': return 'quit'
-      case 'help':
-        printLine(help)
-        return undefined
-      case 'begin':
+      case 'help': return printLine(help)
+      case 'begin': {
         if (this.#txn !== undefined) throw usageError('a transaction is open: commit or rollback')
-        if (rest.length > 1 || (rest.length === 1 && rest[0] !== 'pessimistic')) throw usageError('expected "begin" or "begin pessimistic"')
-        this.#txn = this.#client.begin({ pessimistic: rest[0] === 'pessimistic', idleMs })
-        return undefined
+        const kind = rest.map(one => one.text.toLowerCase()).join(' ')
+        if (kind !== '' && kind !== 'pessimistic') throw usageError('expected "begin" or "begin pessimistic"')
+        this.#txn = this.#client.begin({ pessimistic: kind !== '', idleMs })
+        return
+      }
       case 'commit': case 'rollback': {
         const txn = this.#txn
         if (txn === undefined) throw usageError(`${word} without begin`)
         this.#txn = undefined
-        if (word.toLowerCase() === 'rollback') await txn.rollback()
-        else this.#say({ commitTs: await txn.commit() }, ({ commitTs }) => `committed at ${commitTs}`)
-        return undefined
+        if (word.toLowerCase() === 'rollback') return await txn.rollback()
+        const commitTs = await txn.commit()
+        await writeSlowly(`${this.#options.json ? jsonText({ commitTs }) : `committed at ${commitTs}`}\n`)
+        return
       }
       default:
         if (this.#txn !== undefined) await this.#run(this.#txn, word, rest)
         else await this.#client.transact(txn => this.#run(txn, word, rest))
     }
-    return undefined
   }
 
-  async #run(txn: Transaction, word: string, words: readonly string[]): Promise<void> {
-    const bytes = words.map(text => bytesArgument(text, this.#options.hex === true))
-    const [key, value] = bytes
+  async #run(txn: Transaction, word: string, words: Statement): Promise<void> {
+    const [hex, translation] = [isHex(this.#options), txnTranslation(this.#options)]
+    const given = (at: number): Uint8Array => (words[at]!.isQuoted ? bytesArgument : keyArgument)(words[at]!.text, hex)
+    const key = (at = 0): Uint8Array => translation.key(given(at))
     const takes = (least: number, most = least): void => {
       if (words.length >= least && words.length <= most) return
-      throw usageError(`${word} takes ${least}${most > least ? ' or more' : ''} arguments; run "help" for the syntax`)
+      const count = most === Infinity ? `${least} or more` : most > least ? `at most ${most}` : least
+      throw usageError(`${word} takes ${count} arguments, not ${words.length}; run "help" for the syntax`)
     }
-    switch (word.toLowerCase()) {
-      case 'get': case 'getforupdate': {
+    const name = word.toLowerCase()
+    switch (name) {
+      case 'get': case 'getforupdate':
         takes(1)
-        const found = word.toLowerCase() === 'get' ? await txn.get(key!) : await txn.getForUpdate(key!)
-        return this.#row(words[0]!, found)
-      }
-      case 'put':
+        await this.#row(given(0), name === 'get' ? await txn.get(key()) : await txn.getForUpdate(key()), words[0]!.text)
+        return
+      case 'put': case 'insert':
         takes(2)
-        return txn.put(key!, value!)
-      case 'insert':
-        takes(2)
-        return txn.insert(key!, value!)
+        return txn[name](key(), bytesArgument(words[1]!.text, hex))
       case 'del': case 'delete':
         takes(1)
-        return txn.delete(key!)
+        return txn.delete(key())
       case 'lock':
         takes(1, Infinity)
-        return await txn.lock(bytes)
+        return await txn.lock(words.map((_word, at) => key(at)))
       case 'scan': {
         takes(0, 2)
-        const limit = words[1] === undefined ? 100 : Number(words[1])
-        for await (const row of txn.scan(key === undefined ? {} : { prefix: key }, { limit })) this.#row(this.#text(row.key), row.value)
+        const rows = txn.scan(translation.range(words.length === 0 ? {} : { prefix: given(0) }), { limit: Number(words[1]?.text ?? 100) })
+        for await (const row of rows) if (!await this.#row(translation.back(row.key), row.value)) break
         return
       }
       default: throw usageError(`unknown statement ${word}; run "help" to list the statements`)
     }
   }
 
-  #text(bytes: Uint8Array): string {
-    const shown = bytesJson(bytes, this.#options.hex === true)
-    return typeof shown === 'string' ? shown : `x'${shown.hex}'`
-  }
-
-  #row(key: string, value: Uint8Array | undefined): void {
-    this.#say({ key, value: value === undefined ? null : bytesJson(value, this.#options.hex === true) }, () =>
-      value === undefined ? `${key}\t(absent)` : `${key}\t${this.#text(value)}`)
-  }
-
-  #say<T>(fields: T, text: (fields: T) => string): void {
-    if (this.#options.json) printJson(fields)
-    else printLine(text(fields))
+  /** @param asTyped  the key for JSON @returns false if nobody reads the output */
+  #row(key: Uint8Array, value: Uint8Array | undefined, asTyped?: string): Promise<boolean> {
+    const hex = isHex(this.#options)
+    const line = this.#options.json
+      ? jsonText({ key: asTyped ?? rowValue(key, hex, false), value: value === undefined ? null : bytesJson(value, hex) })
+      : `${rowKey(key, hex)}\t${value === undefined ? '(absent)' : rowValue(value, hex)}`
+    return writeSlowly(`${line}\n`)
   }
 }
-

@@ -4,7 +4,8 @@ import type { FixedSetting, Upstream } from './upstream.js'
 
 const oneFolder: FixedSetting = {
   accepted: [''],
-  advice: 'karst keeps its Raft log in raft/ and its data in db/, both under storage.data-dir. Mount the other disk there, and remove this key',
+  advice: 'karst keeps its Raft log in raft/ and its data in db/, both under storage.data-dir. '
+    + 'Mount the other disk there, and remove this key',
 }
 const recoveryAdvice = 'karst drops an incomplete tail of its log and refuses to start after any other damage. Remove this key'
 const walRecovery: FixedSetting = { accepted: ['point-in-time', 'tolerate-corrupted-tail-records', 2, 0], advice: recoveryAdvice }
@@ -13,7 +14,9 @@ const redactions = new Map([['on', true], ['marker', true], ['off', false]])
 
 export const tikvUpstream: Upstream = {
   name: 'TiKV',
-  unused: { ...unusedTikvKeys, 'security.encryption': 'data-key-rotation-period enable-file-dictionary-log file-dictionary-rewrite-threshold' },
+  unused: {
+    ...unusedTikvKeys, 'security.encryption': 'data-key-rotation-period enable-file-dictionary-log file-dictionary-rewrite-threshold',
+  },
   fixed: {
     ...encryptionSettings,
     'security.cert-allowed-san': { accepted: [[]], advice: 'karst does not check this list. Use security.cert-allowed-cn' },

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { wordsOf } from '../../../src/cli/kv/kv-txn.js'
+import { statementsOfLine } from '../../../src/cli/kv/txn-syntax.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -17,6 +17,7 @@ const client = cluster.client()
 const run = (...args: string[]): ReturnType<typeof karst> => karst([...args, '--pd', cluster.pdAddresses.join(), '--timeout', '60s'])
 
 t.test('words and quotes', async t => {
+  const wordsOf = (line: string): string[] => statementsOfLine(line).flat().map(word => word.text)
   t.same(wordsOf(' put "two words" x\\y "say \\"hi\\"" '), ['put', 'two words', 'x\\y', 'say "hi"'])
   t.throws(() => wordsOf('put "open'), /not closed/)
 })

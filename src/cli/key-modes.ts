@@ -1,0 +1,82 @@
+/** `--mode` and `--keyspace`: which of the cluster's keys a command means. See docs/design/key-views.md. */
+import { Option } from 'commander'
+import type { Command } from 'commander'
+import { concatBytes, emptyBytes, toHex } from '../common/bytes.js'
+import { KeyCodec } from '../common/key-codec.js'
+import { decodeBytes, encodeBytes } from '../common/memcomparable.js'
+import { isInSharedSpace, sharedSpace } from '../common/row-kinds.js'
+import { viewOf } from '../gateway/key-view.js'
+import type { PdClient } from '../pd/api.js'
+import { keyspaceMax, rawMode, wireKey, wirePrefixBytes } from '../rawkv/codec.js'
+import { integerOption } from './arguments.js'
+import { showKey } from './bytes-text.js'
+import { usageError } from './output.js'
+
+export const dataModes = ['raw', 'txn', 'v1-raw', 'v1-txn'] as const
+export const txnModes = ['txn', 'v1-txn'] as const
+export const boundaryModes = [...dataModes, 'unprefixed', 'engine'] as const
+export type KeyMode = (typeof boundaryModes)[number]
+
+export interface KeyOptions {
+  readonly mode: KeyMode
+  readonly keyspace: number
+  readonly hex?: true
+}
+
+/** The keyspace that holds the keys of API V1. */
+export const v1Keyspace = keyspaceMax - 1
+const txnMode = 0x78
+
+/** @param modes  the first is the default */
+export const withKeyOptions = (command: Command, modes: readonly KeyMode[], hexHelp = 'keys are hex-encoded'): Command => command
+  .addOption(new Option('--mode <mode>', 'kind of keys; v1- is TiKV\'s API V1, which TiDB uses').choices(modes).default(modes[0]))
+  .option('--keyspace <id>', 'keyspace of the keys; keyspaces are isolated from each other', integerOption(0, keyspaceMax), 0)
+  .option('--hex', hexHelp)
+  .hook('preAction', (_command, action) => {
+    const { mode, keyspace } = action.optsWithGlobals<KeyOptions>()
+    if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn') throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
+  })
+
+/** A cluster that was created with `storage.enable-ttl` keeps its V1 keys among the raw keys of `v1Keyspace`. */
+export const hasV1Ttl = async (pd: PdClient): Promise<boolean> => viewOf('standard', await pd.getStores()) === '1ttl'
+
+export const txnCodecOf = ({ mode, keyspace }: KeyOptions): KeyCodec =>
+  mode === 'v1-txn' ? KeyCodec.v1 : mode === 'unprefixed' ? KeyCodec.unprefixed : KeyCodec.keyspace(keyspace)
+
+/** @returns what turns a key of this mode into an engine key, which is what regions are bounded by */
+export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(key: Uint8Array) => Uint8Array> {
+  const { mode, keyspace } = options
+  if (mode === 'engine') return key => key
+  if (mode === 'v1-txn' || mode === 'unprefixed') return key => txnCodecOf(options).toEngine(key)
+  const prefix = mode === 'txn' ? KeyCodec.keyspace(keyspace).layout.prefix
+    : mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
+  return key => encodeBytes(concatBytes(prefix, key))
+}
+
+function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace: number; readonly key: Uint8Array } {
+  const key = stored.subarray(wirePrefixBytes)
+  const hasPrefix = stored.length >= wirePrefixBytes && (stored[0] === rawMode || stored[0] === txnMode)
+  if (!hasPrefix) return { mode: 'unprefixed', keyspace: 0, key: stored }
+  if (!isInSharedSpace(stored)) {
+    return { mode: stored[0] === rawMode ? 'raw' : 'txn', keyspace: stored[1]! << 16 | stored[2]! << 8 | stored[3]!, key }
+  }
+  const decoded = decodeBytes(key)
+  return decoded?.taken === key.length ? { mode: 'v1-txn', keyspace: 0, key: decoded.plain } : { mode: 'v1-raw', keyspace: 0, key }
+}
+
+/**
+ * A stored key as its client knows it, followed by the mode and keyspace that select it: `a (txn, keyspace 5)`.
+ * @param implied  modes that are not worth naming
+ */
+export function storedKeyText(stored: Uint8Array, implied: readonly KeyMode[] = ['raw', 'txn']): string {
+  const { mode, keyspace, key } = parts(stored)
+  const notes = [...implied.includes(mode) ? [] : [mode], ...keyspace === 0 ? [] : [`keyspace ${keyspace}`]]
+  return notes.length === 0 ? showKey(key) : `${showKey(key)} (${notes.join(', ')})`
+}
+
+/** A region boundary. @param open  stands for the empty one */
+export function boundText(engine: Uint8Array, open: string): string {
+  if (engine.length === 0) return open
+  const decoded = decodeBytes(engine)
+  return decoded?.taken === engine.length ? storedKeyText(decoded.plain, ['raw']) : `x'${toHex(engine)}' (engine)`
+}
