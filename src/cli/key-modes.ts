@@ -43,13 +43,16 @@ export const hasV1Ttl = async (pd: PdClient): Promise<boolean> => viewOf('standa
 export const txnCodecOf = ({ mode, keyspace }: KeyOptions): KeyCodec =>
   mode === 'v1-txn' ? KeyCodec.v1 : mode === 'unprefixed' ? KeyCodec.unprefixed : KeyCodec.keyspace(keyspace)
 
+/** @param key  without mode and keyspace */
+export const storedTxnKey = (codec: KeyCodec, key: Uint8Array): Uint8Array =>
+  codec.layout.isEncoded ? codec.toStored(key) : concatBytes(codec.layout.prefix, key)
+
 /** @returns what turns a key of this mode into an engine key, which is what regions are bounded by */
 export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(key: Uint8Array) => Uint8Array> {
   const { mode, keyspace } = options
   if (mode === 'engine') return key => key
-  if (mode === 'v1-txn' || mode === 'unprefixed') return key => txnCodecOf(options).toEngine(key)
-  const prefix = mode === 'txn' ? KeyCodec.keyspace(keyspace).layout.prefix
-    : mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
+  if (mode !== 'raw' && mode !== 'v1-raw') return key => encodeBytes(storedTxnKey(txnCodecOf(options), key))
+  const prefix = mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
   return key => encodeBytes(concatBytes(prefix, key))
 }
 

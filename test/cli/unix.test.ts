@@ -49,7 +49,7 @@ t.test('a terminal gets no control character, and a pipe gets the text unchanged
     'key              value\nx\'652f1b5b324a\'  one\\x0atwo\\u{9b}\nx\'652fff\'        binary\n')
   t.match((await onTerminal('kv', 'watch', '--prefix', 'e/', '--state', '--limit', '1')).out, /^\d+\tput\tx'652f0a'\t\\x1b\n$/)
   t.match((await onTerminal('ctl', 'mvcc', 'x\'652f0a\'')).out, /^x'652f0a' write@\d+ Put start=\d+ value=x'1b'/)
-  await client.pd.setGcBarrier('evil\x1b[2J\nowner', await client.pd.tso(1), 60_000, 'why\x07')
+  await client.pd.setGcBarrier({ owner: 'evil\x1b[2J\nowner', ts: await client.pd.tso(1), ttlMs: 600_000, reason: 'why\x07' })
   t.match((await onTerminal('ctl', 'gc')).out, /\nevil\\x1b\[2J\\x0aowner .* why\\x07\n/)
 })
 

@@ -3,9 +3,10 @@ import { fromHex } from '../../common/bytes.js'
 import type { KeyCodec } from '../../common/key-codec.js'
 import { decodeInspection, describeInspection } from '../../mvcc/inspect.js'
 import type { KeyInspection } from '../../mvcc/inspect.js'
+import { engineKeyOf } from '../../rawkv/codec.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, showKey } from '../bytes-text.js'
-import { txnCodecOf, txnModes, withKeyOptions } from '../key-modes.js'
+import { storedTxnKey, txnCodecOf, txnModes, withKeyOptions } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
 import { printJson, printLine } from '../output.js'
 import { callLeader } from './call-leader.js'
@@ -23,8 +24,8 @@ export function addMvcc(ctl: Command): void {
     .action(async (text: string, given: RecordOptions, command: Command) => {
       const [codec, asked] = [txnCodecOf(given), keyArgument(text, given.hex === true)]
       await onCluster(command, async (connection, options) => {
-        const key = codec.toStored(asked)
-        const { writes, values, ...found } = await callLeader(connection, () => connection.pd.getRegion(codec.toEngine(asked)), 'KvInspect',
+        const key = storedTxnKey(codec, asked)
+        const { writes, values, ...found } = await callLeader(connection, () => connection.pd.getRegion(engineKeyOf(key)), 'KvInspect',
           context => ({ context, key, versionsMax: given.limit }))
         const inspection = forPeople(codec, decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }))
         if (options.json) return printJson(jsonOf(inspection, given.hex === true))
