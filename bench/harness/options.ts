@@ -90,10 +90,10 @@ export const parse = {
     return value
   },
   vs: (text: string): string => {
-    if (['etcd', 'ws', 'keep', 'one', 'untimed'].includes(text)) return text
+    if (['etcd', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
-    throw new InvalidArgumentError('Expected etcd, ws, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
+    throw new InvalidArgumentError('Expected etcd, ws, tls, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
   },
   client: listOf(text => {
     const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', go: 'Go', '1': '1 connection', n: 'N connections' }

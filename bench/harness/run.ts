@@ -1,6 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
+import { TestAuthority } from '../../src/server/network/test-authority.js'
 import { Comparison, secondsOf, type Plan } from './comparison.js'
 import { EtcdSystem } from '../systems/etcd-system.js'
 import { BenchError } from './figures.js'
@@ -21,7 +22,7 @@ import { isTxn, type Workload } from '../workloads/workloads.js'
 /** In flight at most in an open loop. */
 const openLoopInFlight = 1_024
 /** What is compared with is called so in tables. */
-const peerOf = (vs: string): string => vs === 'etcd' || vs === 'untimed' || vs in variants ? vs : 'before'
+const peerOf = (vs: string): string => vs === 'etcd' || vs === 'untimed' || vs === 'tls' || vs in variants ? vs : 'before'
 
 const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
@@ -44,6 +45,9 @@ const variants: Readonly<Record<string, { readonly own: Variant; readonly other:
 export async function runWorkloads(works: readonly Workload[], options: BenchOptions, context: RunContext): Promise<void> {
   const missing = options.vs === 'etcd' ? missingForEtcd() : []
   if (missing.length > 0) throw new BenchError(`--vs etcd needs ${missing.join(' and ')}`)
+  if (options.vs === 'tls' && (options.pd !== undefined || wantsGo(options))) {
+    throw new BenchError('--vs tls starts its own clusters and uses the TypeScript client; remove --pd and --client go')
+  }
   if (wantsGo(options)) await buildGoLoader(context.signal)
   const folder = resolve(options.dir)
   const machine = machineFacts(folder)
@@ -58,12 +62,24 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   try {
     systems.push(...options.vs === 'untimed' ? await startTimedAndUntimed(ours) : [await KarstSystem.start(ours)])
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
+    else if (options.vs === 'tls') await addTlsSystems(systems, ours)
     else if (options.vs !== undefined && options.vs !== 'untimed') systems.push(await startOther(options.vs, folder, options, common))
     const comparison = await measure(works, systems, options, context)
     report(comparison, { machine, options, context })
   } finally {
     await Promise.all(systems.map(system => system.stop()))
   }
+}
+
+/** TLS always uses `ws`, so plaintext `ws` runs too. That separates the cost of TLS from the cost of the library. */
+async function addTlsSystems(systems: System[], ours: SystemOptions): Promise<void> {
+  const start = async (name: string, flags: readonly string[], more: Partial<SystemOptions>): Promise<void> => {
+    systems.push(await KarstSystem.start({ ...ours, folder: `${ours.folder}-${name}`, flags: [...ours.flags ?? [], ...flags], ...more }, name))
+  }
+  await start('ws', ['--set', 'server.sockets=ws'], {})
+  const tls = new TestAuthority(join(`${ours.folder}-tls`, 'certificates')).create().issue('node')
+  const flags = ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
+  await start('tls', flags, { pdFlags: flags, tls })
 }
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */
@@ -110,8 +126,9 @@ function report(comparison: Comparison, { machine, options, context }: {
 }): void {
   const { measurements } = comparison
   const peer = options.vs === undefined ? undefined : peerOf(options.vs)
-  const summary = summarize(measurements, peer)
-  const pairs = peer === undefined || peer === 'etcd' ? [] : pairRounds(measurements, 'karst', peer)
+  const summary = summarize(measurements, peer === 'tls' ? 'ws' : peer)
+  const pairs = peer === undefined || peer === 'etcd' ? [] : peer !== 'tls' ? pairRounds(measurements, 'karst', peer)
+    : ['ws', 'karst'].flatMap(other => pairRounds(measurements, 'tls', other).map(pair => ({ ...pair, work: `${pair.work}, tls/${other}` })))
   const notes = [...comparison.notes, ...remarks(summary, availableParallelism())]
   if (summary.length > 0) context.print(summaryTable(summary))
   if (pairs.length > 0) context.print(`\n${pairedTable(pairs)}`)

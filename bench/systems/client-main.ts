@@ -1,4 +1,5 @@
 /** A process of its own for a TypeScript client, ours or etcd's: what it costs is counted apart from the servers and from the benchmark. */
+import { commandTls } from '../../src/server/network/command-tls.js'
 import { noLog } from '../../src/server/process/logging.js'
 import { clientTarget, valueMaker } from './client-target.js'
 import type { ClientAnswer, ClientJob } from './client-process.js'
@@ -13,7 +14,9 @@ const { target, close } = system === 'etcd' ? etcd() : karst()
 let stop = new AbortController()
 
 function karst(): { target: (makeValue: () => Uint8Array) => LoadTarget; close: () => void } {
-  const { client, close } = openConnection({ name: 'bench', log: noLog, pdAddresses: address.split(','), keyspace: Number(keyspace) })
+  const { client, close } = openConnection({
+    name: 'bench', log: noLog, pdAddresses: address.split(','), keyspace: Number(keyspace), tls: commandTls(),
+  })
   return { target: makeValue => clientTarget(client, makeValue), close }
 }
 

@@ -1,5 +1,7 @@
 import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { tlsEnvironment } from '../../src/server/network/command-tls.js'
+import type { CertificateFiles } from '../../src/server/network/test-authority.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import type { Cell, RunSettings } from '../harness/subject.js'
 import type { WorkloadSettings } from '../workloads/workloads.js'
@@ -35,8 +37,9 @@ export class ClientProcess {
   private constructor(child: ChildProcess) { this.#child = child }
 
   /** @param address  of PD, or the URL of etcd's leader */
-  static async start(system: 'karst' | 'etcd', address: string, keyspace = 0): Promise<ClientProcess> {
-    const child = fork(program, [system, address, String(keyspace)], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
+  static async start(system: 'karst' | 'etcd', address: string, keyspace = 0, tls?: CertificateFiles): Promise<ClientProcess> {
+    const env = { ...process.env, ...(tls && tlsEnvironment(tls)) }
+    const child = fork(program, [system, address, String(keyspace)], { env, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
     const client = new ClientProcess(child)
     const answer = await client.#answer(readyMsMax)
     if (answer.kind !== 'ready') throw new BenchError('the client process did not start')

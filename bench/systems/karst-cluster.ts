@@ -7,6 +7,8 @@ import { defaultScheduleConfig } from '../../src/pd/core/schedule/config.js'
 import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
 import type { RequestContext } from '../../src/wire/messages.js'
 import { openConnection, type Connection } from '../../src/server/connection.js'
+import { commandTls } from '../../src/server/network/command-tls.js'
+import type { CertificateFiles } from '../../src/server/network/test-authority.js'
 import { noLog } from '../../src/server/process/logging.js'
 import { BenchError, metric } from '../harness/figures.js'
 import { inParallel, pause, temporaryFolder } from '../harness/processes.js'
@@ -39,6 +41,8 @@ export interface KarstOptions {
   /** Extra flags of the stores of our own. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
+  /** The client certificate. Default: the command's. */
+  readonly tls?: CertificateFiles
 }
 
 /** For figures about memory and disks, which a machine with more memory would change. */
@@ -59,7 +63,7 @@ export class KarstCluster {
     const isOwn = options.pd.length === 0
     const processes = isOwn ? await ProcessCluster.start({ folder, stores: ownStores, environment, program, flags, pdFlags }) : undefined
     const pd = processes ? [processes.pd.address] : options.pd
-    const connection = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace })
+    const connection = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace, tls: commandTls(options.tls) })
     const cluster = new KarstCluster(pd, keyspace, processes, connection)
     try {
       await cluster.ready()

@@ -1,4 +1,5 @@
 import { equalBytes, utf8 } from '../../src/common/bytes.js'
+import { commandTls } from '../../src/server/network/command-tls.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { valueMaker } from './client-target.js'
@@ -35,10 +36,10 @@ export class KarstSystem implements System {
   #hasTxnRecords = false
 
   private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, door: string | undefined,
-    readonly regions: number) {
+    readonly regions: number, hasTls: boolean) {
     const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
       client: name, sharing,
-      skips: cell => cell.work.mix === undefined || regions > 1 ? 'only the TypeScript client runs it'
+      skips: cell => cell.work.mix === undefined || regions > 1 || hasTls ? 'only the TypeScript client runs it'
         : isWide && cell.inFlight === 1 ? '' : undefined,
       run: (cell, settings) => this.#native(cell, settings, isWide ? cell.inFlight : 1),
     })
@@ -56,7 +57,8 @@ export class KarstSystem implements System {
     const cluster = await KarstCluster.open(options)
     try {
       await cluster.replicated(keyOf(0))
-      return new KarstSystem(name, cluster, await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace), door, given.regions ?? 1)
+      const client = await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace, options.tls)
+      return new KarstSystem(name, cluster, client, door, given.regions ?? 1, commandTls(options.tls) !== undefined)
     } catch (error) {
       await cluster.stop()
       throw error

@@ -8,6 +8,10 @@ type Paths = { readonly [Name in keyof typeof tlsVariables]?: string | undefined
 
 const inherited = (): Paths => Object.fromEntries(Object.entries(tlsVariables).map(([name, variable]) => [name, process.env[variable]]))
 
+/** The variables that give a child process this certificate. */
+export const tlsEnvironment = ({ caPath, certPath, keyPath }: Paths): NodeJS.ProcessEnv =>
+  ({ [tlsVariables.caPath]: caPath, [tlsVariables.certPath]: certPath, [tlsVariables.keyPath]: keyPath })
+
 /** The client certificate of this CLI command. undefined: plaintext. @throws StartupError('config') */
 export function commandTls({ caPath = '', certPath = '', keyPath = '' }: Paths = inherited()): TlsCredentials | undefined {
   const missing = Object.entries({ '--ca-path': caPath, '--cert-path': certPath, '--key-path': keyPath }).filter(([, path]) => path === '')

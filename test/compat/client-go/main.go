@@ -14,6 +14,7 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/log"
+	"github.com/tikv/client-go/v2/config"
 	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/txnkv"
 )
@@ -42,6 +43,7 @@ func (on *cluster) open(ctx context.Context, keys string) error {
 	if on.isBare {
 		txnOptions, rawOptions = nil, nil
 	}
+	rawOptions = append(rawOptions, rawkv.WithSecurity(config.GetGlobalConfig().Security))
 	var err error
 	if keys != "raw" {
 		if on.txn, err = txnkv.NewClient(on.pd, txnOptions...); err != nil {
@@ -82,7 +84,11 @@ func main() {
 	keys := flag.String("keys", "", "raw or txn; both, where a cluster has both")
 	withFaults := flag.Bool("faults", false, "somebody kills nodes meanwhile")
 	verbose := flag.Bool("verbose", false, "show what the client logs")
+	ca := flag.String("ca", "", "CA file, for mutual TLS")
+	cert := flag.String("cert", "", "client certificate file")
+	key := flag.String("key", "", "private key file")
 	flag.Parse()
+	config.UpdateGlobal(func(global *config.Config) { global.Security = config.NewSecurity(*ca, *cert, *key, nil) })
 	if !*verbose {
 		logger, properties, err := log.InitLogger(&log.Config{Level: "fatal"})
 		if err != nil {
