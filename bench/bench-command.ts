@@ -78,6 +78,7 @@ Examples:
   karst bench put get --vs etcd --rounds 5      compare with a three-member etcd cluster (Debian: etcd-server)
   karst bench put get --vs ../before --rounds 15  compare with another checkout, with 95% confidence intervals
   karst bench put get --vs ws --rounds 15       compare uWebSockets.js with the ws package
+  karst bench put --vs tls --client typescript  compare mutual TLS with plaintext ws and the default transport
   karst bench put --pd 10.0.0.1:2379            use an existing cluster; writes go to --keyspace
   karst bench failover --vs etcd                kill the leader of each system five times`
 
@@ -105,8 +106,8 @@ export function register(program: Command): void {
     .option('--set <key=value>', 'store setting for the workloads\' temporary cluster; repeatable',
       (text, before: string[] = []) => [...before, text])
     .option('--dir <folder>', 'data folder of the temporary clusters; put it on the disk to measure', 'karst-data/bench')
-    .option('--vs <system>', 'compare with: etcd, ws (the ws package), keep (no MVCC garbage collection), one (one region), '
-      + 'untimed (no latency histograms), or the folder of another checkout', parse.vs)
+    .option('--vs <system>', 'compare with: etcd, ws (the ws package), tls (mutual TLS and ws), keep (no MVCC garbage collection), '
+      + 'one (one region), untimed (no latency histograms), or the folder of another checkout', parse.vs)
     .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
     .option('--markdown', 'also print the result as Markdown')
     .addHelpText('after', help())
