@@ -124,7 +124,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}'
-          runbook: 'Replace the files that security.cert-path, key-path and ca-path name. The node reloads them without a restart.'
+          runbook: 'Replace the files that security.cert-path, key-path and ca-path name. The node reloads them. Then check with karst ctl status.'
 
       - alert: KarstCertificateReloadFailing
         expr: karst_tls_reload_failing == 1
@@ -132,4 +132,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.node }} cannot use its TLS files, and would not start with them'
-          runbook: 'The log names the cause under security.reload-failed. Correct the files before the node restarts.'
+          runbook: 'The log names the cause under security.reload-failed. Correct the files before the node restarts, then check with karst ctl status.'

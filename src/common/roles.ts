@@ -110,6 +110,8 @@ export const listedRole = (route: string): Role | undefined =>
 /** A longer GC barrier counts as unlimited. */
 export const barrierTtlMsMax = 24 * 3_600_000
 
+const loggedRouteLengthMax = 256
+
 export interface Denial {
   readonly commonName: string
   readonly role: Role
@@ -124,11 +126,12 @@ export class Identity {
   constructor(readonly commonName: string, readonly role: Role, onDenied: (denial: Denial) => void) { this.#onDenied = onDenied }
 
   /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
-  denial(route: string): string | undefined {
+  denial(asked: string): string | undefined {
     if (this.role === 'admin') return undefined
     const { commonName, role } = this
-    const needs = listedRole(route) ?? 'admin'
+    const needs = listedRole(asked) ?? 'admin'
     if (includesRole(role, needs)) return undefined
+    const route = asked.substring(0, loggedRouteLengthMax)
     this.#onDenied({ commonName, role, route, needs })
     return `permission denied: ${route} needs the role ${needs}, and the certificate "${commonName}" has ${role}. `
       + `Use a certificate that security.${needs}-cn lists`

@@ -1,5 +1,5 @@
 /** Each alarm of ops/alerts.yml: the thing is made to happen to real nodes in virtual time, and Prometheus' own code judges their figures. */
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import type { Test } from 'tap'
 import { LockCleaner } from '../../../src/client/txn/lock-cleaner.js'
@@ -7,10 +7,14 @@ import { composeTs, physicalOf } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/ts-codec.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import { NodeTls } from '../../../src/server/network/node-tls.js'
+import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { GcWorker } from '../../../src/server/pd/gc-worker.js'
+import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
+import { folder } from '../../cli/kit.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
-import { opsFile } from './promtool.js'
+import { opsFile, testRules } from './promtool.js'
 import { metricsIn, Scraper } from './scraper.js'
 
 const minute = 60_000
@@ -203,6 +207,24 @@ t.test('a value is malformed on every replica', t => watch(t, {}, async (c, expe
   await c.sleep(5 * minute)
 }))
 
+t.test('a certificate is about to expire, and its replacement is incomplete', async t => {
+  const ca = new TestAuthority(folder(t)).create()
+  const names = { admin: [], 'read-write': [], 'read-only': [] }
+  const open = (days: number): NodeTls => new NodeTls({ ...ca.issue(`for-${days}`, { days }), allowedNames: [], names }, () => {})
+  const expect = (tls: NodeTls, ...alarms: readonly string[]): void => {
+    for (const alarm of alarms) fired.add(alarm)
+    const series = Object.entries(tls.metrics()).map(([name, value]) => ({ series: `karst_${name}`, values: `${value}x10` }))
+    const samples = alarms.map(name => ({ labels: `{alertname="${name}"}`, value: 1 }))
+    const check = { expr: 'group by (alertname) (ALERTS{alertstate="firing"})', eval_time: '6m', exp_samples: samples }
+    t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests: [{ interval: '1m', input_series: series, promql_expr_test: [check] }] }), '')
+  }
+  expect(open(15))
+  const expiring = open(13)
+  rmSync(ca.filesOf('for-13').keyPath)
+  await waitFor('a failed reload', patienceMs, async () => expiring.metrics()['tls_reload_failing'] === 1 || undefined)
+  expect(expiring, 'KarstCertificateExpiring', 'KarstCertificateReloadFailing')
+})
+
 t.test('an alarm that was not expected is found, also when it is over', async t => {
   let scraper!: Scraper
   await play(t, { members: 1, stores: 0 }, async c => {
@@ -218,6 +240,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 14)
+  t.equal(named.length, 16)
   t.same(named.sort(), [...fired].sort())
 })

@@ -9,6 +9,8 @@ import { peerId, regionId } from '../../../src/common/ids.js'
 import { clientMetrics, startCluster } from '../../../src/index.js'
 import { folder } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
+import { TestAuthority } from '../../../src/server/network/test-authority.js'
+import { http } from '../security/kit.js'
 import { opsFile, promtool, testRules } from './promtool.js'
 import { metricsIn } from './scraper.js'
 
@@ -19,14 +21,17 @@ const board = JSON.parse(boardText) as { readonly panels: readonly { readonly ta
 /** None has a value for each region, key or client. */
 const boundedLabels = [
   'node', 'store', 'le', 'quantile', 'kind', 'stage', 'error', 'cause', 'of', 'ms', 'name', 'outcome', 'role', 'state', 'verdict', 'reason',
+  'certificate',
 ]
 
 /** A release exported this name, so PD keeps it beside karst_pd_tso_clock_ahead_seconds, although promtool rejects the `_ms` suffix. */
 const acceptedFinding = 'exit 3: karst_pd_tso_clock_ahead_ms metric names should not contain abbreviated units\n'
 
-/** Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs seconds of writes. */
+/** With TLS, which adds series. Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs seconds of writes. */
 async function pagesUnderLoad(dataDir: string): Promise<string[]> {
-  const cluster = await startCluster({ dataDir, timeoutMs: 300_000, storeConfig: { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' } })
+  const tls = new TestAuthority(folder(t)).create().issue('node')
+  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }
+  const cluster = await startCluster({ dataDir, tls, timeoutMs: 300_000, storeConfig })
   try {
     const [client, connection] = [cluster.client({ timeoutMs: 60_000 }), cluster.connection()]
     const addresses = [...cluster.stores.map(store => store.statusAddress), ...cluster.pdStatusAddresses]
@@ -34,7 +39,7 @@ async function pagesUnderLoad(dataDir: string): Promise<string[]> {
       // One of the two meets a conflict, and each store refuses a request.
       await Promise.allSettled([1, 2].map(() => client.transact(async txn => { txn.put('k', await txn.get('k') ?? 'v') })))
       await Promise.all(cluster.stores.map(({ address }) => connection.channel(address).call('RawGet', refused, { timeoutMs: 60_000 })))
-      const pages = await Promise.all([clientMetrics(client), ...addresses.map(pageAt)])
+      const pages = await Promise.all([clientMetrics(client), ...addresses.map(async address => (await http(tls, address, '/metrics')).body)])
       if (missingIn(pages).length === 0 || Date.now() > untilMs) return pages
     }
   } finally {
@@ -43,7 +48,6 @@ async function pagesUnderLoad(dataDir: string): Promise<string[]> {
 }
 
 const refused = { context: { regionId: regionId(999), epoch: { confVer: 1, version: 1 }, peerId: peerId(0), timeoutMs: 0 }, key: utf8('r\0\0\0k') }
-const pageAt = async (address: string): Promise<string> => await (await fetch(`http://${address}/metrics`, { headers: { connection: 'close' } })).text()
 
 function missingIn(pages: readonly string[]): string[] {
   const told = new Set(pages.join('\n').match(/^karst_\w+/gm))

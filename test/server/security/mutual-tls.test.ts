@@ -87,7 +87,7 @@ t.test('binary protocol: each role gets what it needs, and loopback adds nothing
     t.equal(fromUtf8(change.key), 'k')
     break
   }
-  const holder = writing.begin({ mode: 'pessimistic' })
+  const holder = writing.begin({ pessimistic: true })
   await holder.getForUpdate('k')
   t.equal(fromUtf8((await reading.snapshot().get('k'))!), 'v')
   await holder.rollback()
@@ -96,7 +96,7 @@ t.test('binary protocol: each role gets what it needs, and loopback adds nothing
   t.match(of('security.denied')[0], { commonName: 'reader', role: 'read-only', route: 'RawPut', needs: 'read-write', remote: /127/ })
   const range = { start: utf8('zz'), end: utf8('zzz') }
   await t.rejects(writing.destroyRange(range), PermissionDeniedError)
-  await t.rejects(writing.pd.raiseSafePoint(from), pdDenied)
+  await t.rejects(writing.pd.raiseSafePoint(from), { name: 'PdRefusedError', ...pdDenied })
   await admins.destroyRange(range)
   const leader = members.find(member => member.isLeader)!.clientUrls[0]!.replace('https://', '')
   const label = (as: typeof admin) => cluster.connection({ tls: as }).channel(leader)
@@ -118,7 +118,7 @@ t.test('below admin, GC barriers expire and cannot touch those of others', async
   const barrier = { owner: 'backup', ts: await admins.tso(1), reason: 'test', ttlMs: Number.MAX_SAFE_INTEGER }
   const owners = async (): Promise<string[]> =>
     (await admins.getGcStatus()).barriers.map(one => one.owner).filter(owner => owner.endsWith('backup')).sort()
-  await t.rejects(reading.setGcBarrier(barrier), pdDenied)
+  await t.rejects(reading.setGcBarrier(barrier), { name: 'PdRefusedError', ...pdDenied })
   await admins.setGcBarrier(barrier)
   await reading.setGcBarrier({ ...barrier, ttlMs: 600_000 })
   t.same(await owners(), ['backup', 'reader/backup'])
@@ -196,6 +196,12 @@ t.test('a web page cannot use the certificate of its visitor', async t => {
   t.match(await http(admin, pd, '/pd/api/v1/config', { method: 'POST', body: {}, headers }), { status: 403, body: /cross-site/ })
   const upgrade = { ...headers, connection: 'Upgrade', upgrade: 'websocket' }
   for (const port of [pd, store.address]) t.match(await http(admin, port, '/', { headers: upgrade }), { status: 403 })
+})
+
+t.test('admitted and refused connections free their slots, of which a status port has 64', async t => {
+  const statuses = new Set<number | undefined>()
+  for (let round = 0; round < 66; round++) for (const as of [reader, undefined]) statuses.add((await http(as, store.statusAddress, '/live')).status)
+  t.same([...statuses], [200, 400])
 })
 
 t.test('metrics show the expiry and count refusals', async t => {
