@@ -15,6 +15,7 @@ const commands: readonly { readonly name: string; readonly about: string; readon
   { name: 'ctl', about: 'inspect and manage a cluster: stores, regions, PD members', load: () => import('./ctl/ctl-command.js') },
   { name: 'top', about: 'show a live view of stores, hot ranges, slow requests and lock waits',
     load: () => import('./top/top-command.js') },
+  { name: 'backup', about: 'create, list, verify and restore backups', load: () => import('./backup/backup-command.js') },
   { name: 'pd', about: 'run a Placement Driver (PD) member', load: () => import('./node/pd-command.js') },
   { name: 'store', about: 'run a store', load: () => import('./node/store-command.js') },
   { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./node/setup-command.js') },

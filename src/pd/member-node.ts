@@ -4,6 +4,7 @@ import type { Member } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import type { EtcdMember } from './etcd/etcd-replica.js'
 import type { Leadership, Proposed } from './leadership.js'
 import type { MemberDirectory } from './group/member-directory.js'
 import type { RaftGroup } from './group/raft-group.js'
@@ -21,6 +22,7 @@ export interface MemberNode {
   readonly hasLease: boolean
   readonly group: Pick<RaftGroup, 'isHeard' | 'answers' | 'handOver' | 'areMembersSettled' | 'stalledMs'>
   readonly directory: MemberDirectory
+  readonly etcd: EtcdMember
   /** What another member has said that it understands; undefined: not heard. */
   featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]

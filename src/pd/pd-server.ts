@@ -7,6 +7,7 @@ import { hasFeature } from '../wire/features.js'
 import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta } from '../wire/messages.js'
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/region-record.js'
+import { pdExport, pdIngest } from './backup-handlers.js'
 import { logicalMax } from './core/tso.js'
 import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
@@ -167,6 +168,8 @@ export class PdServer {
           respond(ok({ bootstrapped: value === 1 }))
         }, error => { respond(err(error)) })
       }),
+      PdExport: this.#asLeader<'PdExport'>(pdExport(this.#node)),
+      PdIngest: this.#asVerifiedLeader<'PdIngest'>(pdIngest(this.#node)),
       AllocId: this.#asVerifiedLeader<'AllocId'>((leadership, { count }, respond) => {
         const refusal = outside(count, 'idsPerRequestMax', idsPerRequestMax)
         if (refusal !== undefined) respond(err(refusal))

@@ -41,6 +41,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   KvScanLock: anybody, KvResolveLock: anybody, KvFlush: anybody, KvBufferGet: anybody, KvInspect: anybody, ListLockWaits: anybody,
   KvDeleteRange: anybody, SurveyLocks: anybody,
   GetSafeTs: anybody, KvWatch: anybody, Query: anybody, KvIngest: admins, RawIngest: admins, RawExport: anybody,
+  PdExport: admins, PdIngest: admins,
   ReportWaits: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },

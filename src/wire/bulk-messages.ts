@@ -11,6 +11,10 @@ export interface BulkRequests {
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
   /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
   RawExport: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
+  /** The keys of PD's etcd store that a backup keeps. */
+  PdExport: { readonly kind?: undefined }
+  /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
+  PdIngest: { readonly afterTs: Ts; readonly rows: PackedRows }
 }
 
 export interface BulkResponses {
@@ -18,4 +22,6 @@ export interface BulkResponses {
   RawIngest: { readonly kind?: undefined }
   /** Values are in their stored form (rawkv/codec.ts). `resume`: the next page's start, or undefined at the end of the range or region. */
   RawExport: { readonly rows: PackedRows; readonly resume: Uint8Array | undefined }
+  PdExport: { readonly rows: PackedRows }
+  PdIngest: { readonly kind?: undefined }
 }

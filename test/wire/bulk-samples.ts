@@ -11,10 +11,14 @@ export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRe
   KvIngest: [{ context, commitTs: ts(1n << 60n), rows, deletes: [key] }],
   RawIngest: [{ context, rows }],
   RawExport: [{ context, start: key, end: emptyBytes }],
+  PdExport: [{}],
+  PdIngest: [{ afterTs: ts(1n << 60n), rows }],
 }
 
 export const bulkResponses: { readonly [N in keyof BulkResponses]: readonly BulkResponses[N][] } = {
   KvIngest: [{ errors: [] }],
   RawIngest: [{}],
   RawExport: [{ rows, resume: key }, { rows: PackedRows.of([]), resume: undefined }],
+  PdExport: [{ rows }],
+  PdIngest: [{}],
 }

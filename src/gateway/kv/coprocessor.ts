@@ -14,6 +14,7 @@ import { lockOut } from './key-errors.js'
 import { checkTimestamp, refuse, Refused } from './region-errors.js'
 import { answered } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
+import { readTsOf } from './txn-keys.js'
 import { readAt } from './txn-reading.js'
 
 type Response = Sent<coprocessor.Response>
@@ -95,7 +96,8 @@ function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtM
   if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
   if (ranges.length > rangesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
   return {
-    context, at: readAt(request.context, startTs), codec, ranges: ranges.map(({ start, end }) => codec.engineRange(start, end)),
+    context, at: readAt(request.context, readTsOf(startTs)), codec,
+    ranges: ranges.map(({ start, end }) => codec.engineRange(start, end)),
     program: { format: 'tipb', type: Number(tp), bytes: data }, pagingSize: Number(pagingSize),
     cachedVersion: isCacheEnabled ? Number(cacheIfMatchVersion) : undefined,
     deadlineAtMs: Math.min(arrivedAtMs + context.timeoutMs, call?.deadlineAtMs ?? Infinity),

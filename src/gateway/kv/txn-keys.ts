@@ -1,7 +1,9 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
 import { limits } from '../../common/limits.js'
 import { encodeBytes } from '../../common/memcomparable.js'
+import { tsMax } from '../../common/ts-codec.js'
 import { APIVersion } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import { refuse, Refused } from './region-errors.js'
@@ -67,3 +69,6 @@ export async function inBatches(
 
 /** Of a range; none stays none. */
 export const boundOf = (key: Uint8Array): Uint8Array => key.length === 0 ? emptyBytes : encodeBytes(key)
+
+/** Before ADD INDEX, TiDB checks whether the table is empty with a read at the largest signed timestamp. It means the latest version. */
+export const readTsOf = (version: bigint): Ts => version === tsMax >> 1n ? tsMax : version as Ts

@@ -12,7 +12,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { answered, checkAnswerBytes, inKeyError, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
-import { checkTxnKeys, inBatches } from './txn-keys.js'
+import { checkTxnKeys, inBatches, readTsOf } from './txn-keys.js'
 
 type Status = Pick<UnaryCalls<TikvService>,
   'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus' | 'MvccGetByKey'>
@@ -54,7 +54,7 @@ async function checkTxnStatus(
   const { context, primaryKey, rollbackIfNotExist, forceSyncCommit, resolvingPessimisticLock, verifyIsPrimary } = request
   checkTxnKeys(context, [primaryKey])
   const { errors: [error], lockTtl, commitTs, action, lock } = await calls.ask('KvCheckTxnStatus', {
-    context: calls.contextOf(context), primary: primaryKey, lockTs: request.lockTs as Ts, callerStartTs: request.callerStartTs as Ts,
+    context: calls.contextOf(context), primary: primaryKey, lockTs: request.lockTs as Ts, callerStartTs: readTsOf(request.callerStartTs),
     currentTs: request.currentTs as Ts, rollbackIfNotExist, forceSyncCommit, resolvingPessimisticLock, verifyIsPrimary,
   }, caller)
   if (error !== undefined) return { error: keyErrorOut(error) }

@@ -95,6 +95,9 @@ export class TsoOracle {
 
   end(): void { this.#isLeading = false }
 
+  /** Sets the oracle's clock forward. Timestamps follow once the durable bound has. */
+  advanceTo(physicalMs: number): void { this.#clockMs = Math.max(this.#clockMs, physicalMs) }
+
   /** @returns the bound to make durable now; undefined when there is room enough, or one is under way */
   windowToSave(now: TsoNow): number | undefined {
     if (!this.#isLeading || this.#savingMs !== 0) return undefined

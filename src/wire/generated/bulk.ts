@@ -448,3 +448,171 @@ static deserialize(buffer: Uint8Array):RawExportResponse {
   return RawExportResponse.getRootAsRawExportResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class PdExportResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):PdExportResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsPdExportResponse(bb:flatbuffers.ByteBuffer, obj?:PdExportResponse):PdExportResponse {
+  return (obj || new PdExportResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsPdExportResponse(bb:flatbuffers.ByteBuffer, obj?:PdExportResponse):PdExportResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new PdExportResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+rows(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+rowsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+rowsArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startPdExportResponse(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addRows(builder:flatbuffers.Builder, rowsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, rowsOffset, 0);
+}
+
+static createRowsVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startRowsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endPdExportResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 6) // rows
+  return offset;
+}
+
+static createPdExportResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, rowsOffset:flatbuffers.Offset):flatbuffers.Offset {
+  PdExportResponse.startPdExportResponse(builder);
+  PdExportResponse.addError(builder, errorOffset);
+  PdExportResponse.addRows(builder, rowsOffset);
+  return PdExportResponse.endPdExportResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):PdExportResponse {
+  return PdExportResponse.getRootAsPdExportResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class PdIngestRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):PdIngestRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsPdIngestRequest(bb:flatbuffers.ByteBuffer, obj?:PdIngestRequest):PdIngestRequest {
+  return (obj || new PdIngestRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsPdIngestRequest(bb:flatbuffers.ByteBuffer, obj?:PdIngestRequest):PdIngestRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new PdIngestRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+afterTs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+rows(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+rowsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+rowsArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startPdIngestRequest(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addAfterTs(builder:flatbuffers.Builder, afterTs:bigint) {
+  builder.addFieldInt64(0, afterTs, BigInt('0'));
+}
+
+static addRows(builder:flatbuffers.Builder, rowsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, rowsOffset, 0);
+}
+
+static createRowsVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startRowsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endPdIngestRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 6) // rows
+  return offset;
+}
+
+static createPdIngestRequest(builder:flatbuffers.Builder, afterTs:bigint, rowsOffset:flatbuffers.Offset):flatbuffers.Offset {
+  PdIngestRequest.startPdIngestRequest(builder);
+  PdIngestRequest.addAfterTs(builder, afterTs);
+  PdIngestRequest.addRows(builder, rowsOffset);
+  return PdIngestRequest.endPdIngestRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):PdIngestRequest {
+  return PdIngestRequest.getRootAsPdIngestRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}

@@ -111,6 +111,35 @@ export function readRawExportResponse(r: BodyReader, t: number): Responses['RawE
   }
 }
 
+export function writePdExportResponse(w: FrameWriter, v: Responses['PdExport']): number {
+  const t = w.table(layouts.pdExportResponseLayout)
+  w.absent(t, 4)
+  blocks.writeRows(w, t + 8, v.rows)
+  return t
+}
+
+export function readPdExportResponse(r: BodyReader, t: number): Responses['PdExport'] {
+  const vt = r.vtable(t)
+  return {
+    rows: blocks.readRows(r, r.target(t, vt, 6))!,
+  }
+}
+
+export function writePdIngestRequest(w: FrameWriter, v: Requests['PdIngest']): number {
+  const t = w.table(layouts.pdIngestRequestLayout)
+  w.setBig(t + 4, v.afterTs)
+  blocks.writeRows(w, t + 12, v.rows)
+  return t
+}
+
+export function readPdIngestRequest(r: BodyReader, t: number): Requests['PdIngest'] {
+  const vt = r.vtable(t)
+  return {
+    afterTs: r.fieldBig(t, vt, 4) as never,
+    rows: blocks.readRows(r, r.target(t, vt, 6))!,
+  }
+}
+
 export function writeStageTime(w: FrameWriter, v: Waterfall['stages'][number]): number {
   const t = w.table(layouts.stageTimeLayout)
   w.string(t + 12, v.name)
@@ -4153,6 +4182,46 @@ export function readRequestLatencies(r: BodyReader, t: number): Responses['Store
   }
 }
 
+export function writeProcessLoad(w: FrameWriter, v: NonNullable<Responses['StoreVitals']['process']>): number {
+  const t = w.table(layouts.processLoadLayout)
+  w.setF64(t + 4, v.cpuMs)
+  w.setU32(t + 28, v.cores)
+  w.setU64(t + 12, v.residentBytes)
+  w.setU64(t + 20, v.memoryBytes)
+  return t
+}
+
+export function readProcessLoad(r: BodyReader, t: number): NonNullable<Responses['StoreVitals']['process']> {
+  const vt = r.vtable(t)
+  return {
+    cpuMs: r.fieldF64(t, vt, 4),
+    cores: r.fieldU32(t, vt, 6),
+    residentBytes: r.fieldU64(t, vt, 8) as never,
+    memoryBytes: r.fieldU64(t, vt, 10) as never,
+  }
+}
+
+export function writeCoprocessorLoad(w: FrameWriter, v: NonNullable<Responses['StoreVitals']['coprocessor']>): number {
+  const t = w.table(layouts.coprocessorLoadLayout)
+  w.setU64(t + 4, v.succeeded)
+  w.setU64(t + 12, v.failed)
+  w.setF64(t + 20, v.processMs)
+  w.setU64(t + 28, v.rows)
+  w.setU32(t + 36, v.tasks)
+  return t
+}
+
+export function readCoprocessorLoad(r: BodyReader, t: number): NonNullable<Responses['StoreVitals']['coprocessor']> {
+  const vt = r.vtable(t)
+  return {
+    succeeded: r.fieldU64(t, vt, 4) as never,
+    failed: r.fieldU64(t, vt, 6) as never,
+    processMs: r.fieldF64(t, vt, 8),
+    rows: r.fieldU64(t, vt, 10) as never,
+    tasks: r.fieldU32(t, vt, 12),
+  }
+}
+
 export function writeSlowRequest(w: FrameWriter, v: Responses['StoreVitals']['slow'][number]): number {
   const t = w.table(layouts.slowRequestLayout)
   w.string(t + 12, v.kind)
@@ -4192,6 +4261,10 @@ export function writeStoreVitalsResponse(w: FrameWriter, v: Responses['StoreVita
     const list = w.offsetVector(t + 36, v.slow.length)
     for (let i = 0; i < v.slow.length; i++) w.link(list + i * 4, writeSlowRequest(w, v.slow[i]!))
   }
+  if (v.process === undefined) w.absent(t, 16)
+  else w.link(t + 40, writeProcessLoad(w, v.process))
+  if (v.coprocessor === undefined) w.absent(t, 18)
+  else w.link(t + 44, writeCoprocessorLoad(w, v.coprocessor))
   return t
 }
 
@@ -4203,6 +4276,8 @@ export function readStoreVitalsResponse(r: BodyReader, t: number): Responses['St
     slowThresholdMs: r.fieldF64(t, vt, 10),
     requests: r.tables(t, vt, 12, readRequestLatencies),
     slow: r.tables(t, vt, 14, readSlowRequest),
+    process: r.tableOrNone(t, vt, 16, readProcessLoad),
+    coprocessor: r.tableOrNone(t, vt, 18, readCoprocessorLoad),
   }
 }
 
@@ -4374,6 +4449,18 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.storeVitalsRequestLayout, responseLayout: layouts.storeVitalsResponseLayout,
     writeRequest: writeStoreVitalsRequest, readRequest: readStoreVitalsRequest,
     writeResponse: writeStoreVitalsResponse, readResponse: readStoreVitalsResponse,
+  },
+  PdExport: {
+    name: 'PdExport', kind: 54,
+    requestLayout: layouts.emptyLayout, responseLayout: layouts.pdExportResponseLayout,
+    writeRequest: writeEmpty, readRequest: readEmpty,
+    writeResponse: writePdExportResponse, readResponse: readPdExportResponse,
+  },
+  PdIngest: {
+    name: 'PdIngest', kind: 55,
+    requestLayout: layouts.pdIngestRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writePdIngestRequest, readRequest: readPdIngestRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   PollOperators: {
     name: 'PollOperators', kind: 57,

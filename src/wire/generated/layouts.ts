@@ -273,6 +273,22 @@ export const rawExportResponseLayout: Layout = {
   ],
 }
 
+export const pdExportResponseLayout: Layout = {
+  name: 'PdExportResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const pdIngestRequestLayout: Layout = {
+  name: 'PdIngestRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 4, 12],
+  fields: [
+    { path: 'afterTs', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const stageTimeLayout: Layout = {
   name: 'StageTime', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
   fields: [
@@ -2250,6 +2266,27 @@ export const requestLatenciesLayout: Layout = {
   ],
 }
 
+export const processLoadLayout: Layout = {
+  name: 'ProcessLoad', isResponse: false, tableBytes: 32, vtable: [12, 32, 4, 28, 12, 20],
+  fields: [
+    { path: 'cpuMs', slot: 4, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'cores', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'residentBytes', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'memoryBytes', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const coprocessorLoadLayout: Layout = {
+  name: 'CoprocessorLoad', isResponse: false, tableBytes: 40, vtable: [14, 40, 4, 12, 20, 28, 36],
+  fields: [
+    { path: 'succeeded', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'failed', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'processMs', slot: 8, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rows', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tasks', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const slowRequestLayout: Layout = {
   name: 'SlowRequest', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 4, 20, 24, 28, 32],
   fields: [
@@ -2264,7 +2301,7 @@ export const slowRequestLayout: Layout = {
 }
 
 export const storeVitalsResponseLayout: Layout = {
-  name: 'StoreVitalsResponse', isResponse: true, tableBytes: 40, vtable: [16, 40, 28, 4, 12, 20, 32, 36],
+  name: 'StoreVitalsResponse', isResponse: true, tableBytes: 48, vtable: [20, 48, 28, 4, 12, 20, 32, 36, 40, 44],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'storeId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2272,5 +2309,7 @@ export const storeVitalsResponseLayout: Layout = {
     { path: 'slowThresholdMs', slot: 10, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'requests', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => requestLatenciesLayout },
     { path: 'slow', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => slowRequestLayout },
+    { path: 'process', slot: 16, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => processLoadLayout },
+    { path: 'coprocessor', slot: 18, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => coprocessorLoadLayout },
   ],
 }

@@ -203,6 +203,178 @@ static deserialize(buffer: Uint8Array):RequestLatencies {
 }
 }
 
+export class ProcessLoad {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ProcessLoad {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsProcessLoad(bb:flatbuffers.ByteBuffer, obj?:ProcessLoad):ProcessLoad {
+  return (obj || new ProcessLoad()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsProcessLoad(bb:flatbuffers.ByteBuffer, obj?:ProcessLoad):ProcessLoad {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ProcessLoad()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+cpuMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+cores():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+residentBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+memoryBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startProcessLoad(builder:flatbuffers.Builder) {
+  builder.startObject(4);
+}
+
+static addCpuMs(builder:flatbuffers.Builder, cpuMs:number) {
+  builder.addFieldFloat64(0, cpuMs, 0.0);
+}
+
+static addCores(builder:flatbuffers.Builder, cores:number) {
+  builder.addFieldInt32(1, cores, 0);
+}
+
+static addResidentBytes(builder:flatbuffers.Builder, residentBytes:bigint) {
+  builder.addFieldInt64(2, residentBytes, BigInt('0'));
+}
+
+static addMemoryBytes(builder:flatbuffers.Builder, memoryBytes:bigint) {
+  builder.addFieldInt64(3, memoryBytes, BigInt('0'));
+}
+
+static endProcessLoad(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createProcessLoad(builder:flatbuffers.Builder, cpuMs:number, cores:number, residentBytes:bigint, memoryBytes:bigint):flatbuffers.Offset {
+  ProcessLoad.startProcessLoad(builder);
+  ProcessLoad.addCpuMs(builder, cpuMs);
+  ProcessLoad.addCores(builder, cores);
+  ProcessLoad.addResidentBytes(builder, residentBytes);
+  ProcessLoad.addMemoryBytes(builder, memoryBytes);
+  return ProcessLoad.endProcessLoad(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ProcessLoad {
+  return ProcessLoad.getRootAsProcessLoad(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class CoprocessorLoad {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):CoprocessorLoad {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsCoprocessorLoad(bb:flatbuffers.ByteBuffer, obj?:CoprocessorLoad):CoprocessorLoad {
+  return (obj || new CoprocessorLoad()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsCoprocessorLoad(bb:flatbuffers.ByteBuffer, obj?:CoprocessorLoad):CoprocessorLoad {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new CoprocessorLoad()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+succeeded():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+failed():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+processMs():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readFloat64(this.bb_pos + offset) : 0.0;
+}
+
+rows():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+tasks():number {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+static startCoprocessorLoad(builder:flatbuffers.Builder) {
+  builder.startObject(5);
+}
+
+static addSucceeded(builder:flatbuffers.Builder, succeeded:bigint) {
+  builder.addFieldInt64(0, succeeded, BigInt('0'));
+}
+
+static addFailed(builder:flatbuffers.Builder, failed:bigint) {
+  builder.addFieldInt64(1, failed, BigInt('0'));
+}
+
+static addProcessMs(builder:flatbuffers.Builder, processMs:number) {
+  builder.addFieldFloat64(2, processMs, 0.0);
+}
+
+static addRows(builder:flatbuffers.Builder, rows:bigint) {
+  builder.addFieldInt64(3, rows, BigInt('0'));
+}
+
+static addTasks(builder:flatbuffers.Builder, tasks:number) {
+  builder.addFieldInt32(4, tasks, 0);
+}
+
+static endCoprocessorLoad(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createCoprocessorLoad(builder:flatbuffers.Builder, succeeded:bigint, failed:bigint, processMs:number, rows:bigint, tasks:number):flatbuffers.Offset {
+  CoprocessorLoad.startCoprocessorLoad(builder);
+  CoprocessorLoad.addSucceeded(builder, succeeded);
+  CoprocessorLoad.addFailed(builder, failed);
+  CoprocessorLoad.addProcessMs(builder, processMs);
+  CoprocessorLoad.addRows(builder, rows);
+  CoprocessorLoad.addTasks(builder, tasks);
+  return CoprocessorLoad.endCoprocessorLoad(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):CoprocessorLoad {
+  return CoprocessorLoad.getRootAsCoprocessorLoad(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class SlowRequest {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -392,8 +564,18 @@ slowLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+process(obj?:ProcessLoad):ProcessLoad|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? (obj || new ProcessLoad()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+coprocessor(obj?:CoprocessorLoad):CoprocessorLoad|null {
+  const offset = this.bb!.__offset(this.bb_pos, 18);
+  return offset ? (obj || new CoprocessorLoad()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startStoreVitalsResponse(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(8);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -444,20 +626,17 @@ static startSlowVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(4, numElems, 4);
 }
 
+static addProcess(builder:flatbuffers.Builder, processOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(6, processOffset, 0);
+}
+
+static addCoprocessor(builder:flatbuffers.Builder, coprocessorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(7, coprocessorOffset, 0);
+}
+
 static endStoreVitalsResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
-}
-
-static createStoreVitalsResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, storeId:bigint, uptimeMs:bigint, slowThresholdMs:number, requestsOffset:flatbuffers.Offset, slowOffset:flatbuffers.Offset):flatbuffers.Offset {
-  StoreVitalsResponse.startStoreVitalsResponse(builder);
-  StoreVitalsResponse.addError(builder, errorOffset);
-  StoreVitalsResponse.addStoreId(builder, storeId);
-  StoreVitalsResponse.addUptimeMs(builder, uptimeMs);
-  StoreVitalsResponse.addSlowThresholdMs(builder, slowThresholdMs);
-  StoreVitalsResponse.addRequests(builder, requestsOffset);
-  StoreVitalsResponse.addSlow(builder, slowOffset);
-  return StoreVitalsResponse.endStoreVitalsResponse(builder);
 }
 
 serialize():Uint8Array {

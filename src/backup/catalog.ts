@@ -1,0 +1,124 @@
+/** Finds, lists and verifies the backups of a location. */
+import { physicalOf } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
+import { BackupError } from './errors.js'
+import { BackupFolder, missing } from './format.js'
+import type { Manifest } from './format.js'
+import type { BackupStorage } from './storage/api.js'
+import { Tasks } from './tasks.js'
+import type { WorkOptions } from './tasks.js'
+
+export const manifestPath = 'manifest.json'
+
+export interface Backup { readonly folder: BackupFolder; readonly manifest: Manifest }
+
+export interface Summary {
+  readonly name: string
+  readonly status: 'complete' | 'incomplete' | 'damaged'
+  readonly problem?: string
+  readonly ts?: string
+  readonly clusterId?: string
+  readonly base?: string | undefined
+  readonly rows?: number
+  readonly bytes?: number
+  readonly storedBytes?: number
+}
+
+/** The time of its timestamp in UTC, so that names sort by age: `20260131-235959-123`. */
+export const nameOf = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
+
+/** Newest first. */
+export const backupFolders = async (storage: BackupStorage): Promise<BackupFolder[]> =>
+  (await storage.folders()).filter(name => /^\d{8}-\d{6}-\d{3}$/.test(name)).sort().reverse().map(name => new BackupFolder(storage, name))
+
+export function summaryOf({ folder, manifest: { ts, clusterId, base, files } }: Backup): Summary {
+  const total = (field: 'rows' | 'bytes' | 'storedBytes'): number =>
+    files.reduce((sum, file) => sum + (file.kind === 'etcd' ? 0 : file[field]), 0)
+  return {
+    name: folder.name, status: 'complete', ts, clusterId, base: base?.name, rows: total('rows'), bytes: total('bytes'),
+    storedBytes: total('storedBytes'),
+  }
+}
+
+/** Oldest first. It checks manifests and file sizes, but reads no data. */
+export async function listBackups(storage: BackupStorage): Promise<Summary[]> {
+  const found = new Map<string, Summary>()
+  for (const folder of (await backupFolders(storage)).reverse()) {
+    const { name } = folder
+    try {
+      const manifest = await folder.readDocument<Manifest>(manifestPath)
+      if (manifest === undefined) {
+        found.set(name, { name, status: 'incomplete' })
+        continue
+      }
+      const { base, files } = manifest
+      const baseStatus = base === undefined ? 'complete' : found.get(base.name)?.status ?? 'missing'
+      const problem = (await folder.checkSizes(files))[0]?.message
+        ?? (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
+      found.set(name, { ...summaryOf({ folder, manifest }), ...(problem !== undefined && { status: 'damaged', problem }) })
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      found.set(name, { name, status: 'damaged', problem: error.message })
+    }
+  }
+  return [...found.values()]
+}
+
+const isDamage = (error: unknown): error is BackupError =>
+  error instanceof BackupError && ['ChecksumMismatch', 'FileMissing', 'UnsupportedFormat'].includes(error.code)
+
+/** The newest backup that was finished. A damaged one is an error, not a reason to take an older one. */
+export async function newestBackup(storage: BackupStorage): Promise<Backup | undefined> {
+  for (const folder of await backupFolders(storage)) {
+    const manifest = await folder.readDocument<Manifest>(manifestPath)
+    if (manifest !== undefined) return { folder, manifest }
+  }
+  return undefined
+}
+
+async function findBackup(storage: BackupStorage, name: string | undefined): Promise<Backup> {
+  const newest = name === undefined ? await newestBackup(storage) : undefined
+  if (newest !== undefined) return newest
+  const folder = (await backupFolders(storage)).find(one => name === undefined || one.name === name)
+  if (folder === undefined) {
+    const wanted = name === undefined ? 'backup' : `backup "${name}"`
+    throw new BackupError('NoBackup', `${storage.describe('')} has no ${wanted}: give the location that \`karst backup create\` was given`)
+  }
+  const manifest = await folder.readDocument<Manifest>(manifestPath)
+  if (manifest !== undefined) return { folder, manifest }
+  throw new BackupError('BackupIncomplete',
+    `backup ${folder.name} is incomplete: ${folder.describe(manifestPath)} is missing. Run \`karst backup create\` again to finish it`)
+}
+
+/**
+ * A backup and those that it builds on, starting with the full one.
+ * @param name  default: the newest that was finished @throws BackupError
+ */
+export async function chainOf(storage: BackupStorage, name: string | undefined): Promise<Backup[]> {
+  const chain = [await findBackup(storage, name)]
+  for (let { base } = chain[0]!.manifest; base !== undefined; { base } = chain[0]!.manifest) {
+    const folder = new BackupFolder(storage, base.name)
+    const manifest = await folder.readDocument<Manifest>(manifestPath)
+    if (manifest === undefined) throw missing(folder.describe(manifestPath))
+    if (manifest.ts !== base.ts || BigInt(base.ts) >= BigInt(chain[0]!.manifest.ts)) {
+      throw new BackupError('BaseUnusable', `${folder.describe('')} is not the base of ${chain[0]!.folder.name}: put the original back`)
+    }
+    chain.unshift({ folder, manifest })
+  }
+  return chain
+}
+
+/** Reads every file of a chain. @returns all problems */
+export async function verifyChain(chain: readonly Backup[], options: WorkOptions): Promise<BackupError[]> {
+  const files = chain.flatMap(({ folder, manifest }) => manifest.files.map(file => ({ folder, file })))
+  const tasks = new Tasks(options, files.length)
+  return (await tasks.run(files, async ({ folder, file }) => {
+    try {
+      await tasks.pace((await folder.readData(file)).bytes.length)
+      return []
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      return [error]
+    }
+  })).flat()
+}

@@ -1,0 +1,144 @@
+/** The cluster as backup and restore use it: all keyspaces at once, and the bulk requests. */
+import { PdUnreachableError } from '../client/errors.js'
+import { addressOf } from '../client/pd-leader.js'
+import { RawClient } from '../client/raw-client.js'
+import { outcomeError } from '../client/raw-scan.js'
+import type { Build, CallKind, Outcome } from '../client/region-call.js'
+import { openRouter } from '../client/router.js'
+import type { Router } from '../client/router.js'
+import { Background } from '../client/txn/background.js'
+import { TxnCalls } from '../client/txn/calls.js'
+import type { Deadline } from '../client/txn/calls.js'
+import { LockResolver } from '../client/txn/lock-resolver.js'
+import type { Passes } from '../client/txn/lock-resolver.js'
+import { SnapshotReads } from '../client/txn/snapshot-reads.js'
+import { compareBytes } from '../common/bytes.js'
+import type { Env } from '../common/env.js'
+import { isRegionError } from '../common/errors.js'
+import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/key-codec.js'
+import type { Row } from '../common/rows.js'
+import { viewOf } from '../gateway/key-view.js'
+import { PdRefusedError } from '../pd/api.js'
+import type { PdClient } from '../pd/api.js'
+import { keyspaceMax } from '../rawkv/codec.js'
+import { AbortWatch } from '../transport/abort-watch.js'
+import type { RpcChannel } from '../transport/api.js'
+import type { Requests, Responses, RpcName } from '../wire/messages.js'
+import { isInternal } from './spaces.js'
+
+export interface LinkParts {
+  readonly env: Env
+  readonly pd: PdClient
+  /** Opens a new channel to a store or a PD member. */
+  readonly openChannel: (address: string) => RpcChannel
+  /** For one request with its retries. */
+  readonly timeoutMs: number
+}
+
+export interface Page { readonly rows: readonly Row[]; readonly commitTs: readonly Ts[]; readonly bytes: number }
+
+const pageRows = 512
+/** A store that is silent for this long may be dead, so the request goes to another replica. */
+const attemptMs = 10_000
+
+export class ClusterLink {
+  readonly pd: PdClient
+  readonly router: Router
+  /** The last raw keyspace, which holds the cluster's own records. */
+  readonly metadata: RawClient
+  readonly close: () => void
+  readonly #parts: LinkParts
+  readonly #calls: TxnCalls
+  readonly #resolver: LockResolver
+
+  constructor(parts: LinkParts) {
+    const { env, pd, timeoutMs } = this.#parts = parts
+    const [aborts, background] = [new AbortWatch(), new Background()]
+    const { pool, router } = openRouter({ ...parts, aborts })
+    this.pd = pd
+    this.router = router
+    this.metadata = new RawClient(router, keyspaceMax, timeoutMs)
+    this.#calls = new TxnCalls({ env, router, pd, aborts })
+    this.#resolver = new LockResolver(this.#calls, background)
+    this.close = () => {
+      background.interrupt()
+      pool.close()
+    }
+  }
+
+  #deadline(): Deadline { return this.#calls.deadline(this.#parts.timeoutMs) }
+
+  /** Sends a request that may be repeated to the region of an engine key. @throws KarstError */
+  async call<N extends RpcName>(name: N, kind: CallKind, key: Uint8Array, build: Build<N>): Promise<Outcome<N> & { kind: 'done' }> {
+    const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, attemptMs }
+    const outcome = await this.router.call(name, { key, isBefore: false }, build, settings)
+    if (outcome.kind !== 'done') throw outcomeError(outcome)
+    return outcome
+  }
+
+  /** Sends a request that may be repeated to the PD leader. */
+  async callPd<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
+    const { timeoutMs, atMs } = this.#deadline()
+    while (this.router.nowMs < atMs) {
+      const url = (await this.pd.getMembers()).find(({ isLeader }) => isLeader)?.clientUrls[0]
+      const channel = url === undefined ? undefined : this.#parts.openChannel(addressOf(url))
+      const called = await channel?.call(name, request, { timeoutMs: Math.min(timeoutMs, attemptMs) }).finally(() => { channel.close() })
+      if (called?.answered === true) {
+        const { result } = called
+        if (result.ok) return result.value
+        if (!isRegionError(result.error)) throw new PdRefusedError(name, result.error)
+      }
+      await this.router.sleep(200, undefined)
+    }
+    throw new PdUnreachableError(`the PD leader did not respond to ${name} within ${timeoutMs} ms`)
+  }
+
+  async keyView(): Promise<string> { return viewOf('standard', await this.pd.getStores()) }
+
+  /** The start keys of all regions but the first. */
+  async boundaries(): Promise<Uint8Array[]> {
+    const keys: Uint8Array[] = []
+    for (let from: Uint8Array = new Uint8Array(); ;) {
+      const ends = (await this.pd.scanRegions(from, new Uint8Array(), 0)).map(({ region }) => region.endKey)
+      keys.push(...ends.filter(key => key.length > 0))
+      if (!ends.at(-1)?.length) return keys
+      from = ends.at(-1)!
+    }
+  }
+
+  /** The transactional rows at `ts`, with wire keys. It resolves the locks that it meets. A page may be empty. */
+  async* txnPages({ start, end }: EngineRange, ts: Ts, { keysOnly = false, needCommitTs = false } = {}): AsyncGenerator<Page, void> {
+    const passes: Passes = { ts, resolved: [], committed: [] }
+    let [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]
+    for (let from = start; compareBytes(from, end) < 0;) {
+      const { resolved: resolvedLocks, committed: committedLocks } = passes
+      const at = { ts, isolation: 'SI', resolvedLocks, committedLocks, isReplicaRead: false, needCommitTs } as const
+      const scan = { at, start: from, end, isReverse: false, rowsMax: pageRows, keysOnly, sampleStep: 0 }
+      const { value, route } = await this.call('KvScan', 'read', from, context => ({ context, ...scan }))
+      const { errors, rows, commitTs, resume } = value
+      if (errors.length > 0) {
+        await this.#resolver.pass(errors, passes, deadline, backoff)
+        continue
+      }
+      yield { rows: rows.unpack(), commitTs, bytes: rows.bytes.length }
+      from = resume ?? (route.region.endKey.length > 0 ? route.region.endKey : end)
+      deadline = this.#deadline()
+      backoff = this.#calls.backoff()
+    }
+  }
+
+  txnValues(keys: readonly Uint8Array[], ts: Ts): Promise<(Uint8Array | undefined)[]> {
+    return new SnapshotReads(this.#calls, this.#resolver, ts).batchGet(keys, this.#deadline())
+  }
+
+  /** The live raw rows in their stored form, with wire keys. A page may be empty. */
+  async* rawPages({ start, end }: EngineRange): AsyncGenerator<Page, void> {
+    for (let from = start; compareBytes(from, end) < 0;) {
+      const page = { start: from, end }
+      const { value: { rows, resume }, route } = await this.call('RawExport', 'read', from, context => ({ context, ...page }))
+      yield { rows: rows.unpack().filter(({ key }) => !isInternal(key)), commitTs: [], bytes: rows.bytes.length }
+      from = resume ?? (route.region.endKey.length > 0 ? route.region.endKey : end)
+    }
+  }
+}

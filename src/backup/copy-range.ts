@@ -1,0 +1,81 @@
+/** Copies one range of the plan into files. */
+import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
+import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/key-codec.js'
+import type { Row } from '../common/rows.js'
+import type { ClusterLink } from './cluster-link.js'
+import { FileWriter } from './format.js'
+import type { BackupFolder, Part } from './format.js'
+import { addKey, emptyDigest } from './key-digest.js'
+import type { Tasks } from './tasks.js'
+
+export interface Copy { readonly link: ClusterLink; readonly folder: BackupFolder; readonly tasks: Tasks; readonly ts: Ts }
+
+/** Values have up to 8 MiB, and their size is not known before they are read. */
+const valuesAtOnce = 64
+
+export async function copyRaw({ link, folder, tasks }: Copy, range: EngineRange): Promise<Part> {
+  const writer = new FileWriter(folder, 'raw')
+  for await (const { rows, bytes } of link.rawPages(range)) {
+    await writer.add(rows)
+    await tasks.pace(bytes)
+  }
+  return { files: await writer.finish(), digest: emptyDigest(), baseDigest: emptyDigest() }
+}
+
+export async function copyAll({ link, folder, tasks, ts }: Copy, range: EngineRange): Promise<Part> {
+  const [writer, digest] = [new FileWriter(folder, 'put'), emptyDigest()]
+  for await (const { rows, bytes } of link.txnPages(range, ts)) {
+    for (const { key } of rows) addKey(digest, key)
+    await writer.add(rows)
+    await tasks.pace(bytes)
+  }
+  return { files: await writer.finish(), digest, baseDigest: emptyDigest() }
+}
+
+/** Compares the keys at both timestamps, and reads the values of those that were committed in between. */
+export async function copyChanges({ link, folder, tasks, ts }: Copy, range: EngineRange, baseTs: Ts): Promise<Part> {
+  const [puts, deletes] = [new FileWriter(folder, 'put'), new FileWriter(folder, 'delete')]
+  const [digest, baseDigest] = [emptyDigest(), emptyDigest()]
+  const basePages = link.txnPages(range, baseTs, { keysOnly: true })
+  let baseRows: readonly Row[] = []
+  let baseAt = 0
+  // Advances the base's scan up to a key that exists at `ts`, or to its end. What it passes on the way was deleted.
+  const passBase = async (until: Uint8Array | undefined): Promise<void> => {
+    for (;;) {
+      const key = baseRows[baseAt]?.key
+      if (key === undefined) {
+        const page = await basePages.next()
+        if (page.done === true) return
+        baseRows = page.value.rows
+        baseAt = 0
+        await tasks.pace(page.value.bytes)
+        continue
+      }
+      const order = until === undefined ? -1 : compareBytes(key, until)
+      if (order > 0) return
+      addKey(baseDigest, key)
+      baseAt++
+      if (order === 0) return
+      // A copy, so that a few rows do not keep many pages alive.
+      await deletes.add([{ key: copyBytes(key), value: emptyBytes }])
+    }
+  }
+  for await (const { rows, commitTs, bytes } of link.txnPages(range, ts, { keysOnly: true, needCommitTs: true })) {
+    for (const { key } of rows) {
+      addKey(digest, key)
+      await passBase(key)
+    }
+    const changed = rows.flatMap(({ key }, at) => commitTs[at]! > baseTs ? [copyBytes(key)] : [])
+    for (let at = 0; at < changed.length; at += valuesAtOnce) {
+      const keys = changed.slice(at, at + valuesAtOnce)
+      // A key is absent only if its range was destroyed since the scan.
+      const found = (await link.txnValues(keys, ts)).flatMap((value, index) => value === undefined ? [] : [{ key: keys[index]!, value }])
+      await puts.add(found)
+      await tasks.pace(found.reduce((sum, { value }) => sum + value.length, 0))
+    }
+    await tasks.pace(bytes)
+  }
+  await passBase(undefined)
+  return { files: [...await puts.finish(), ...await deletes.finish()], digest, baseDigest }
+}

@@ -1,0 +1,146 @@
+/** The files of a backup. README.md describes the layout. */
+import { createHash } from 'node:crypto'
+import { promisify } from 'node:util'
+import { gunzip, gzip } from 'node:zlib'
+import { toHex } from '../common/bytes.js'
+import { isObject, parseJson } from '../common/json.js'
+import { PackedRows, rowHeaderBytes } from '../common/rows.js'
+import type { Row } from '../common/rows.js'
+import { BackupError } from './errors.js'
+import type { KeyDigest } from './key-digest.js'
+import { spaceOf, startsWith } from './spaces.js'
+import type { RowKind } from './spaces.js'
+import type { BackupStorage } from './storage/api.js'
+
+export const formatVersion = 1
+/** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
+export const fileBytes = 4 << 20
+
+/** put, delete: transactional keys. raw: raw rows in their stored form. etcd: keys of PD's etcd store. */
+export type FileKind = 'put' | 'delete' | 'raw' | 'etcd'
+
+export interface DataFile {
+  readonly kind: FileKind
+  /** Of the stored file, which is named after it. */
+  readonly sha256: string
+  readonly storedBytes: number
+  readonly bytes: number
+  readonly rows: number
+  /** In hex. Except in an etcd file, all keys are in its space. */
+  readonly firstKey: string
+}
+
+interface Header {
+  /** Timestamps and the cluster id are decimal. */
+  readonly ts: string
+  readonly clusterId: string
+  /** Of an incremental backup: the one whose changes it continues. */
+  readonly base?: { readonly name: string; readonly ts: string }
+}
+
+/** Written first. */
+export interface Plan extends Header {
+  /** Bounds are engine keys in hex. */
+  readonly ranges: readonly { readonly kind: RowKind; readonly start: string; readonly end: string }[]
+}
+
+/** Written when a range of the plan is finished. The digests cover its transactional keys at `ts` and at the base's timestamp. */
+export interface Part { readonly files: readonly DataFile[]; readonly digest: KeyDigest; readonly baseDigest: KeyDigest }
+
+/** Written last. A backup without it is incomplete. */
+export interface Manifest extends Header {
+  readonly karstVersion: string
+  /** The API version of the standard ports. */
+  readonly keyView: string
+  /** Placement rule groups, in PD's JSON format. */
+  readonly placement: string
+  readonly digest: KeyDigest
+  readonly files: readonly DataFile[]
+}
+
+const sha256 = (bytes: Uint8Array | string): string => createHash('sha256').update(bytes).digest('hex')
+const damaged = (path: string): BackupError =>
+  new BackupError('ChecksumMismatch', `${path} is damaged: its checksum does not match. Replace it with a good copy, or use another backup`)
+export const missing = (path: string): BackupError =>
+  new BackupError('FileMissing', `${path} is missing. Put it back, or use another backup`)
+
+export const dataName = ({ sha256: hash }: Pick<DataFile, 'sha256'>): string => `${hash}.gz`
+export const spaceOfFile = ({ firstKey }: DataFile): Uint8Array => spaceOf(Buffer.from(firstKey, 'hex'))
+
+/** The folder of one backup. */
+export class BackupFolder {
+  constructor(readonly storage: BackupStorage, readonly name: string) {}
+
+  describe(path: string): string { return this.storage.describe(`${this.name}/${path}`) }
+
+  async writeDocument(path: string, content: Plan | Part | Manifest): Promise<void> {
+    const checked = { version: formatVersion, content }
+    await this.storage.write(`${this.name}/${path}`, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
+  }
+
+  /** undefined: there is no such file. @throws BackupError */
+  async readDocument<Content extends Plan | Part | Manifest>(path: string): Promise<Content | undefined> {
+    const bytes = await this.storage.read(`${this.name}/${path}`)
+    if (bytes === undefined) return undefined
+    const parsed = parseJson(String(bytes))
+    const { version, content, sha256: hash } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
+    if (hash !== sha256(JSON.stringify({ version, content }))) throw damaged(this.describe(path))
+    if (version === formatVersion) return content as Content
+    throw new BackupError('UnsupportedFormat',
+      `${this.describe(path)} has format version ${String(version)}, and this karst reads version ${formatVersion}: use a newer karst`)
+  }
+
+  async writeData(kind: FileKind, rows: readonly Row[]): Promise<DataFile> {
+    const { bytes } = PackedRows.of(rows)
+    const stored = await promisify(gzip)(bytes, { level: 1, chunkSize: 1 << 20 })
+    const file = {
+      kind, sha256: sha256(stored), storedBytes: stored.length, bytes: bytes.length, rows: rows.length, firstKey: toHex(rows[0]!.key),
+    }
+    await this.storage.write(`${this.name}/data/${dataName(file)}`, stored)
+    return file
+  }
+
+  /** @throws BackupError */
+  async readData(file: DataFile): Promise<PackedRows> {
+    const path = `data/${dataName(file)}`
+    const stored = await this.storage.read(`${this.name}/${path}`)
+    if (stored === undefined) throw missing(this.describe(path))
+    if (sha256(stored) !== file.sha256) throw damaged(this.describe(path))
+    return new PackedRows(await promisify(gunzip)(stored, { chunkSize: file.bytes + 64, maxOutputLength: file.bytes }), file.rows)
+  }
+
+  /** The problems that show without reading the files. */
+  async checkSizes(files: readonly DataFile[]): Promise<BackupError[]> {
+    const sizes = await this.storage.sizes(`${this.name}/data`)
+    return files.filter(file => sizes.get(dataName(file)) !== file.storedBytes)
+      .map(file => (sizes.has(dataName(file)) ? damaged : missing)(this.describe(`data/${dataName(file)}`)))
+  }
+}
+
+/** Collects ascending rows into files. */
+export class FileWriter {
+  readonly #files: DataFile[] = []
+  #rows: Row[] = []
+  #bytes = 0
+  #space: Uint8Array = new Uint8Array()
+
+  constructor(readonly folder: BackupFolder, readonly kind: FileKind) {}
+
+  async add(rows: readonly Row[]): Promise<void> {
+    for (const row of rows) {
+      if (this.#bytes >= fileBytes || !startsWith(row.key, this.#space)) await this.finish()
+      if (this.#rows.length === 0) this.#space = spaceOf(row.key)
+      this.#rows.push(row)
+      this.#bytes += rowHeaderBytes + row.key.length + row.value.length
+    }
+  }
+
+  /** Writes what is left. @returns all files so far */
+  async finish(): Promise<readonly DataFile[]> {
+    const rows = this.#rows
+    this.#rows = []
+    this.#bytes = 0
+    if (rows.length > 0) this.#files.push(await this.folder.writeData(this.kind, rows))
+    return this.#files
+  }
+}

@@ -1,0 +1,45 @@
+/** Which keys a backup holds. A *space* is one keyspace of one kind, or TiDB's unprefixed `m` or `t` keys. */
+import { compareBytes, prefixEnd, utf8 } from '../common/bytes.js'
+import type { EngineRange } from '../common/key-codec.js'
+import { encodeBytes } from '../common/memcomparable.js'
+import { sharedSpace } from '../common/row-kinds.js'
+import { keyspaceMax, wireKey } from '../rawkv/codec.js'
+
+export type RowKind = 'txn' | 'raw'
+
+export const prefixRange = (prefix: Uint8Array): EngineRange => ({ start: encodeBytes(prefix), end: encodeBytes(prefixEnd(prefix)) })
+
+/** API V1 keeps both kinds in one space. */
+export const dataRanges: Readonly<Record<RowKind, readonly EngineRange[]>> = {
+  txn: [utf8('m'), utf8('t'), utf8('x')].map(prefixRange),
+  raw: [utf8('r'), sharedSpace].map(prefixRange),
+}
+
+export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] === 0x72 || key[0] === 0x78 ? 4 : 1)
+
+export function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
+  for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false
+  return true
+}
+
+/** Where a restore records its progress, in the last raw keyspace. */
+export const restorePrefix = 'karst-restore/'
+const internalPrefixes = [restorePrefix, 'doors/', 'etcd/', 'external-ts'].map(prefix => wireKey(keyspaceMax, utf8(prefix)))
+
+/** Whether a raw key describes its own cluster (gateway/pd/metadata-store.ts), and must not be copied to another. */
+export const isInternal = (key: Uint8Array): boolean => key[3] === 0xff && internalPrefixes.some(prefix => startsWith(key, prefix))
+
+/** Whether clients reach the keys of a space only through a certain key view (docs/design/key-views.md). */
+export const dependsOnView = (space: Uint8Array): boolean => space.length === 1 || startsWith(space.subarray(1), sharedSpace.subarray(1))
+
+export function describeSpace(space: Uint8Array): string {
+  if (space.length === 1) return `TiDB's \`${String.fromCharCode(space[0]!)}\` keys`
+  if (dependsOnView(space)) return 'the keys of API V1 clients and TiDB'
+  return `keyspace ${space[1]! << 16 | space[2]! << 8 | space[3]!}`
+}
+
+/** @param cuts  ascending */
+export function cutRange({ start, end }: EngineRange, cuts: readonly Uint8Array[]): EngineRange[] {
+  const inside = cuts.filter(cut => compareBytes(start, cut) < 0 && compareBytes(cut, end) < 0)
+  return [start, ...inside].map((from, at) => ({ start: from, end: inside[at] ?? end }))
+}

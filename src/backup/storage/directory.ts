@@ -1,0 +1,74 @@
+import { randomUUID } from 'node:crypto'
+import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { ignore } from '../../common/assert.js'
+import { BackupError } from '../errors.js'
+import type { BackupStorage } from './api.js'
+
+export class DirectoryStorage implements BackupStorage {
+  readonly #root: string
+  readonly #create: (path: string) => Promise<FileHandle>
+
+  constructor(root: string, create = (path: string): Promise<FileHandle> => open(path, 'wx', 0o600)) {
+    this.#root = resolve(root)
+    this.#create = create
+  }
+
+  describe(path: string): string { return join(this.#root, path) }
+
+  async write(path: string, bytes: Uint8Array): Promise<void> {
+    const target = this.describe(path)
+    const temporary = `${target}.${randomUUID()}.tmp`
+    try {
+      const firstNew = await mkdir(dirname(target), { recursive: true })
+      await syncAndClose(await this.#create(temporary), bytes)
+      await rename(temporary, target)
+      for (let folder = dirname(target); ; folder = dirname(folder)) {
+        await syncAndClose(await open(folder))
+        if (firstNew === undefined || folder === dirname(firstNew)) break
+      }
+    } catch (error) {
+      await rm(temporary, { force: true }).catch((second: unknown) => { ignore(second, 'the first error is reported') })
+      throw failure('write', target, error)
+    }
+  }
+
+  read(path: string): Promise<Buffer | undefined> { return this.#ifPresent<Buffer>(path, target => readFile(target)) }
+
+  async folders(): Promise<string[]> { return await this.#ifPresent('', target => readdir(target)) ?? [] }
+
+  async sizes(folder: string): Promise<Map<string, number>> {
+    const sizes = new Map<string, number>()
+    for (const name of await this.#ifPresent(folder, target => readdir(target)) ?? []) {
+      const found = await this.#ifPresent(`${folder}/${name}`, target => stat(target))
+      if (found !== undefined) sizes.set(name, found.size)
+    }
+    return sizes
+  }
+
+  async #ifPresent<T>(path: string, read: (target: string) => Promise<T>): Promise<T | undefined> {
+    try {
+      return await read(this.describe(path))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+      throw failure('read', this.describe(path), error)
+    }
+  }
+}
+
+async function syncAndClose(file: FileHandle, bytes?: Uint8Array): Promise<void> {
+  try {
+    if (bytes !== undefined) await file.writeFile(bytes)
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+}
+
+function failure(action: string, path: string, cause: unknown): BackupError {
+  const { code, message } = cause as NodeJS.ErrnoException
+  return code === 'ENOSPC' || code === 'EDQUOT'
+    ? new BackupError('DiskFull', `cannot write ${path}: the disk is full (${code}). Free some space and run the command again`, { cause })
+    : new BackupError('StorageRefused', `cannot ${action} ${path}: ${message}`, { cause })
+}

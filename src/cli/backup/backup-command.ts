@@ -1,0 +1,129 @@
+import { InvalidArgumentError, Option } from 'commander'
+import type { Command } from 'commander'
+import { chainOf, listBackups, summaryOf, verifyChain } from '../../backup/catalog.js'
+import { createBackup } from '../../backup/create.js'
+import { BackupError } from '../../backup/errors.js'
+import { restoreBackup } from '../../backup/restore.js'
+import type { BackupStorage } from '../../backup/storage/api.js'
+import { openStorage } from '../../backup/storage/open.js'
+import type { WorkOptions } from '../../backup/tasks.js'
+import { parseBytes } from '../../server/config/units.js'
+import { karstVersion } from '../../server/version.js'
+import { addressesOption, durationOption, integerOption } from '../arguments.js'
+import { CommandError, exitCodes, printJson, printLine, printTable } from '../output.js'
+import { withLink } from './link.js'
+import type { LinkOptions } from './link.js'
+import { sizeText, withProgressBar } from './progress-bar.js'
+
+interface Options extends LinkOptions {
+  readonly json?: true
+  readonly s3Endpoint?: string
+  readonly s3Region?: string
+  readonly concurrency: number
+  readonly rate: number
+  readonly incremental?: true
+  readonly hold?: number
+  readonly metadata: boolean
+}
+
+type Action = (storage: BackupStorage, options: Options, name: string | undefined) => Promise<void>
+
+const help = `
+A location is a directory or s3://BUCKET/PREFIX, and holds any number of backups. S3 credentials come from AWS_ACCESS_KEY_ID,
+AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. To resume an interrupted create or restore, run the same command again.
+
+Examples:
+  karst backup create /backups --hold 25h        take a full backup, and allow an incremental one for 25 hours
+  karst backup create /backups --incremental     copy what has changed since the newest backup
+  karst backup list s3://bucket/karst            list backups
+  karst backup verify /backups                   check every file of the newest backup
+  karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster`
+
+function rateOption(text: string): number {
+  const bytes = parseBytes(text)
+  if (bytes === undefined) throw new InvalidArgumentError('Expected a size such as 64MiB, or 0 for no limit.')
+  return bytes
+}
+
+export function register(program: Command): void {
+  const backup = program.command('backup').description('create, list, verify and restore backups').addHelpText('after', help)
+  const add = (name: string, about: string, action: Action): Command => backup.command(name).description(about)
+    .argument('<location>', 'a directory or s3://BUCKET/PREFIX').option('--json', 'print JSON')
+    .option('--s3-endpoint <url>', 'an S3 server other than AWS (default: AWS_ENDPOINT_URL)')
+    .option('--s3-region <name>', 'the bucket\'s region (default: AWS_REGION, or us-east-1)')
+    .addOption(new Option('--timeout <duration>', 'how long one request is retried').argParser(durationOption).default(60_000, '60s'))
+    .action((...args: unknown[]) => run(action, args.at(-1) as Command))
+  const named = (command: Command): Command => command.argument('[name]', 'as `list` shows it (default: the newest finished backup)')
+  const paced = (command: Command, rate: string): Command => command
+    .option('--concurrency <count>', 'regions or files to work on at a time', integerOption(1, 64), 4)
+    .addOption(new Option('--rate <size>', 'uncompressed bytes per second; 0: no limit').argParser(rateOption)
+      .default(rateOption(rate), rate))
+  const connected = (command: Command): Command => command
+    .addOption(new Option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)').argParser(addressesOption)
+      .default(['127.0.0.1:2379'], '127.0.0.1:2379'))
+    .option('--cluster-secret-file <path>', 'the nodes\' cluster secret; required without TLS unless all nodes are reached over loopback')
+
+  connected(paced(add('create', 'back up a running cluster', create), '128MiB'))
+    .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
+    .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
+  add('list', 'list the backups of a location', list)
+  paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)), '0')
+  connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)), '0'))
+    .option('--no-metadata', 'leave out placement rules and etcd keys')
+}
+
+async function run(action: Action, command: Command): Promise<void> {
+  const options = command.opts<Options>()
+  const [location, name] = command.args
+  try {
+    await action(await openStorage(location!, { ...options, retryMs: options.timeout, environment: process.env }), options, name)
+  } catch (error) {
+    if (!(error instanceof BackupError)) throw error
+    throw new CommandError(error.code, error.message, error.code === 'InvalidLocation' ? exitCodes.usage : exitCodes.failed)
+  }
+}
+
+const working = <T>(unit: string, { concurrency, rate }: Options, work: (options: WorkOptions) => Promise<T>): Promise<T> =>
+  withProgressBar(unit, onProgress => work({ concurrency, bytesPerSecond: rate, onProgress }))
+
+const create: Action = async (storage, options) => {
+  const settings = { isIncremental: options.incremental === true, holdMs: options.hold ?? 0, karstVersion: karstVersion() }
+  const created = await withLink(options, link =>
+    working('ranges', options, work => createBackup(link, storage, { ...work, ...settings })))
+  if (options.json) return printJson(created)
+  const { name, base, rows, bytes = 0, storedBytes = 0, isResumed } = created
+  const what = `${isResumed ? 'resumed and finished' : 'created'} ${base === undefined ? 'full' : 'incremental'} backup ${name}`
+  printLine(`${what}: ${rows} rows, ${sizeText(bytes)} (${sizeText(storedBytes)} stored)`)
+}
+
+const list: Action = async (storage, options) => {
+  const backups = await listBackups(storage)
+  if (options.json) return printJson({ backups })
+  if (backups.length === 0) return printLine(`no backups in ${storage.describe('')}`)
+  printTable(['NAME', 'STATUS', 'BASE', 'ROWS', 'STORED', 'TIMESTAMP'], backups.map(({ name, status, base, rows, storedBytes, ts }) =>
+    [name, status, base ?? '-', rows, storedBytes === undefined ? undefined : sizeText(storedBytes), ts]))
+  for (const { name, problem } of backups) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
+}
+
+const verify: Action = async (storage, options, name) => {
+  const chain = await chainOf(storage, name)
+  const problems = await working('files', options, work => verifyChain(chain, work))
+  const summary = summaryOf(chain.at(-1)!)
+  const messages = problems.map(({ message }) => message)
+  if (problems.length > 0) {
+    throw new CommandError(problems[0]!.code, `backup ${summary.name} cannot be restored:\n${messages.join('\n')}`, exitCodes.failed,
+      { problems: messages })
+  }
+  const files = chain.reduce((sum, { manifest }) => sum + manifest.files.length, 0)
+  if (options.json) printJson({ ...summary, files })
+  else printLine(`backup ${summary.name} is intact: checked ${files} files`)
+}
+
+const restore: Action = async (storage, options, name) => {
+  const restored = await withLink(options, link =>
+    working('files', options, work => restoreBackup(link, storage, { ...work, name, withMetadata: options.metadata })))
+  if (options.json) return printJson(restored)
+  const { rows, bytes, isResumed, warnings } = restored
+  printLine(`${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restored.name}: ${rows} rows, ${sizeText(bytes)}`)
+  for (const warning of warnings) printLine(`! ${warning}`)
+}

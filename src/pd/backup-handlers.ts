@@ -1,0 +1,44 @@
+/** PD's part of backup and restore: the etcd keys that outlive a cluster, and moving timestamps forward. */
+import { textKey } from '../common/bytes.js'
+import type { ServerError } from '../common/errors.js'
+import { physicalOf } from '../common/ids.js'
+import { err, ok } from '../common/result.js'
+import { PackedRows } from '../common/rows.js'
+import type { RpcHandler } from '../transport/api.js'
+import type { RpcName } from '../wire/messages.js'
+import { EtcdError } from './etcd/etcd-error.js'
+import { putKey, readKeys } from './etcd/operations.js'
+import type { Leadership } from './leadership.js'
+import type { MemberNode } from './member-node.js'
+
+type OfLeader<N extends RpcName> = (leadership: Leadership, ...rest: Parameters<RpcHandler<N>>) => void
+
+/** Timestamps cannot move back, so a backup from a cluster with a wrong clock must not move them far. */
+const advanceMsMax = 24 * 3_600_000
+/** TiDB rebuilds these when it starts: its servers, owners, schema version and GC safe point. */
+const runtimePrefixes = /^\/(tidb|topology)\//
+const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }
+
+function errorOf(error: unknown): ServerError {
+  const reason = (error as Error).message
+  const isBrief = error instanceof EtcdError && error.status === 'UNAVAILABLE'
+  return isBrief ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : { kind: 'OtherFailure', reason }
+}
+
+export const pdExport = (node: MemberNode): OfLeader<'PdExport'> => (_leadership, _request, respond) => {
+  readKeys(node.etcd, allKeys).then(({ kvs }) => {
+    const kept = kvs.filter(({ key, lease }) => lease === 0n && !runtimePrefixes.test(textKey(key.subarray(0, 10))))
+    respond(ok({ rows: PackedRows.of(kept) }))
+  }, (error: unknown) => { respond(err(errorOf(error))) })
+}
+
+export const pdIngest = (node: MemberNode): OfLeader<'PdIngest'> => ({ tso }, { afterTs, rows }, respond) => {
+  const aheadMs = physicalOf(afterTs) - Math.max(node.env.clock.wallMs(), tso.physicalMs)
+  if (aheadMs > advanceMsMax) {
+    const reason = `timestamp ${afterTs} is ${Math.round(aheadMs / 3_600_000)} h ahead of PD, at most 24 h: check both clusters' clocks`
+    return respond(err({ kind: 'InvalidArgument', reason }))
+  }
+  tso.advanceTo(physicalOf(afterTs) + 1)
+  const putAll = async (): Promise<void> => { for (const row of rows.unpack()) await putKey(node.etcd, row) }
+  putAll().then(() => { respond(ok({})) }, (error: unknown) => { respond(err(errorOf(error))) })
+}

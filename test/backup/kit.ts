@@ -1,0 +1,39 @@
+import { execFile } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { fileURLToPath } from 'node:url'
+import type { ClusterLink } from '../../src/backup/cluster-link.js'
+import { dataRanges } from '../../src/backup/spaces.js'
+import { withLink } from '../../src/cli/backup/link.js'
+import type { Ts } from '../../src/common/ids.js'
+import { PackedRows } from '../../src/common/rows.js'
+
+interface Addressed { readonly pdAddresses: readonly string[] }
+
+export const onCluster = <T>({ pdAddresses: pd }: Addressed, run: (link: ClusterLink) => Promise<T>): Promise<T> =>
+  withLink({ pd, timeout: 60_000 }, run)
+
+/** A hash of all transactional rows at `ts`, and of all raw rows with their expiry times. */
+export const checksumOf = (cluster: Addressed, ts?: bigint): Promise<string> => onCluster(cluster, async link => {
+  const at = ts as Ts | undefined ?? await link.pd.tso(1)
+  const hash = createHash('sha256')
+  let count = 0
+  for (const pages of [...dataRanges.txn.map(range => link.txnPages(range, at)), ...dataRanges.raw.map(range => link.rawPages(range))]) {
+    for await (const { rows } of pages) {
+      hash.update(PackedRows.of(rows).bytes)
+      count += rows.length
+    }
+  }
+  return `${count} rows, ${hash.digest('hex')}`
+})
+
+export const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
+
+export interface Ran { readonly code: number; readonly stdout: string; readonly stderr: string }
+
+export function karstBackup(args: readonly string[], environment: Readonly<Record<string, string>> = {}): Promise<Ran> {
+  return new Promise(resolve => {
+    execFile(process.execPath, [program, 'backup', ...args], { env: { ...process.env, ...environment } }, (error, stdout, stderr) => {
+      resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr })
+    })
+  })
+}
