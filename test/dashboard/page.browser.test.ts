@@ -149,10 +149,12 @@ t.test('split here, scatter here; operators and explanations are those of ctl', 
   })
   await agree(t, 'the explanation of a store', async () => {
     const { facts } = await ctl<{ facts: string[] }>('explain', 'store', String(first))
-    await viewer.button(`store ${first}`, viewer.card(first)).click()
+    await viewer.card(first).getByRole('link').click()
+    await viewer.button('Scheduling').click()
     await viewer.shows('dialog li', 'it is')
     const shown = await viewer.texts('dialog li')
     await viewer.button('Close', page.locator('dialog')).click()
+    await page.getByRole('link', { name: 'All nodes' }).click()
     return [shown.slice(0, 2), facts.slice(0, 2)]
   })
 })
@@ -224,5 +226,5 @@ t.test('outside a playground there are no buttons; from afar it takes the token;
   t.equal(await answer.json(), null)
   t.same(await afar.texts('.actions button'), [])
   await cluster.stopPd(0)
-  await t.resolves(afar.shows('[role=alert]', /PD is not responding.*Showing data from/))
+  await t.resolves(afar.shows('[role=alert]', /No current data.*PD is not responding.*when PD last responded/))
 })

@@ -6,7 +6,8 @@ import { useAnswer } from './data.js'
 import { clockText, Panel, Swatch, usePage } from './parts.js'
 import { axisOf, inkOf, timeAxisOf, usePlot } from './plot.js'
 
-const help = 'Latency is measured in the stores and PD, from request to response, and excludes the network to clients. Over long '
+const help = 'A request fails if the store returns an error, including a lock or a write conflict; every retry counts. Requests that '
+  + 'reach no store are not counted. Latency is that of successful requests, measured in the stores and PD. Over long '
   + 'periods each point shows the highest reading. The PD leader keeps one hour of history; for more, scrape /metrics with Prometheus.'
 
 /** None is the colour of one of the first stores. */
@@ -30,7 +31,11 @@ interface ChartProps {
   readonly unit: Unit
 }
 
+/** A PD leader of an older release lacks some series. */
+const valuesOf = (series: Series, name: SeriesName) => (series as Partial<Series>)[name] ?? series.atMs.map(() => null)
+
 function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartProps) {
+  const { latest } = usePage().overview
   const [pointed, setPointed] = useState<number | undefined>(undefined)
   const { holder } = usePlot(series, (_latest, isDark) => ({
     height: 140, padding: [8, 26, 0, 0], legend: { show: false }, cursor: { y: false, sync: { key: 'time' }, drag: { x: false } },
@@ -38,16 +43,19 @@ function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartPro
     axes: [timeAxisOf(isDark), {
       ...axisOf(isDark), ...axis, size: 54, grid: { stroke: inkOf(isDark).line, width: 1 }, values: (_plot, splits) => splits.map(format),
     }],
-    series: [{}, ...colours.map(stroke => ({ stroke, fill: `${stroke}18`, width: 1.5, points: { show: true, size: 2, fill: stroke } }))],
+    series: [{}, ...colours.slice(0, lines.length)
+      .map(stroke => ({ stroke, fill: `${stroke}18`, width: 1.5, points: { show: true, size: 2, fill: stroke } }))],
     hooks: { setCursor: [({ cursor }) => { setPointed(cursor.idx ?? undefined) }] },
-  }), shown => [[...shown.atMs], ...lines.map(([name]) => [...shown[name]])])
+  }), shown => [[...shown.atMs], ...lines.map(([name]) => [...valuesOf(shown, name)])])
+  // The last point of a long period is a peak, not the present.
+  const valueOf = (name: SeriesName) => pointed === undefined ? latest[name] : valuesOf(series, name)[pointed]
   const pointedMs = series.atMs[pointed ?? -1]
   return (
     <figure>
       <figcaption>
         <h3>{title} {pointedMs !== undefined && <span class="muted">at {clockText(pointedMs)}</span>}</h3>
         {lines.map(([name, label], at) =>
-          <span><Swatch colour={colours[at]!} />{label} <b id={name}>{format(series[name].at(pointed ?? -1) ?? null)}</b></span>)}
+          <span><Swatch colour={colours[at]!} />{label} <b id={name}>{format(valueOf(name) ?? null)}</b></span>)}
       </figcaption>
       <div ref={holder} class="plot" />
     </figure>
@@ -60,10 +68,15 @@ export function Charts() {
   return (
     <Panel id="latency" title="Requests and latency" help={help}>
       {series && <div class="charts">
-        <Chart title="Requests per second" series={series} lines={[['reads', 'reads'], ['writes', 'writes']]} unit={rate} />
-        <Chart title="Read latency" series={series} lines={[['readP50', 'p50'], ['readP99', 'p99']]} unit={latency} />
-        <Chart title="Write latency" series={series} lines={[['writeP50', 'p50'], ['writeP99', 'p99']]} unit={latency} />
+        <Chart title="Reads per second" series={series} lines={[['readsOk', 'successful'], ['readsFailed', 'failed']]} unit={rate} />
+        <Chart title="Writes per second" series={series} lines={[['writesOk', 'successful'], ['writesFailed', 'failed']]} unit={rate} />
+        <Chart title="Read latency" series={series} lines={[['readOkP50', 'p50'], ['readOkP99', 'p99']]} unit={latency} />
+        <Chart title="Write latency" series={series} lines={[['writeOkP50', 'p50'], ['writeOkP99', 'p99']]} unit={latency} />
         <Chart title="Timestamps (TSO)" series={series} lines={[['tsoP50', 'p50'], ['tsoP99', 'p99']]} unit={latency} />
+        <Chart title="Coprocessor requests per second" series={series} unit={rate}
+          lines={[['coprocessorOk', 'successful'], ['coprocessorFailed', 'failed']]} />
+        <Chart title="Coprocessor rows per second" series={series} lines={[['coprocessorRows', 'scanned']]} unit={rate} />
+        <Chart title="Coprocessor workers" series={series} lines={[['coprocessorThreads', 'busy threads']]} unit={rate} />
       </div>}
     </Panel>
   )

@@ -1,15 +1,19 @@
 /** How the page asks PD. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { apiPrefix } from '../api.js'
 import type { Answers } from '../api.js'
 
 type Parameters = Readonly<Record<string, string | number>>
+
+/** Relative to the script, so that a reverse proxy can add a path prefix. */
+export const urlOf = (path: string): string => new URL(path, import.meta.url).href
 
 export const tokenItem = 'karst-token'
 const answerMsMax = { GET: 10_000, POST: 60_000 }
 
 export interface Asked<T> {
   readonly value?: T
+  /** When `value` arrived, by the browser's clock. */
+  readonly receivedAtMs?: number
   /** `code` is HTTP's; 0: there was no answer. */
   readonly failure?: { readonly code: number; readonly text: string }
 }
@@ -21,11 +25,14 @@ export async function ask<P extends keyof Answers>(
   const token = sessionStorage.getItem(tokenItem)
   const query = new URLSearchParams(Object.entries(parameters).map(([name, value]) => [name, String(value)]))
   try {
-    const response = await fetch(`${apiPrefix}${path}?${String(query)}`, {
+    const response = await fetch(urlOf(`api/${path}?${String(query)}`), {
       method, headers: token === null ? {} : { authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(answerMsMax[method]),
     })
+    // A reverse proxy reports a PD that is down in its own format.
+    if (response.headers.get('content-type')?.includes('json') !== true) throw new Error(`HTTP status ${response.status}`)
     const body: unknown = await response.json()
-    return response.ok ? { value: body as Answers[P] } : { failure: { code: response.status, text: (body as { error: string }).error } }
+    return response.ok ? { value: body as Answers[P], receivedAtMs: Date.now() }
+      : { failure: { code: response.status, text: (body as { error: string }).error } }
   } catch (error) {
     return { failure: { code: 0, text: `PD is not responding (${(error as Error).message})` } }
   }
@@ -41,7 +48,7 @@ export function useAnswer<P extends keyof Answers>(path: P, parameters: Paramete
     isAsking.current = true
     void ask(path, parameters).then(asked => {
       isAsking.current = false
-      setLast(({ value }) => ({ ...(value !== undefined && { value }), ...asked, question }))
+      setLast(({ value, receivedAtMs = 0 }) => ({ ...(value !== undefined && { value, receivedAtMs }), ...asked, question }))
     })
   }, [question, last])
   return last
@@ -51,8 +58,13 @@ export function useAnswer<P extends keyof Answers>(path: P, parameters: Paramete
 export function useTicks(everyMs: number): number {
   const [ticks, setTicks] = useState(0)
   useEffect(() => {
-    const timer = setInterval(() => { if (!document.hidden) setTicks(count => count + 1) }, everyMs)
-    return () => { clearInterval(timer) }
+    const tick = (): void => { if (!document.hidden) setTicks(count => count + 1) }
+    const timer = setInterval(tick, everyMs)
+    document.addEventListener('visibilitychange', tick)
+    return () => {
+      clearInterval(timer)
+      document.removeEventListener('visibilitychange', tick)
+    }
   }, [everyMs])
   return ticks
 }

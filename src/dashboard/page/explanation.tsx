@@ -3,6 +3,7 @@ import { agoText, printable } from '../format.js'
 import { useAnswer } from './data.js'
 import { Keys, usePage } from './parts.js'
 import type { Subject } from './parts.js'
+import { RegionState } from './search.js'
 import { ActionButton } from './topology.js'
 
 const List = ({ texts }: { readonly texts: readonly string[] }) => <ul>{texts.map(text => <li>{printable(text)}</li>)}</ul>
@@ -18,9 +19,10 @@ export function Explanation({ subject, name }: Subject) {
     <dialog ref={dialog} aria-labelledby="explained" onClose={() => explain(undefined)}
       onClick={event => event.target === dialog.current && close()}>
       <article>
-        <header><h2 id="explained">{subject} {name}</h2><button onClick={close}>Close</button></header>
+        <header><h2 id="explained">{subject} {printable(String(name))}</h2><button onClick={close}>Close</button></header>
         {failure && <p>{failure.text}</p>}
         {value?.range && <p><Keys of={value.range} /></p>}
+        {value?.range && <RegionState search={{ kind: 'region', key: name }} />}
         {value?.range && playground && <div class="actions" onClick={close}>
           <ActionButton action="split" id={Number(name)} text="Split here" />
           <ActionButton action="scatter" id={Number(name)} text="Scatter here" />

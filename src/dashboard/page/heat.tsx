@@ -1,4 +1,5 @@
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo, useRef, useState } from 'preact/hooks'
+import { measures } from '../../common/traffic.js'
 import type { HeatMap } from '../api.js'
 import { bytesText, countText } from '../format.js'
 import { useAnswer } from './data.js'
@@ -31,21 +32,36 @@ function zoomOf(map: HeatMap, first: Cell, last: Cell): Zoom {
 }
 
 export function Heat() {
-  const { overview, seconds } = usePage()
-  const [isWrite, setWrite] = useState(false)
-  const [isBytes, setBytes] = useState(false)
-  const [zooms, setZooms] = useState<readonly Zoom[]>([])
-  useEffect(() => { setZooms([]) }, [seconds])
-  const measure = isWrite ? (isBytes ? 'writtenBytes' : 'writes') : isBytes ? 'readBytes' : 'reads'
-  const { value } = useAnswer('heat', { measure, seconds, ...zooms.at(-1) }, overview.heatUntilMs)
+  const { overview, seconds, route } = usePage()
+  const measure = measures.find(one => one === route.query.get('measure')) ?? 'reads'
+  const [isWrite, isBytes] = [measure.startsWith('writ'), measure.endsWith('Bytes')]
+  const choose = (write: boolean, bytes: boolean): void => {
+    route.set({ measure: write ? (bytes ? 'writtenBytes' : 'writes') : bytes ? 'readBytes' : 'reads' })
+  }
+  // The zooms that led here, outermost first.
+  const zooms = route.query.get('zoom')?.split('~') ?? []
+  const zoom = Object.fromEntries(new URLSearchParams(zooms.at(-1)))
+  const { value, failure } = useAnswer('heat', { measure, seconds, ...zoom }, overview.heatUntilMs)
   const map = useMemo(() => value && withoutPrehistory(value), [value])
-  const onZoom = (zoom?: Zoom): void => { setZooms(all => zoom === undefined ? all.slice(0, -1) : [...all, { ...all.at(-1), ...zoom }]) }
+  const latest = useRef({ zooms, zoom })
+  latest.current = { zooms, zoom }
+  // The plot keeps the first callback that it gets.
+  const onZoom = (next?: Zoom): void => {
+    const { zooms: all, zoom: last } = latest.current
+    const added = next && String(new URLSearchParams({ ...last, ...next } as Record<string, string>))
+    route.set({ zoom: (added === undefined ? all.slice(0, -1) : [...all, added]).join('~') || undefined })
+  }
   const tools = <>
     {zooms.length > 0 && <button onClick={() => onZoom()}>Zoom out</button>}
-    <Choice label="Kind of request" options={[[false, 'Reads'], [true, 'Writes']]} value={isWrite} onChange={setWrite} />
-    <Choice label="Unit" options={[[false, 'Operations'], [true, 'Bytes']]} value={isBytes} onChange={setBytes} />
+    <Choice label="Kind of request" options={[[false, 'Reads'], [true, 'Writes']]}
+      value={isWrite} onChange={to => choose(to, isBytes)} />
+    <Choice label="Unit" options={[[false, 'Operations'], [true, 'Bytes']]} value={isBytes} onChange={to => choose(isWrite, to)} />
   </>
-  return <Panel id="heat" title="Key heat map" help={help} width="wide" tools={tools}>{map && <Canvas map={map} onZoom={onZoom} />}</Panel>
+  return (
+    <Panel id="heat" title="Key heat map" help={help} width="wide" tools={tools}>
+      {failure ? <p class="empty">{failure.text}</p> : map && <Canvas map={map} onZoom={onZoom} />}
+    </Panel>
+  )
 }
 
 function Canvas({ map, onZoom }: { readonly map: HeatMap; readonly onZoom: (zoom?: Zoom) => void }) {

@@ -1,15 +1,18 @@
 import { render } from 'preact'
-import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import type { Action } from '../api.js'
-import { plural } from '../format.js'
+import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import type { Action, Overview } from '../api.js'
+import { staleAfterMs, verdictOf, withNewerFields } from '../format.js'
 import { Charts } from './charts.js'
-import { ask, tokenItem, useAnswer, useTicks } from './data.js'
+import { ask, tokenItem, urlOf, useAnswer, useTicks } from './data.js'
 import { Events } from './events.js'
 import { Explanation } from './explanation.js'
 import { Heat, Hottest } from './heat.js'
+import { NodePage } from './node.js'
 import { Choice, clockText, PageContext } from './parts.js'
 import type { Page, Subject } from './parts.js'
 import { Regions } from './regions.js'
+import { useRoute } from './route.js'
+import { Search } from './search.js'
 import { Summary } from './summary.js'
 import { Locks, Operators, Slowest, Stores } from './tables.js'
 import { Topology } from './topology.js'
@@ -18,7 +21,11 @@ const themeItem = 'karst-theme'
 const unauthorized = 401
 /** On top of `refreshMs`, so that the answer that PD keeps has expired. */
 const slackMs = 500
-const sections = { heat: 'Heat', topology: 'Topology', latency: 'Latency', stores: 'Stores', operators: 'Operators', locks: 'Locks' }
+const sections = {
+  health: 'Health', heat: 'Heat', topology: 'Nodes', search: 'Find', latency: 'Requests', stores: 'Stores', operators: 'Operators',
+  locks: 'Locks',
+}
+const periods = [[300, '5 min'], [900, '15 min'], [3_600, '1 h']] as const
 
 /** That of the system, until somebody chooses. */
 function useTheme(): readonly [isDark: boolean, toggle: () => void] {
@@ -47,8 +54,18 @@ function TokenForm({ why }: { readonly why: string }) {
   )
 }
 
-function Panels(shown: Pick<Page, 'overview' | 'isDark' | 'seconds'>) {
-  const [subject, explain] = useState<Subject | undefined>(undefined)
+function subjectOf(text: string | null): Subject | undefined {
+  const [, subject, name = ''] = /^(region|store|scheduler)\/(.+)$/.exec(text ?? '') ?? []
+  return subject === undefined ? undefined : { subject: subject as Subject['subject'], name }
+}
+
+function Panels({ isStale, ...shown }: Pick<Page, 'overview' | 'isDark' | 'seconds' | 'route'> & { readonly isStale: boolean }) {
+  const { route, route: { path } } = shown
+  const subject = subjectOf(route.query.get('explain'))
+  const explain = (next: Subject | undefined): void => { route.set({ explain: next && `${next.subject}/${next.name}` }) }
+  const [, role, name = ''] = /^(store|pd)\/(.+)$/.exec(path) ?? []
+  // The panels do not exist yet when the browser looks for the fragment.
+  useLayoutEffect(() => { (document.getElementById(path) ?? document.body).scrollIntoView() }, [path, isStale])
   const [acted, setActed] = useState({ count: 0, refusal: '' })
   const [isPlayground, setPlayground] = useState(true)
   const { value: playground } = useAnswer('playground', {}, isPlayground && [shown.overview.atMs, acted.count])
@@ -59,41 +76,64 @@ function Panels(shown: Pick<Page, 'overview' | 'isDark' | 'seconds'>) {
   }
   return (
     <PageContext.Provider value={{ ...shown, playground: playground ?? null, explain, act }}>
-      <Summary /><Heat /><Hottest /><Topology /><Events /><Regions /><Charts /><Stores /><Operators /><Locks /><Slowest />
-      {subject && <Explanation {...subject} />}
+      {role !== undefined ? <NodePage key={path} role={role as 'store' | 'pd'} name={name} /> : <>
+        <Summary /><Heat /><Hottest /><Topology /><Events /><Search /><Regions /><Charts /><Stores /><Operators /><Locks /><Slowest />
+      </>}
+      {subject && !isStale && <Explanation key={route.query.get('explain')} {...subject} />}
       {acted.refusal !== '' &&
         <p class="toast bad" role="alert">{acted.refusal} <button onClick={() => setActed({ ...acted, refusal: '' })}>Close</button></p>}
     </PageContext.Provider>
   )
 }
 
+/** Help closes on Escape, and on a click elsewhere. */
+function closeHelp(event: Event): void {
+  const isKey = event instanceof KeyboardEvent
+  if (isKey && event.key !== 'Escape') return
+  for (const help of document.querySelectorAll<HTMLDetailsElement>('details.help[open]')) {
+    if (isKey || !help.contains(event.target as Node)) help.open = false
+  }
+}
+
+/** Takes the place of all panels, because none of their figures is known to be true any more. */
+const NoData = ({ reason, last }: { readonly reason: string; readonly last: Overview | undefined }) => (
+  <section id="no-data" class="panel bad" role="alert">
+    <h2>No current data</h2>
+    <p>{reason}.</p>
+    {last && <p>At {clockText(last.atMs)}, when PD last responded, the state was: {verdictOf(last)}. The page keeps trying.</p>}
+  </section>
+)
+
 function App() {
   const [isDark, toggleTheme] = useTheme()
-  const [seconds, setSeconds] = useState(300)
+  const route = useRoute()
+  const [seconds] = periods.find(([one]) => one === Number(route.query.get('seconds'))) ?? periods[0]
   const [refreshMs, setRefreshMs] = useState(slackMs)
-  const { value: overview, failure } = useAnswer('overview', {}, useTicks(refreshMs + slackMs))
-  useEffect(() => {
-    if (overview === undefined) return
-    setRefreshMs(overview.refreshMs)
-    document.title = overview.problemCount === 0 ? 'karst' : `karst: ${plural(overview.problemCount, 'problem')}`
-  }, [overview])
+  const { value, failure, receivedAtMs = 0 } = useAnswer('overview', {}, useTicks(refreshMs + slackMs))
+  const overview = useMemo(() => value && withNewerFields(value), [value])
+  const isOverdue = overview !== undefined && !document.hidden && Date.now() - receivedAtMs > staleAfterMs(overview)
+  const staleReason = failure?.text ?? (isOverdue ? 'Waiting for PD to respond' : undefined)
+  const isStale = staleReason !== undefined
+  const state = isStale ? 'No data' : overview && verdictOf(overview)
+  useEffect(() => { if (overview !== undefined) setRefreshMs(overview.refreshMs) }, [overview])
+  useEffect(() => { document.title = state === undefined || state === 'Healthy' ? 'karst' : `karst: ${state.toLowerCase()}` }, [state])
   return <>
     <header class="top">
-      <h1><img src="/dashboard/icon.svg" alt="" />karst</h1>
-      <nav>{overview && Object.entries(sections).map(([id, name]) => <a href={`#${id}`}>{name}</a>)}</nav>
+      <h1><img src={urlOf('icon.svg')} alt="" />karst</h1>
+      <nav aria-label="Panels">{overview && Object.entries(sections).map(([id, name]) =>
+        <a href={route.href(id)} onClick={() => document.getElementById(id)?.scrollIntoView()}>{name}</a>)}</nav>
       <div class="tools">
         {overview && <span class="muted">cluster {overview.clusterId}</span>}
-        <Choice label="Period" options={[[300, '5 min'], [900, '15 min'], [3_600, '1 h']]} value={seconds} onChange={setSeconds} />
+        <Choice label="Period" options={periods} value={seconds} onChange={next => route.set({ seconds: next, zoom: undefined })} />
         <button onClick={toggleTheme}>{isDark ? 'Light' : 'Dark'}</button>
       </div>
     </header>
-    <main class={failure === undefined ? '' : 'stale'}>
-      {failure?.code === unauthorized ? <TokenForm why={failure.text} /> : <>
-        {overview && <Panels overview={overview} isDark={isDark} seconds={seconds} />}
-        {failure && <p class="toast bad" role="alert">{failure.text}. {overview && `Showing data from ${clockText(overview.atMs)}.`}</p>}
-      </>}
-    </main>
+    {failure?.code === unauthorized ? <main><TokenForm why={failure.text} /></main> : <>
+      {isStale && <main><NoData reason={staleReason} last={overview} /></main>}
+      {overview && <main hidden={isStale}><Panels {...{ overview, isDark, seconds, route, isStale }} /></main>}
+    </>}
   </>
 }
 
+for (const type of ['keydown', 'pointerdown']) document.addEventListener(type, closeHelp)
 render(<App />, document.getElementById('app')!)

@@ -5,6 +5,7 @@ import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { Action, KeyLabel, Overview, PlaygroundState, RangeLabel } from '../api.js'
 import { labelText, rangeText } from '../format.js'
+import type { Route } from './route.js'
 
 export interface Subject { readonly subject: 'region' | 'store' | 'scheduler'; readonly name: string | number }
 
@@ -12,6 +13,7 @@ export interface Page {
   readonly overview: Overview
   readonly playground: PlaygroundState | null
   readonly isDark: boolean
+  readonly route: Route
   /** How far charts look back. */
   readonly seconds: number
   readonly explain: (subject: Subject | undefined) => void
@@ -34,14 +36,16 @@ interface PanelProps {
   /** What it shows and what to do about it, one click away. */
   readonly help: string
   readonly width?: 'third' | 'half' | 'wide'
+  /** Whether the title links to the panel's URL. */
+  readonly isLinked?: boolean
   readonly tools?: ComponentChildren
   readonly children: ComponentChildren
 }
 
-export const Panel = ({ id, title, help, width, tools, children }: PanelProps) => (
+export const Panel = ({ id, title, help, width, isLinked = true, tools, children }: PanelProps) => (
   <section id={id} class={`panel ${width ?? ''}`} aria-labelledby={`${id}-title`}>
     <header>
-      <h2 id={`${id}-title`}>{title}</h2>
+      <h2 id={`${id}-title`}>{isLinked ? <a href={usePage().route.href(id)}>{title}</a> : title}</h2>
       <details class="help"><summary aria-label={`About: ${title}`}>?</summary><p>{help}</p></details>
       <div class="tools">{tools}</div>
     </header>
@@ -59,12 +63,14 @@ interface TableProps {
 
 export function Table({ label, head, rows, empty }: TableProps) {
   if (rows.length === 0) return <p class="empty">{empty}</p>
+  const nameOf = (at: number): string => head[at]!.replace('#', '')
   const classOf = (at: number): string => head[at]!.startsWith('#') ? 'number' : ''
   return (
     <div class="scroll" tabIndex={0} role="group" aria-label={label}>
       <table>
-        <thead><tr>{head.map((name, at) => <th scope="col" class={classOf(at)}>{name.replace('#', '')}</th>)}</tr></thead>
-        <tbody>{rows.map(cells => <tr>{cells.map((cell, at) => <td class={classOf(at)}>{cell}</td>)}</tr>)}</tbody>
+        <thead><tr>{head.map((_, at) => <th scope="col" class={classOf(at)}>{nameOf(at)}</th>)}</tr></thead>
+        <tbody>{rows.map(cells => <tr>{cells.map((cell, at) =>
+          <td class={classOf(at)} data-label={nameOf(at)}>{cell}</td>)}</tr>)}</tbody>
       </table>
     </div>
   )
@@ -87,18 +93,26 @@ export function Choice<T>({ label, options, value, onChange }: ChoiceProps<T>) {
 
 export const Swatch = ({ colour }: { readonly colour: string }) => <i class="swatch" style={{ background: colour }} />
 
-/** The name of a region, store or scheduler, which opens PD's explanation of it. */
-export function Link({ subject, name }: Subject) {
-  const { explain, overview } = usePage()
-  return (
-    <button class="link" onClick={() => explain({ subject, name })}>
-      {subject === 'store' && <Swatch colour={colourOf(overview, Number(name))} />}
-      {subject === 'scheduler' ? name : `${subject} ${name}`}
-    </button>
-  )
+/** The name of a store links to its page. That of a region or scheduler, or a given `text`, opens PD's explanation. */
+export function Link({ subject, name, text }: Subject & { readonly text?: string }) {
+  const { explain, overview, route } = usePage()
+  if (subject === 'store' && text === undefined) {
+    const href = route.href(`store/${name}`, { explain: undefined })
+    return <a class="link" href={href}><Swatch colour={colourOf(overview, Number(name))} />store {name}</a>
+  }
+  const label = text ?? (subject === 'scheduler' ? name : `${subject} ${name}`)
+  return <button class="link" onClick={() => explain({ subject, name })}>{label}</button>
 }
 
-const tones = { good: ['up', 'done', 'leader'], bad: ['no answer', 'disconnected', 'down', 'disk full'], plain: ['voter', 'running'] }
+interface FigureProps { readonly name: string; readonly value: string | number; readonly note: string; readonly tone?: string | false }
+
+export const Figure = ({ name, value, note, tone }: FigureProps) =>
+  <div class={tone || ''}><dt>{name}</dt><dd><b>{value}</b> <span class="muted">{note}</span></dd></div>
+
+const tones = {
+  good: ['up', 'done', 'leader', 'available'], plain: ['voter', 'running', 'follower'],
+  bad: ['no answer', 'disconnected', 'down', 'disk full', 'unavailable', 'missing'],
+}
 export const toneOf = (word: string): string => Object.entries(tones).find(([, words]) => words.includes(word))?.[0] ?? 'warn'
 export const Badge = ({ word }: { readonly word: string }) => <span class={`badge ${toneOf(word)}`}>{word}</span>
 

@@ -5,7 +5,7 @@ import { useAnswer } from './data.js'
 import { colourOf, Keys, Link, Panel, usePage } from './parts.js'
 
 const help = 'All regions in key order, coloured by leader store; the stripes below are the other replicas. A ring marks a running '
-  + 'operator, and a dashed tile has no leader. In a large cluster a tile represents many adjacent regions and has the colours of the '
+  + 'operator, and a dashed tile is unavailable. In a large cluster a tile represents many adjacent regions and has the colours of the '
   + 'first; click to zoom in. Keyboard: arrows move, Enter opens.'
 
 /** Beyond so many stores colours repeat. */
@@ -14,15 +14,17 @@ const legendMax = 10
 const staleMsMax = 10_000
 const steps: Record<string, number> = { ArrowLeft: -1, ArrowUp: -1, ArrowRight: 1, ArrowDown: 1 }
 
-const tileText = ({ regionId, count, leader, stores }: RegionTile): string =>
+const isDown = ({ leader, isAvailable }: RegionTile): boolean => leader === 0 || isAvailable === false
+
+const tileText = ({ regionId, count, leader, stores, isAvailable }: RegionTile): string =>
   `${count > 1 ? `${plural(count, 'region')}, the first is ` : ''}region ${regionId}, `
-  + `${leader === 0 ? 'no leader' : `led by store ${leader}`}, on stores ${stores.join(', ')}`
+  + `${leader === 0 ? 'no leader' : isAvailable === false ? 'unavailable' : `led by store ${leader}`}, on stores ${stores.join(', ')}`
 
 export function Regions() {
   const { overview, overview: { stores, operators }, explain } = usePage()
   const [zooms, setZooms] = useState<readonly { readonly start: string; readonly end: string }[]>([])
   const [pointed, setPointed] = useState(0)
-  const version = [Math.floor(overview.atMs / staleMsMax), stores.map(one => [one.leaders, one.regions, one.liveness])]
+  const version = [Math.floor(overview.atMs / staleMsMax), stores.map(one => [one.leaders, one.regions, one.condition])]
   const { value: map } = useAnswer('regions', { ...zooms.at(-1) }, version)
   const tiles = map?.tiles ?? []
   const current = Math.min(pointed, tiles.length - 1)
@@ -46,8 +48,9 @@ export function Regions() {
     <Panel id="regions" title="Region map" help={help} tools={tools}>
       <div class="tiles" role="toolbar" aria-label="Regions" onKeyDown={onKeyDown}>
         {tiles.map((tile, at) => (
-          <button key={tile.regionId} class={tile.leader === 0 ? 'leaderless' : moving.has(tile.regionId) ? 'moving' : ''}
-            style={{ backgroundColor: colourOf(overview, tile.leader) }} aria-label={tileText(tile)} tabIndex={at === current ? 0 : -1}
+          <button key={tile.regionId} class={isDown(tile) ? 'leaderless' : moving.has(tile.regionId) ? 'moving' : ''}
+            style={{ backgroundColor: colourOf(overview, isDown(tile) ? 0 : tile.leader) }}
+            aria-label={tileText(tile)} tabIndex={at === current ? 0 : -1}
             onClick={() => open(tile, rangeAt(at))} onFocus={() => setPointed(at)} onMouseEnter={() => setPointed(at)}>
             {tile.stores.filter(id => id !== tile.leader).map(id => <i style={{ background: colourOf(overview, id) }} />)}
           </button>

@@ -1,30 +1,46 @@
-import { bytesText, countText, durationText, plural, printable } from '../format.js'
-import { toneOf, usePage } from './parts.js'
+import { bytesText, countText, durationText, isSilent, printable, verdictOf } from '../format.js'
+import { Figure, Link, usePage } from './parts.js'
 
-const Figure = ({ name, value, note }: { readonly name: string; readonly value: string | number; readonly note: string }) =>
-  <div><dt>{name}</dt><dd><b>{value}</b> <span class="muted">{note}</span></dd></div>
+const tones = { Healthy: 'good', Degraded: 'warn', Outage: 'bad' }
 
 /** It has one height whatever is wrong, so that no button below moves away under the pointer. */
 export function Summary() {
-  const { overview: { stores, regions, latest, operatorsRunning, problems, problemCount }, playground } = usePage()
-  const serving = stores.filter(one => toneOf(one.condition) !== 'bad')
-  const bytes = stores.reduce((sum, one) => sum + one.regionBytes, 0)
+  const { overview, overview: { stores, causes }, playground } = usePage()
+  const verdict = verdictOf(overview)
   return <>
     {playground && <p class="scene">
       {playground.scene === '' ? <><b>Playground</b> Inject faults with the buttons. For a workload, start with <code>--demo</code>.</>
         : <><b>Demo</b> {playground.scene}</>}
     </p>}
-    <section id="health" class={`panel third ${problemCount === 0 ? 'good' : 'bad'}`} aria-label="Health">
-      <h2 aria-live="polite">{problemCount === 0 ? 'Healthy' : plural(problemCount, 'problem')}</h2>
-      {problemCount === 0 ? <p>{stores.length === 0 ? 'PD is waiting for stores.' : 'All stores and regions are healthy.'}</p>
-        : <ul tabIndex={0} aria-label="Problems">{problems.map(text => <li>{printable(text)}</li>)}</ul>}
+    <section id="health" class={`panel third ${tones[verdict]}`} aria-label="Health">
+      <h2 aria-live="polite">{verdict}</h2>
+      {causes.length === 0 ? <p>{stores.length === 0 ? 'PD is waiting for stores.' : 'All stores and regions are healthy.'}</p>
+        : <ol tabIndex={0} aria-label="Problems, worst first">{causes.map(({ text, regionIds }) => <li>
+          {printable(text)}{regionIds.length > 0 && <>, such as <Link subject="region" name={regionIds[0]!} /></>}
+        </li>)}</ol>}
     </section>
-    <dl id="figures" class="panel wide">
-      <Figure name="Stores" value={serving.length} note={`of ${stores.length} serve`} />
+    <Figures />
+  </>
+}
+
+function Figures() {
+  const { stores, regions, latest, operatorsRunning, unavailableRegions, underReplicatedRegions } = usePage().overview
+  const serving = stores.filter(one => !isSilent(one)).length
+  const bytes = stores.reduce((sum, one) => sum + one.regionBytes, 0)
+  const failed = typeof latest.readsFailed === 'number' ? latest.readsFailed + latest.writesFailed! : null
+  const isMostlyFailing = failed !== null && failed > latest.readsOk! + latest.writesOk!
+  return (
+    <dl id="figures" class="panel wide figures">
+      <Figure name="Stores" value={serving} note={`of ${stores.length} respond`} tone={serving < stores.length && 'warn'} />
       <Figure name="Regions" value={regions.toLocaleString('en')} note={`${bytesText(bytes)} stored`} />
-      <Figure name="Reads/s" value={countText(latest.reads)} note={`p99 ${durationText(latest.readP99)}`} />
-      <Figure name="Writes/s" value={countText(latest.writes)} note={`p99 ${durationText(latest.writeP99)}`} />
+      <Figure name="Unavailable" value={countText(unavailableRegions)} note="regions" tone={unavailableRegions > 0 && 'bad'} />
+      <Figure name="Under-replicated" value={countText(underReplicatedRegions)} note="regions"
+        tone={underReplicatedRegions > 0 && 'warn'} />
+      <Figure name="Successful reads/s" value={countText(latest.readsOk)} note={`p99 ${durationText(latest.readOkP99)}`} />
+      <Figure name="Successful writes/s" value={countText(latest.writesOk)} note={`p99 ${durationText(latest.writeOkP99)}`} />
+      <Figure name="Failed requests/s" value={countText(failed)} tone={isMostlyFailing && 'bad'}
+        note={`${countText(latest.readsFailed)} reads, ${countText(latest.writesFailed)} writes`} />
       <Figure name="Operators" value={operatorsRunning} note="running" />
     </dl>
-  </>
+  )
 }

@@ -2,7 +2,9 @@
 import { useState } from 'preact/hooks'
 import { stageNames } from '../../common/request-trace.js'
 import type { SlowRow } from '../api.js'
-import { agoText, bytesText, countText, durationText, movingText, printable, stagesText, troubledFirst } from '../format.js'
+import {
+  agoText, bytesText, countText, durationText, isSilent, movingText, printable, stagesText, troubledFirst, uptimeText,
+} from '../format.js'
 import { Badge, Bar, colourAt, Keys, Link, Panel, Table, usePage } from './parts.js'
 
 const storesShownMax = 50
@@ -14,16 +16,18 @@ export function Stores() {
   return (
     <Panel id="stores" title="Stores" tools={shown !== stores && <button onClick={() => setAll(true)}>Show all {stores.length}</button>}
       help={'Stores as of their last heartbeat. The slow score compares disk latency with the other stores; at 100 PD evicts the '
-        + 'leaders. A store that is being filled or drained shows its progress. Click a store to see its scheduling decisions.'}>
+        + 'leaders. A store that is being filled or drained shows its progress. Click a store for its page.'}>
       <Table label="Stores" empty="No store has joined yet."
-        head={['Store', 'Condition', 'Address', '#Leaders', '#Regions', '#Data', '#Requests/s', '#Slow score', 'Disk', 'Progress']}
+        head={['Store', 'Condition', 'Address', '#Leaders', '#Regions', '#Data', '#Successful/s', '#Failed/s', '#Slow score', 'Disk',
+          'Progress']}
         rows={shown.map(one => [
-          <Link subject="store" name={one.storeId} />, <Badge word={one.condition} />, printable(one.address), one.leaders, one.regions,
-          bytesText(one.regionBytes), countText(one.requests), one.slowScore || '–',
-          one.capacityBytes === 0 ? '–' : <>
+          <Link subject="store" name={one.storeId} />, <Badge word={one.condition} />, printable(one.address),
+          isSilent(one) ? '–' : one.leaders, one.regions, bytesText(one.regionBytes), countText(one.served?.ok),
+          countText(one.served?.failed), !isSilent(one) && one.slowScore || '–',
+          isSilent(one) ? `last heartbeat ${uptimeText(one.silentMs)} ago` : one.capacityBytes === 0 ? '–' : <>
             <Bar share={1 - one.availableBytes / one.capacityBytes} />{bytesText(one.availableBytes)} free of {bytesText(one.capacityBytes)}
           </>,
-          <>{one.progress && <Bar share={one.progress.percent / 100} />}{movingText(one)}</>,
+          <>{one.progress && <Bar share={one.progress.percent / 100} />}{movingText(isSilent(one) ? { ...one, snapshots: 0 } : one)}</>,
         ])} />
     </Panel>
   )
@@ -74,13 +78,15 @@ const Waterfall = ({ waterfall: { stages, totalMs } }: SlowRow) => (
   </span>
 )
 
-export const Slowest = () => (
-  <Panel id="slowest" title="Slowest requests"
+/** @param storeId  only this store's among the cluster's slowest requests */
+export const Slowest = ({ storeId }: { readonly storeId?: number }) => (
+  <Panel id="slowest" title="Slowest requests" isLinked={storeId === undefined}
     help={'The slowest requests of the last five minutes, by stage: append is the local disk, replicate is the other stores, and '
         + 'queue is an overloaded store. karst ctl slow covers the last hour.'}>
-    <Table label="Slowest requests" empty="No request was slow in the last five minutes."
+    <Table label="Slowest requests"
+      empty={storeId === undefined ? 'No request was slow in the last five minutes.' : 'None of the slowest requests was on this store.'}
       head={['Store', 'Request', 'Key', '#Duration', 'Spent in', 'Outcome', '#When']}
-      rows={usePage().overview.slowest.map(one => [
+      rows={usePage().overview.slowest.filter(one => one.storeId === (storeId ?? one.storeId)).map(one => [
         <Link subject="store" name={one.storeId} />, one.kind, one.key && <Keys of={one.key} />, durationText(one.waterfall.totalMs),
         <><Waterfall {...one} />{stagesText(one)}</>, one.outcome, agoText(one.msAgo),
       ])} />

@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks'
 import type { Action, Fault, StoreRow } from '../api.js'
-import { plural, printable } from '../format.js'
+import { isSilent, plural, printable } from '../format.js'
 import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
 
-const help = 'PD members, and stores grouped by zone and host label. "No answer" means that the last dashboard probe failed. PD marks '
+const help = 'PD members, and stores by zone and host label. Each has its own page. "No answer" means that the last probe failed. PD marks '
   + 'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
 /** More stores are shown by name alone. */
@@ -19,12 +19,13 @@ function grouped(stores: readonly StoreRow[], by: (store: StoreRow) => string): 
 }
 
 export function Topology() {
-  const { members, stores } = usePage().overview
+  const { overview: { members, stores }, route } = usePage()
   return (
     <Panel id="topology" title="Topology" help={help} width="wide">
       <ul class="members">
         {members.map(({ name, address, role, answers }) => <li>
-          <b>PD {printable(name)}</b> <span class="muted">{printable(address)}</span> <Badge word={answers ? role : 'no answer'} />
+          <a class="link" href={route.href(`pd/${name}`)}>PD {printable(name)}</a>{' '}
+          <span class="muted">{printable(address)}</span> <Badge word={answers ? role : 'no answer'} />
         </li>)}
       </ul>
       <div class={stores.length > cardsMax ? 'zones many' : 'zones'}>
@@ -49,8 +50,8 @@ function StoreCard({ store: { storeId, condition, leaders, regions } }: { readon
     <div class={`store ${toneOf(condition)}`} role="group" aria-label={`store ${storeId}`}>
       <p><Link subject="store" name={storeId} /> <Badge word={condition} /></p>
       {overview.stores.length <= cardsMax && <>
-        <p class="muted">leads {leaders} of {plural(regions, 'region')}</p>
-        <Bar share={leaders / regions} colour={colourOf(overview, storeId)} />
+        <p class="muted">{isSilent({ condition }) ? 'holds' : `leads ${leaders} of`} {plural(regions, 'region')}</p>
+        <Bar share={isSilent({ condition }) ? 0 : leaders / regions} colour={colourOf(overview, storeId)} />
       </>}
       <div class="actions">{buttons.map(([action, text]) => <ActionButton action={action} id={storeId} text={text} />)}</div>
     </div>
