@@ -26,6 +26,8 @@ export interface StoreRow extends StoreStatus {
   readonly snapshots: number
   /** The age of its last heartbeat, which is the source of the figures above. */
   readonly silentMs: number
+  /** The leaders that the store itself last reported. `leaders` still counts those that stepped down without a successor. */
+  readonly reportedLeaders: number
   /** Reads and writes per second. Null if the store does not respond or has not been polled twice. */
   readonly served: { readonly ok: number; readonly failed: number } | null
 }

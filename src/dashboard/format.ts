@@ -48,6 +48,9 @@ export function movingText({ state, progress, snapshots }: StoreRow): string {
 /** The figures of such a store are those of its last heartbeat, and must not be shown as current. */
 export const isSilent = ({ condition }: Pick<StoreRow, 'condition'>): boolean => ['no answer', 'disconnected', 'down'].includes(condition)
 
+export const leadersOf = ({ unavailableRegions }: Overview, { leaders, reportedLeaders }: StoreRow): number =>
+  unavailableRegions > 0 ? Math.min(leaders, reportedLeaders) : leaders
+
 export const verdictOf = ({ causes }: Overview): 'Healthy' | 'Degraded' | 'Outage' =>
   causes.length === 0 ? 'Healthy' : causes.some(one => one.isOutage) ? 'Outage' : 'Degraded'
 

@@ -50,7 +50,7 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
   const served = rates && { ok: rounded(rates.readsOk + rates.writesOk), failed: rounded(rates.readsFailed + rates.writesFailed) }
   return {
     ...status, address, labels, condition, capacityBytes, availableBytes, snapshots: snapshotsReceiving + snapshotsSending,
-    silentMs: health.silentMs, served: served ?? null,
+    silentMs: health.silentMs, reportedLeaders: health.stats.leaderCount, served: served ?? null,
   }
 }
 

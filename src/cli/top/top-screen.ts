@@ -1,28 +1,30 @@
 import type { Overview, StoreRow } from '../../dashboard/api.js'
 import {
-  agoText, bytesText, clipped, countText, durationText, isSilent, labelText, movingText, plural, printable, rangeText, stagesText,
-  troubledFirst, verdictOf, withNewerFields,
+  agoText, bytesText, clipped, countText, durationText, isSilent, labelText, leadersOf, movingText, plural, printable, rangeText,
+  stagesText, troubledFirst, verdictOf, withNewerFields,
 } from '../../dashboard/format.js'
 import { tableLines } from '../output.js'
 
 const cellLengthMax = 64
 const causesMax = 3
 
+type Cells = readonly (string | number)[]
+
 interface Section {
   readonly title: string
   readonly head: readonly string[]
-  readonly rows: readonly (readonly (string | number)[])[]
+  readonly rows: readonly Cells[]
 }
 
 /** The last figures of a store that does not respond are not current, and are left out. */
-const storeCells = (one: StoreRow): readonly (string | number)[] => isSilent(one) ? ['–', one.regions, '–', '–', '–', '–', '–', '–'] : [
-  one.leaders, one.regions, countText(one.served?.ok), countText(one.served?.failed), one.slowScore || '–', bytesText(one.regionBytes),
+const storeCells = (one: StoreRow, leaders: number): Cells => isSilent(one) ? ['–', one.regions, '–', '–', '–', '–', '–', '–'] : [
+  leaders, one.regions, countText(one.served?.ok), countText(one.served?.failed), one.slowScore || '–', bytesText(one.regionBytes),
   one.capacityBytes === 0 ? '–' : bytesText(one.availableBytes), movingText(one),
 ]
 
-const sectionsOf = ({ stores, hottest, slowest, lockWaits }: Overview): readonly Section[] => [{
+const sectionsOf = (overview: Overview, { stores, hottest, slowest, lockWaits } = overview): readonly Section[] => [{
   title: 'STORES', head: ['condition', 'leaders', 'regions', 'ok/s', 'fail/s', 'slow', 'data', 'free', 'moving'],
-  rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, ...storeCells(one)]),
+  rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, ...storeCells(one, leadersOf(overview, one))]),
 }, {
   title: 'HOTTEST', head: ['on', 'reads/s', 'writes/s', 'keys'],
   rows: hottest.map(one => [`region ${one.regionId}`, `store ${one.storeId}`, countText(one.reads), countText(one.writes), rangeText(one)]),

@@ -70,7 +70,7 @@ export function Table({ label, head, rows, empty }: TableProps) {
       <table>
         <thead><tr>{head.map((_, at) => <th scope="col" class={classOf(at)}>{nameOf(at)}</th>)}</tr></thead>
         <tbody>{rows.map(cells => <tr>{cells.map((cell, at) =>
-          <td class={classOf(at)} data-label={nameOf(at)}>{cell}</td>)}</tr>)}</tbody>
+          <td class={cell === '–' ? `${classOf(at)} unknown` : classOf(at)} data-label={nameOf(at)}>{cell}</td>)}</tr>)}</tbody>
       </table>
     </div>
   )

@@ -3,14 +3,14 @@ import { useState } from 'preact/hooks'
 import { stageNames } from '../../common/request-trace.js'
 import type { SlowRow } from '../api.js'
 import {
-  agoText, bytesText, countText, durationText, isSilent, movingText, printable, stagesText, troubledFirst, uptimeText,
+  agoText, bytesText, countText, durationText, isSilent, leadersOf, movingText, printable, stagesText, troubledFirst, uptimeText,
 } from '../format.js'
 import { Badge, Bar, colourAt, Keys, Link, Panel, Table, usePage } from './parts.js'
 
 const storesShownMax = 50
 
 export function Stores() {
-  const { stores } = usePage().overview
+  const { overview, overview: { stores } } = usePage()
   const [isAll, setAll] = useState(false)
   const shown = isAll || stores.length <= storesShownMax ? stores : troubledFirst(stores).slice(0, storesShownMax)
   return (
@@ -22,7 +22,7 @@ export function Stores() {
           'Progress']}
         rows={shown.map(one => [
           <Link subject="store" name={one.storeId} />, <Badge word={one.condition} />, printable(one.address),
-          isSilent(one) ? '–' : one.leaders, one.regions, bytesText(one.regionBytes), countText(one.served?.ok),
+          isSilent(one) ? '–' : leadersOf(overview, one), one.regions, bytesText(one.regionBytes), countText(one.served?.ok),
           countText(one.served?.failed), !isSilent(one) && one.slowScore || '–',
           isSilent(one) ? `last heartbeat ${uptimeText(one.silentMs)} ago` : one.capacityBytes === 0 ? '–' : <>
             <Bar share={1 - one.availableBytes / one.capacityBytes} />{bytesText(one.availableBytes)} free of {bytesText(one.capacityBytes)}

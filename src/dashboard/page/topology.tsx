@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
 import type { Action, Fault, StoreRow } from '../api.js'
-import { isSilent, plural, printable } from '../format.js'
+import { isSilent, leadersOf, plural, printable } from '../format.js'
 import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
 
 const help = 'PD members, and stores by zone and host label. Each has its own page. "No answer" means that the last probe failed. PD marks '
@@ -41,8 +41,9 @@ export function Topology() {
   )
 }
 
-function StoreCard({ store: { storeId, condition, leaders, regions } }: { readonly store: StoreRow }) {
+function StoreCard({ store, store: { storeId, condition, regions } }: { readonly store: StoreRow }) {
   const { overview, playground } = usePage()
+  const leaders = leadersOf(overview, store)
   const fault = playground?.stores.find(one => one.storeId === storeId)?.fault
   const buttons: readonly (readonly [Action['action'], string])[] =
     fault === null ? playground!.faults.map(one => [one, words[one][0]]) : fault === undefined ? [] : [['heal', words[fault][1]]]

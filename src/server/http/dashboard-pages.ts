@@ -57,13 +57,13 @@ async function sampleFrom(channel: RpcChannel | undefined): Promise<MemberSample
   return page?.code === 200 ? JSON.parse(fromUtf8(page.body)) as MemberSample : undefined
 }
 
-export function openDashboard(node: PdNode, timings: RequestTimings, host?: DashboardHost): MemberDashboard {
+export function openDashboard(node: PdNode, timings: RequestTimings, host: DashboardHost): MemberDashboard {
   const { env } = node
   const startedAtMs = env.clock.monotonicMs()
   const hello = (): Hello => ({ protocolVersion, clusterId: node.clusterId, role: 'client', nodeId: 0 })
   const sample = (): MemberSample => ({
     uptimeMs: Math.round(env.clock.monotonicMs() - startedAtMs), requests: timings.read(), process: processLoad(), version: karstVersion(),
-    disk: host?.folder === undefined ? null : diskSpace(host.folder),
+    disk: host.folder === undefined ? null : diskSpace(host.folder),
   })
   return new MemberDashboard({
     env, pd: node, openChannel: address => openChannel({ env, address, hello }),
@@ -72,7 +72,7 @@ export function openDashboard(node: PdNode, timings: RequestTimings, host?: Dash
       ({ name, address: withoutScheme(clientUrls[0] ?? ''), role: isLeader ? 'leader' : role, answers: node.group.answers(memberId) })),
     sampleMember: async name => {
       const member = node.members().find(one => one.name === name)
-      return member === undefined ? undefined : member.isLeader ? sample() : await sampleFrom(host?.channelTo(member.memberId))
+      return member === undefined ? undefined : member.isLeader ? sample() : await sampleFrom(host.channelTo(member.memberId))
     },
   }, sample)
 }

@@ -5,7 +5,7 @@ import { closeSync, constants, cpSync, mkdirSync, openSync, readdirSync, readFil
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
+import { text as textOf } from 'node:stream/consumers'
 import t from 'tap'
 import { StorageError } from '../../../src/common/errors.js'
 import { storeId } from '../../../src/common/ids.js'
@@ -40,7 +40,7 @@ t.test('a hung reader of standard error does not block: lines are dropped, and c
   const dropped = await waitFor('the count', patienceMs, () => /log\.lines-dropped count=(\d+)\n/.exec(logged)?.[1])
   t.equal(logged.match(/^\S+ INFO {2}n event line=\d+ pad=x{500}$/gm)!.length + Number(dropped), 2_000, 'every line is whole or counted')
   const onTerminal = 'import os, subprocess, sys; _, tty = os.openpty(); subprocess.run(sys.argv[1:], stderr=tty, stdin=subprocess.DEVNULL)'
-  t.equal(await text(spawn('python3', ['-c', onTerminal, process.execPath, '--input-type=module', '-e', script]).stdout).then(out => out[0]), '0',
+  t.equal(await textOf(spawn('python3', ['-c', onTerminal, process.execPath, '--input-type=module', '-e', script]).stdout).then(out => out[0]), '0',
     'nor does a terminal that nobody reads')
 })
 
