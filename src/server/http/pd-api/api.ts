@@ -31,6 +31,7 @@ export class PdApi {
     const { method, path, search, body } = request
     try {
       const { route, params } = routeFor(request)
+      refuseFlashback(request, route)
       if (route.role === 'admin') checkChange(request, route)
       await this.#turn()
       if (route.isLocal !== true && !this.#host.node.isLeader) return askLeader
@@ -45,6 +46,15 @@ export class PdApi {
       return error.code === 'NotLeader' ? askLeader : { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
     }
   }
+}
+
+/**
+ * Reading the schedule settings is the first step of TiDB's FLASHBACK CLUSTER, and TiDB reads them this way for nothing else. A refusal
+ * here cancels the job. After its next step TiDB is read-only, and retries the stores' refusals for hours.
+ */
+function refuseFlashback({ method, headers }: StatusRequest, route: Route): void {
+  if (method !== 'GET' || route.path !== 'config/schedule' || headers['x-caller-id'] !== 'tidb-info-syncer') return
+  throw invalid('karst does not support FLASHBACK CLUSTER: read old data with AS OF TIMESTAMP, or restore a backup')
 }
 
 /** What TiDB, Lightning and BR change in their ordinary work. */
