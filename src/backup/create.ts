@@ -25,7 +25,7 @@ export interface CreateOptions extends WorkOptions {
 
 export interface Created extends Summary { readonly isResumed: boolean }
 
-/** An interrupted backup can be resumed for this long, and afterwards until GC passes it. */
+/** An interrupted backup is resumed for this long. After that its timestamp is too old for a new request. */
 const barrierTtlMs = 3_600_000
 const renewMs = 60_000
 const planPath = 'plan.json'
@@ -41,7 +41,7 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
   const barrier = new Barrier(link, storage)
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
-    const isResumed = unfinished !== undefined && await barrier.set(unfinished)
+    const isResumed = unfinished !== undefined && await barrier.exists() && await barrier.set(unfinished)
     const plan = isResumed ? unfinished : await newPlan(link, now, base)
     if (!isResumed && !await barrier.set(plan)) {
       throw new BackupError('BaseUnusable', `GC has passed the timestamp ${(plan.base ?? plan).ts}, so the changes since are unknown. `
@@ -138,6 +138,8 @@ class Barrier {
     this.#location = storage.describe('').slice(0, 100)
     this.#owner = `backup-${createHash('sha256').update(storage.describe('')).digest('hex').slice(0, 12)}`
   }
+
+  async exists(): Promise<boolean> { return (await this.#link.pd.getGcStatus()).barriers.some(({ owner }) => owner === this.#owner) }
 
   /** Sets the barrier of a running backup, and keeps renewing it. @returns false if GC has passed the plan's timestamps */
   async set({ ts, base }: Plan): Promise<boolean> {

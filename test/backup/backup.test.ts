@@ -22,7 +22,8 @@ import { storedValue } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { checksumOf, karstBackup, onCluster } from './kit.js'
+import { karst } from '../cli/kit.js'
+import { checksumOf, onCluster } from './kit.js'
 
 const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
 t.teardown(() => Promise.all([source.close(), target.close()]))
@@ -159,8 +160,8 @@ await t.test('damage is reported with the name of the file', async t => {
   const flipped = await damage((_folder, data) => { flip(data) })
   t.match(await verifyChain(await chainOf(flipped, undefined), work), [{ code: 'ChecksumMismatch', message: /\.gz is damaged/ }])
   await t.rejects(restore(flipped), { code: 'ChecksumMismatch' })
-  t.match(await karstBackup(['verify', join(root, 'copy')]), { code: 1, stderr: /\.gz is damaged/ })
-  t.match(await karstBackup(['list', join(root, 'main')]), { code: 0, stdout: /^NAME +STATUS.*\n\d{8}-\d{6}-\d{3} +complete/ })
+  t.match(await karst(['backup', 'verify', join(root, 'copy')]), { code: 1, err: /\.gz is damaged/ })
+  t.match(await karst(['backup', 'list', join(root, 'main')]), { code: 0, out: /^NAME +STATUS.*\n\d{8}-\d{6}-\d{3} +complete/ })
 })
 
 await t.test('a full disk leaves an incomplete backup', { skip: process.platform !== 'linux' }, async t => {

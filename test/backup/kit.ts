@@ -1,6 +1,4 @@
-import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { fileURLToPath } from 'node:url'
 import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { dataRanges } from '../../src/backup/spaces.js'
 import { withLink } from '../../src/cli/backup/link.js'
@@ -25,15 +23,3 @@ export const checksumOf = (cluster: Addressed, ts?: bigint): Promise<string> => 
   }
   return `${count} rows, ${hash.digest('hex')}`
 })
-
-export const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
-
-export interface Ran { readonly code: number; readonly stdout: string; readonly stderr: string }
-
-export function karstBackup(args: readonly string[], environment: Readonly<Record<string, string>> = {}): Promise<Ran> {
-  return new Promise(resolve => {
-    execFile(process.execPath, [program, 'backup', ...args], { env: { ...process.env, ...environment } }, (error, stdout, stderr) => {
-      resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr })
-    })
-  })
-}
