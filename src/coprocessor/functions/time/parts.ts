@@ -1,7 +1,11 @@
 // Functions that take a date or a time apart.
-import { nullable, strict } from '../../expr/signature.js'
+import { nullable, strict, vectorized } from '../../expr/signature.js'
 import type { Family, Signature } from '../../expr/signature.js'
+import { newVector, setValue, valueAt } from '../../expr/vector.js'
+import type { Batch, Selection } from '../../expr/vector.js'
 import type { Context } from '../../types/context.js'
+import type { Duration } from '../../types/duration.js'
+import { SqlError } from '../../types/errors.js'
 import { dateRules, reject, wrongValue } from '../../types/time-check.js'
 import type { Time } from '../../types/time.js'
 import { dayNumber, dayOfYear, weekOf, weekday } from './day-count.js'
@@ -12,6 +16,32 @@ const rejectDate = (context: Context, time: Time): null => reject(context, wrong
 /** A function that needs both a month and a day. */
 const ofWholeDate = (compute: (time: Time) => number): Signature =>
   strict(['time'], 'int', ({ context }) => time => time.hasZeroInDate ? rejectDate(context, time) : compute(time))
+
+/** As in TiDB, the result is NULL for a row whose argument fails. After a failure the batch is therefore repeated row by row. */
+const clockField = (field: (duration: Duration) => number): Signature => vectorized(['duration'], 'int', ({ args: [input] }) => {
+  const out = newVector<number>()
+  const tryRows = (batch: Batch, selection: Selection): boolean => {
+    try {
+      const durations = input.evaluate(batch, selection)
+      for (const row of selection.rows.subarray(0, selection.count)) {
+        const duration = valueAt(durations, row)
+        setValue(out, row, duration === null ? null : field(duration))
+      }
+      return true
+    } catch (error) {
+      if (error instanceof SqlError) return false
+      throw error
+    }
+  }
+  return (batch, selection) => {
+    if (tryRows(batch, selection)) return out
+    for (const row of selection.rows.subarray(0, selection.count)) {
+      // One row is not repeated, or nested calls would take exponential time.
+      if (selection.count === 1 || !tryRows(batch, { rows: Uint16Array.of(row), count: 1 })) out.nulls[row] = 1
+    }
+    return out
+  }
+})
 
 export const parts: Family = {
   Year: strict(['time'], 'int', () => time => time.year),
@@ -40,9 +70,9 @@ export const parts: Family = {
     return null
   }),
 
-  Hour: strict(['duration'], 'int', () => duration => duration.hour),
-  Minute: strict(['duration'], 'int', () => duration => duration.minute),
-  Second: strict(['duration'], 'int', () => duration => duration.second),
-  MicroSecond: strict(['duration'], 'int', () => duration => duration.micro),
+  Hour: clockField(duration => duration.hour),
+  Minute: clockField(duration => duration.minute),
+  Second: clockField(duration => duration.second),
+  MicroSecond: clockField(duration => duration.micro),
   TimeToSec: strict(['duration'], 'int', () => ({ nanos, wholeSeconds }) => nanos < 0 ? 0 - wholeSeconds : wholeSeconds),
 }
