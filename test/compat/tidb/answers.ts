@@ -33,8 +33,12 @@ export class Differences {
   readonly #byCause = new Map<string, string[]>()
   count = 0
 
+  /** @param isLive  each difference is also printed when it is found, for a long run */
+  constructor(readonly isLive = false) {}
+
   add(cause: string, detail: string): void {
     this.count++
+    if (this.isLive) console.log(`  found: ${cause}: ${detail}`)
     if (!this.#byCause.has(cause)) this.#byCause.set(cause, [])
     this.#byCause.get(cause)!.push(detail)
   }
