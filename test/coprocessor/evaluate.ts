@@ -48,13 +48,13 @@ type Row = readonly (Value | null)[]
 export class Evaluator {
   readonly #signatures
 
-  constructor(families: readonly Family[]) {
+  constructor(families: readonly Family[], readonly host = testHost) {
     this.#signatures = new Map(families.flatMap(family => Object.entries(family)))
   }
 
   /** Evaluates an expression over one batch. `values` has an entry for each selected row. */
   rows(expression: Expression, schema: readonly FieldType[], rows: readonly Row[], session = selectSession, selection?: Selection): RowsOutcome {
-    const context = new Context(session, testHost)
+    const context = new Context(session, this.host)
     const columns = schema.map((_, offset) => vectorOf(rows.map(row => row[offset] ?? null)))
     const batch: Batch = { column: offset => columns[offset]! }
     const selected = selection ?? firstRows(rows.length)
@@ -77,7 +77,7 @@ export class Evaluator {
     const expected = { value, error: error?.code, warnings: warnings.map(({ code }) => code) }
     for (const columnsMax of [Infinity, 1]) {
       const literals: ConstantExpression[] = []
-      const overColumns = withColumns(expression, literals, columnsMax)
+      const overColumns = withColumns(expression, literals, () => literals.length < columnsMax)
       const schema = literals.map(({ type }) => type)
       const row = literals.map(each => each.value)
       const check = (way: string, outcome: RowsOutcome, at: number): void => assert.deepEqual(
@@ -114,8 +114,9 @@ function vectorOf(values: readonly (Value | null)[]): Vector<unknown> {
   return vector
 }
 
-function withColumns(expression: Expression, literals: ConstantExpression[], columnsMax: number): Expression {
-  if (expression.node === 'call') return { ...expression, args: expression.args.map(arg => withColumns(arg, literals, columnsMax)) }
-  if (expression.node === 'column' || literals.length >= columnsMax || expression.kind !== kindOf(expression.type)) return expression
+/** Replaces the chosen literals with columns. @param literals  receives them, by offset */
+export function withColumns(expression: Expression, literals: ConstantExpression[], chooses: (literal: ConstantExpression) => boolean): Expression {
+  if (expression.node === 'call') return { ...expression, args: expression.args.map(arg => withColumns(arg, literals, chooses)) }
+  if (expression.node === 'column' || !chooses(expression) || expression.kind !== kindOf(expression.type)) return expression
   return column(literals.push(expression) - 1, expression.type)
 }

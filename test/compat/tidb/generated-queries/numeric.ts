@@ -1,30 +1,27 @@
 import { FieldFlag, MysqlType, fieldType } from '../../../../src/coprocessor/types/field-type.js'
 import type { FieldType } from '../../../../src/coprocessor/types/field-type.js'
+import { call, decimals, domain, texts } from './generator.js'
 import type { Domain, GeneratedCall } from './generator.js'
-
-const domain = (column: string, type: FieldType, values: string): Domain => ({ column, type, values: values.split('|') })
-const decimalType = (length: number, decimals: number): FieldType => fieldType(MysqlType.decimal, { length, decimals })
 
 const int = domain('bigint', fieldType(MysqlType.longLong),
   '0|1|-1|7|-10|63|64|3037000500|9007199254740991|-9007199254740993|9223372036854775807|-9223372036854775808')
 const uint = domain('bigint unsigned', fieldType(MysqlType.longLong, { flags: FieldFlag.unsigned }),
   '0|1|15|4294967296|9007199254740992|9223372036854775808|18446744073709551615')
+const flag = domain('bigint', int.type, '0|1')
+const small = domain('int', fieldType(MysqlType.long), '0|-7|2147483647')
 const base = domain('bigint', int.type, '2|10|16|36|-10|-16|1|37')
 const real = domain('double', fieldType(MysqlType.double), '0|1|-1|0.5|-0.5|1.5|2.5|-2.5|0.1|0.69|-0.93|3.141592653589793|10|1000|123.456|'
   + '709.5|-745|1234567.891|6e8|1e-7|1e-300|9223372036854775808|-9223372036854775808|18446744073709551616|1e22|-1e90|1.7976931348623157e308')
 const float = domain('float', fieldType(MysqlType.float), '0|0.5|-1.25|1024')
-const money = domain('decimal(12,3)', decimalType(12, 3), '0|1|-1|0.001|0.5|-0.5|2.5|-1.239|7|99.995|999999999.999|-999999999.999')
-const wide = domain('decimal(65,30)', decimalType(65, 30), '0|6|0.999999999999999999999999999995|-0.0000000001|9223372036854775807.5|'
+const money = decimals(12, 3, '0|1|-1|0.001|0.5|-0.5|2.5|-1.239|7|99.995|999999999.999|-999999999.999')
+const wide = decimals(65, 30, '0|6|0.999999999999999999999999999995|-0.0000000001|9223372036854775807.5|'
   + `-9223372036854775808.4|18446744073709551615.5|${'9'.repeat(35)}.${'9'.repeat(30)}`)
-const huge = domain('decimal(65,0)', decimalType(65, 0), `0|3|-18446744073709551616|${'9'.repeat(65)}`)
-const textIn = (collation: string, id: number, values: string): Domain =>
-  domain(`varchar(120) collate ${collation}`, fieldType(MysqlType.varchar, { charset: 'utf8mb4', collation: -id }), values)
-const numerals = textIn('utf8mb4_bin', 46, '| |0|-0|+5|-|.|12| 12 |\t3\n|-123|1.5|-2.5|.5|5.|.0a1|1e2|1e2x|1e|1e+|1.5E-3|1e-90|1e81|1e400|-1e400|'
+const huge = decimals(65, 0, `0|3|-18446744073709551616|${'9'.repeat(65)}`)
+const numerals = texts('| |0|-0|+5|-|.|12| 12 |\t3\n|-123|1.5|-2.5|.5|5.|.0a1|1e2|1e2x|1e|1e+|1.5E-3|1e-90|1e81|1e400|-1e400|'
   + '316-354|abc|ff|zZ|é1|0x1A|1\u00002|9223372036854775808|-9223372036854775808|-9223372036854775809|18446744073709551615|'
   + `18446744073709551616|99999999999999999999x|0.${'1'.repeat(90)}|${'7'.repeat(85)}|1e99999999999|héllo wörld|ab    `)
-const words = [['utf8mb4_bin', 46], ['utf8mb4_general_ci', 45], ['utf8mb4_unicode_ci', 224], ['utf8mb4_0900_ai_ci', 255]] as const
+const words = ['utf8mb4_bin', 'utf8mb4_general_ci', 'utf8mb4_unicode_ci', 'utf8mb4_0900_ai_ci'] as const
 
-const call = (signature: string, sql: string, ...args: Domain[]): GeneratedCall => ({ signature, sql, args })
 const intPairs = [[int, int], [int, uint], [uint, int], [uint, uint]] as const
 const decimalPairs = [[money, money], [wide, money], [wide, wide], [huge, wide], [huge, huge]] as const
 const comparisons = { LT: '<', LE: '<=', GT: '>', GE: '>=', EQ: '=', NE: '!=', NullEQ: '<=>' }
@@ -36,7 +33,7 @@ const comparing = [
     call(`${name}Int`, `a ${operator} b`, int, uint), call(`${name}Real`, `a ${operator} b`, real, real),
     call(`${name}Decimal`, `a ${operator} b`, wide, money),
   ]),
-  ...words.map(([name, id]) => textIn(name, id, '|a|A|a |á|b|ß|ss')).flatMap(text => [
+  ...words.map(name => texts('|a|A|a |á|b|ß|ss', name)).flatMap(text => [
     call('EQString', 'a = b', text, text), call('LTString', 'a < b', text, text), call('InString', 'a in (b, c)', text, text, text),
   ]),
   ...Object.entries(kinds).flatMap(([kind, of]) => [
@@ -44,15 +41,17 @@ const comparing = [
     call(`${kind}IsNull`, 'a is null', of), call(`${kind}IsTrue`, 'a is true', of), call(`${kind}IsFalse`, 'a is false', of),
     call(`UnaryNot${kind}`, 'not a', of), call(`UnaryMinus${kind}`, '-a', of), call(`Abs${kind}`, 'abs(a)', of),
     call(`IfNull${kind}`, 'ifnull(a, b)', of, of), call(`Coalesce${kind}`, 'coalesce(a, b)', of, of),
-    call(`CaseWhen${kind}`, 'case when a then b end', int, of),
+    call(`CaseWhen${kind}`, 'case when a then b end', int, of), call(`If${kind}`, 'if(a, b, c)', flag, of, of),
+    // SQL has no syntax for these two.
+    call(`${kind}IsTrueWithNull`, 'not not a', of), call(`${kind}IsFalseWithNull`, 'not a', of),
   ]),
-  call('IfInt', 'if(a, b, c)', int, int, int),
   ...Object.entries({ LogicalAnd: 'and', LogicalOr: 'or', LogicalXor: 'xor', BitAndSig: '&', BitOrSig: '|', BitXorSig: '^', LeftShift: '<<', RightShift: '>>' })
     .map(([name, operator]) => call(name, `a ${operator} b`, int, int)),
-  call('BitNegSig', '~a', int), call('UnaryMinusInt', '-a', uint),
+  call('BitNegSig', '~a', int), call('UnaryMinusInt', '-a', uint), call('AbsUInt', 'abs(a)', uint),
 ]
 
 const otherKinds = {
+  String: texts('|a|A|a |b', 'utf8mb4_general_ci'),
   Time: domain('datetime(3)', fieldType(MysqlType.datetime, { decimals: 3 }),
     '0000-00-00|2010-00-01|1999-12-31 23:59:59.999|2000-01-01|2000-01-01 00:00:00.001'),
   Duration: domain('time(2)', fieldType(MysqlType.duration, { decimals: 2 }), '0|-00:00:00.01|00:00:00.01|-838:59:59|100:00:00'),
@@ -60,9 +59,12 @@ const otherKinds = {
   VectorFloat32: domain('vector', fieldType(MysqlType.vector), '[]|[0]|[1,2]|[1,2,0]|[1,-2.5]'),
 }
 const generic = Object.entries(otherKinds).flatMap(([kind, of]) => [
-  ...(['LT', 'EQ', 'NullEQ'] as const).map(name => call(`${name}${kind}`, `a ${comparisons[name]} b`, of, of)),
+  ...Object.entries(comparisons).map(([name, operator]) => call(`${name}${kind}`, `a ${operator} b`, of, of)),
   call(`In${kind}`, 'a in (b, c)', of, of, of), call(`Coalesce${kind}`, 'coalesce(a, b)', of, of),
-].map(each => kind === 'VectorFloat32' && each.sql.startsWith('coalesce') ? { ...each, result: of.type } : each))
+  call(`IfNull${kind}`, 'ifnull(a, b)', of, of), call(`If${kind}`, 'if(a, b, c)', flag, of, of),
+  call(`CaseWhen${kind}`, 'case when a then b else c end', flag, of, of),
+  kind === 'Json' ? call('UnaryNotJSON', 'not a', of) : call(`${kind}IsNull`, 'a is null', of),
+].map(each => kind === 'VectorFloat32' && /^(coalesce|if|case)/.test(each.sql) ? { ...each, result: of.type } : each))
 
 const arithmetic = [
   ...intPairs.flatMap(([a, b]) => [
@@ -71,9 +73,7 @@ const arithmetic = [
   ]),
   ...Object.entries({ Plus: '+', Minus: '-', Multiply: '*', Divide: '/', Mod: '%' }).flatMap(([name, operator]) => [
     call(`${name}Real`, `a ${operator} b`, real, real),
-    // In an overlong product of a factor with few fraction digits, TiDB drops integer digits too. karst keeps them.
-    ...decimalPairs.filter(([a, b]) => name !== 'Multiply' || a !== huge || b !== wide)
-      .map(pair => call(`${name}Decimal`, `a ${operator} b`, ...pair)),
+    ...decimalPairs.map(pair => call(`${name}Decimal`, `a ${operator} b`, ...pair)),
   ]),
   ...decimalPairs.map(pair => call('IntDivideDecimal', 'a div b', ...pair)),
 ]
@@ -84,8 +84,10 @@ const math = [
   call('Atan2Args', 'atan2(a, b)', real, real), call('Log2Args', 'log(a, b)', real, real), call('Pow', 'pow(a, b)', real, real),
   ...['Ceil', 'Floor'].flatMap(name => [
     call(`${name}Real`, `${name}(a)`, real), call(`${name}DecToInt`, `${name}(a)`, money), call(`${name}DecToDec`, `${name}(a)`, wide),
+    call(`${name}IntToInt`, `${name}(a)`, small), call(`${name}IntToDec`, `${name}(a)`, uint),
   ]),
-  call('RoundReal', 'round(a)', real), call('RoundDec', 'round(a)', money), call('RandWithSeedFirstGen', 'rand(a)', int),
+  call('RoundInt', 'round(a)', int), call('RoundReal', 'round(a)', real), call('RoundDec', 'round(a)', money),
+  call('RandWithSeedFirstGen', 'rand(a)', int),
   call('CRC32', 'crc32(a)', numerals), call('Conv', 'conv(a, b, c)', numerals, base, base),
 ]
 
