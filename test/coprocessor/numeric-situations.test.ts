@@ -1,4 +1,4 @@
-// Cases that have gone wrong in similar databases. `show` evaluates each over constants and over columns.
+// Cases that have gone wrong in similar databases. `show` also runs each in whole plans. Numbers refer to SITUATIONS.md.
 import t from 'tap'
 import { firstRows } from '../../src/coprocessor/expr/vector.js'
 import { Compiler } from '../../src/coprocessor/expr/compile.js'
@@ -13,9 +13,10 @@ import { MysqlType } from '../../src/coprocessor/types/field-type.js'
 import { comparatorOf, hashKeyOf } from '../../src/coprocessor/types/order.js'
 import { int64Max, int64Min, uint64Max } from '../../src/coprocessor/types/values.js'
 import { fc } from '../fast-check.js'
-import { call, column, decimal, Evaluator, int, lenientDml, real, strictDml, testHost, text, types, uint } from './evaluate.js'
+import { call, column, decimal, int, lenientDml, real, strictDml, testHost, text, types, uint } from './evaluate.js'
+import { PlanEvaluator } from './plans/plan-evaluator.js'
 
-const evaluator = new Evaluator(families)
+const evaluator = new PlanEvaluator()
 const show = (expression: Expression, session = selectSession): string =>
   evaluator.show(expression, session, value => value instanceof Decimal ? value.displayed().toString() : (value as number).toString())
 const toInt = (signature: string, ...args: Expression[]): Expression => call(signature, types.int, ...args)
@@ -23,17 +24,18 @@ const toDecimal = (signature: string, ...args: Expression[]): Expression => call
 const cast = (signature: string, length: number, decimals: number, arg: Expression): Expression =>
   call(signature, { ...types.decimal, length, decimals }, arg)
 
-void t.test('integers keep their sign in IN, subtraction and ordering', async t => {
+void t.test('integers keep their sign in IN, subtraction and ordering (1, 2)', async t => {
   t.equal(show(toInt('InInt', int(-1), uint(uint64Max), int(1))), '0')
   t.equal(show(toInt('InInt', uint(uint64Max), int(-1))), '0')
   t.equal(show(call('MinusInt', types.uint, int(12), uint(15))), 'error 1690')
   t.equal(show(toInt('MinusInt', int(12), uint(15))), '-3', 'NO_UNSIGNED_SUBTRACTION')
   t.equal(show(call('MinusInt', types.uint, uint(uint64Max), uint(uint64Max))), '0')
   t.equal(show(toInt('MinusInt', int(10), int(int64Min))), 'error 1690')
+  t.equal(show(toInt('MinusInt', int(0), int(int64Min))), 'error 1690', 'TiDB misses this overflow')
   t.equal(show(toInt('GTInt', uint(uint64Max), int(int64Max))), '1')
 })
 
-void t.test('decimal quotients, remainders and casts', async t => {
+void t.test('decimal quotients, remainders and casts (6, 9, 12)', async t => {
   t.equal(show(toDecimal('DivideDecimal', decimal('0.1'), decimal('7'))), '0.01429')
   t.equal(show(toDecimal('DivideDecimal', decimal(`0.${'9'.repeat(29)}5`), decimal('6'))), `0.1${'6'.repeat(29)}`)
   t.equal(show(toDecimal('ModDecimal', decimal('0.0000000001'), decimal('1.0'))), '0.0000000001')
@@ -45,7 +47,13 @@ void t.test('decimal quotients, remainders and casts', async t => {
   t.equal(show(cast('CastDecimalAsDecimal', 3, 1, decimal('1.239')), strictDml), '1.2 warning 1292')
 })
 
-void t.test('the kind of statement decides between a warning and an error', async t => {
+void t.test('a product of more than 81 digits keeps its integer digits', async t => {
+  const nines = (count: number): string => '9'.repeat(count)
+  t.match(show(toDecimal('MultiplyDecimal', decimal('-18446744073709551616'), decimal(`${nines(35)}.${nines(30)}`))),
+    new RegExp(`^-18446744073709551615${nines(35)}\\.`))
+})
+
+void t.test('the kind of statement decides between a warning and an error (14, 15, 16, 18)', async t => {
   t.equal(show(call('CastStringAsInt', types.uint, text('-123'))), '18446744073709551493 warning 8031')
   t.equal(show(call('CastStringAsInt', types.uint, text(String(int64Min)))), '9223372036854775808 warning 8031')
   const division = toInt('GTDecimal', toDecimal('DivideDecimal', decimal('100'), decimal('0')), decimal('0'))
@@ -59,17 +67,18 @@ void t.test('the kind of statement decides between a warning and an error', asyn
 })
 
 void t.test('a cast to BINARY(n) pads under any collation of the call', async t => {
-  t.equal(show(call('CastIntAsString', { ...types.binary, type: MysqlType.string, length: 4, collation: -46 }, int(63))), '63\0\0')
+  const padded = call('CastIntAsString', { ...types.binary, type: MysqlType.string, length: 4, collation: -46 }, int(63))
+  t.same(evaluator.rows(padded, [], [[]]).values, ['63\0\0'])
 })
 
-void t.test('NULL is neither true nor false', async t => {
+void t.test('NULL is neither true nor false (21, 22)', async t => {
   const unknown = toInt('InInt', int(20), int(null), int(5))
   t.same([show(unknown), show(toInt('UnaryNotInt', unknown)), show(toInt('InInt', int(20), int(null), int(20)))], ['NULL', 'NULL', '1'])
   t.equal(show(toInt('UnaryNotInt', toInt('IfNullInt', toInt('GTInt', int(1), int(null)), int(null)))), 'NULL')
   t.equal(show(toInt('UnaryNotInt', toInt('GEInt', int(null), int(1)))), 'NULL')
 })
 
-void t.test('a branch that is not taken neither fails nor warns', async t => {
+void t.test('a branch that is not taken neither fails nor warns (24)', async t => {
   const failing = toInt('IntDivideInt', int(1), int(0))
   for (const [signature, ...args] of [
     ['CaseWhenInt', int(1), int(1), failing], ['CaseWhenInt', int(1), int(1), failing, int(2)], ['IfInt', int(0), failing, int(1)],
@@ -77,7 +86,9 @@ void t.test('a branch that is not taken neither fails nor warns', async t => {
   ] as const) t.equal(show(toInt(signature, ...args), strictDml), '1', signature)
   t.equal(show(toInt('LogicalAnd', int(0), failing), strictDml), '0')
   const a = column(0, types.int)
-  const mixed = evaluator.rows(toInt('IfInt', a, int(7), toInt('IntDivideInt', int(1), int(0))), [types.int], [[1], [0], [1], [0], [1]])
+  const [choice, rows] = [toInt('IfInt', a, int(7), failing), [[1], [0], [1], [0], [1]]]
+  for (const session of [selectSession, strictDml]) evaluator.checkPlans(choice, [types.int], rows, session)
+  const mixed = evaluator.rows(choice, [types.int], rows)
   t.same([mixed.values, mixed.warnings.length], [[7, null, 7, null, 7], 2])
 })
 

@@ -1,3 +1,4 @@
+// `show` also runs each case in whole plans. Numbers refer to SITUATIONS.md.
 import tap from 'tap'
 import { Compiler } from '../../src/coprocessor/expr/compile.js'
 import { firstRows } from '../../src/coprocessor/expr/vector.js'
@@ -15,8 +16,11 @@ import { Duration } from '../../src/coprocessor/types/duration.js'
 import { Time } from '../../src/coprocessor/types/time.js'
 import { arrayOf, decodeUtf8, encodeUtf8 } from '../../src/coprocessor/types/values.js'
 import { call, Evaluator, int, literal, strictDml, testHost, text, types } from './evaluate.js'
+import { PlanEvaluator } from './plans/plan-evaluator.js'
 
-const evaluator = new Evaluator(families)
+const evaluator = new PlanEvaluator()
+/** For cases that are too costly to repeat in plans. */
+const alone = new Evaluator(families)
 const show = (expression: Expression, session = selectSession): string =>
   evaluator.show(expression, session, value => decodeUtf8(value instanceof Json ? formatJson(value) : (value as string).toString()))
 
@@ -27,7 +31,7 @@ const under = (collation: number, name: string, ...args: Expression[]): Expressi
 const like = (value: string, pattern: string, collation = bin, escape = '\\'): Expression =>
   under(collation, 'LikeSig', text(value), text(pattern), int(escape.charCodeAt(0)))
 
-void tap.test('padding belongs to the collation, and LIKE never pads', t => {
+void tap.test('padding belongs to the collation, and LIKE never pads (43)', t => {
   for (const [collation, pads] of [[bin, true], [general, true], [unicode900, false], [binary, false], [frameworkOff, false]] as const) {
     const { compare, sortKey } = collationOf(collation)
     t.equal(compare('a', 'a  '), pads ? 0 : -1)
@@ -52,7 +56,7 @@ void tap.test('sort keys are those of TiDB, and comparison agrees with them', t 
   t.end()
 })
 
-void tap.test('any character can be the escape of LIKE', t => {
+void tap.test('any character can be the escape of LIKE (47)', t => {
   t.same([
     like('1234', '1234', bin, '2'), like('1234', '15234', bin, '5'), like('Ab', 'Ab', bin, 'A'), like('a', '\\a'), like('a\\', 'a\\'),
     like('a%', 'a%%', bin, '%'), like('ab', 'a%', bin, '%'),
@@ -61,20 +65,21 @@ void tap.test('any character can be the escape of LIKE', t => {
   t.end()
 })
 
-void tap.test('REGEXP, STRCMP and FIELD follow the collation, and REPLACE does not', t => {
+void tap.test('REGEXP, STRCMP and FIELD follow the collation, and REPLACE does not (50)', t => {
   for (const [collation, expected] of [[general, ['1', '0', '1', 'A']], [bin, ['0', '-1', '2', 'A']]] as const) {
     t.same([
       under(collation, 'RegexpLikeSig', text('ABC'), text('abc')), under(collation, 'Strcmp', text('A'), text('a')),
-      under(collation, 'FieldString', text('a'), text('A'), text('a')), under(collation, 'Replace', text('A'), text('a'), text('b')),
+      under(collation, 'FieldString', text('a'), text('A'), text('a')), call('Replace', { ...types.text, collation }, text('A'), text('a'), text('b')),
     ].map(each => show(each)), expected)
   }
   const columns = [0, 1].map(offset => ({ node: 'column', offset, type: types.text }) as const)
   const rows = [['ab', 'b'], ['ab', null], ['ab', '^b'], [null, 'b'], ['ab', 'b']]
+  evaluator.checkPlans(under(bin, 'RegexpLikeSig', ...columns), [types.text, types.text], rows, selectSession)
   t.same(evaluator.rows(under(bin, 'RegexpLikeSig', ...columns), [types.text, types.text], rows).values, [1, null, 0, null, 1])
   t.end()
 })
 
-void tap.test('JSON values order by type first', t => {
+void tap.test('JSON values order by type first (38)', t => {
   const time = (type: number): Json => jsonTime(new Time(2020, 1, 1, 0, 0, 0, 0, type, 0))
   const ascending = [
     ...['null', '-1', '1.5', '18446744073709551615', '"a"', '{"a": 1}', '[]', '[1]', 'false', 'true'].map(source => parseJson(source)),
@@ -86,7 +91,7 @@ void tap.test('JSON values order by type first', t => {
   t.end()
 })
 
-void tap.test('JSON_ARRAY_APPEND ignores a path that selects nothing, and appends an array whole', t => {
+void tap.test('JSON_ARRAY_APPEND ignores a path that selects nothing, and appends an array whole (41)', t => {
   const append = (document: string | null, path: string, value: string): string =>
     show(call('JsonArrayAppendSig', jsonType, json(document), text(path), json(value)))
   t.same(['{"a":1}', '{"b":1}', '{"a":{"b":1}}', '[1,2]', '"x"', '12', 'true', null].map(document => append(document, '$.a', '1')),
@@ -100,9 +105,9 @@ void tap.test('JSON depth is limited in text, in functions and in stored values'
   t.equal(formatJson(parseJson(nested(100))), nested(100))
   t.throws(() => parseJson(nested(101)), { code: 3157 })
   t.throws(() => parseJson(nested(100_000)), { code: 3140 })
-  t.equal(show(call('JsonArraySig', jsonType, json(nested(100)))), 'error 3157')
-  t.equal(show(call('JsonSetSig', jsonType, json('[1]'), text('$[0]'), json(nested(100)))), 'error 3157')
-  t.equal(show(call('JsonExtractSig', jsonType, json(nested(100)), text(`$${'**[0]'.repeat(50)}.a`))), 'NULL')
+  t.equal(alone.show(call('JsonArraySig', jsonType, json(nested(100)))), 'error 3157')
+  t.equal(alone.show(call('JsonSetSig', jsonType, json('[1]'), text('$[0]'), json(nested(100)))), 'error 3157')
+  t.equal(alone.show(call('JsonExtractSig', jsonType, json(nested(100)), text(`$${'**[0]'.repeat(50)}.a`))), 'NULL')
   let deep = parseJson('1')
   for (let depth = 0; depth < 300; depth++) deep = jsonArray([deep])
   t.throws(() => decodeJson(encodeJson(deep)), DecodeError)
@@ -141,8 +146,8 @@ void tap.test('a result over max_allowed_packet is NULL with a warning, or an er
 })
 
 void tap.test('patterns take polynomial time, and long work can be cancelled', t => {
-  t.equal(show(like('a'.repeat(200), `${'%a'.repeat(50)}_b`)), '0')
-  t.equal(show(under(bin, 'RegexpLikeSig', text(`${'a'.repeat(200)}!`), text('(a+)+$'))), '0')
+  t.equal(alone.show(like('a'.repeat(200), `${'%a'.repeat(50)}_b`)), '0')
+  t.equal(alone.show(under(bin, 'RegexpLikeSig', text(`${'a'.repeat(200)}!`), text('(a+)+$'))), '0')
   const long = 'aé'.repeat(300_000)
   for (const expression of [
     like(long, '%a_b'), under(bin, 'RegexpLikeSig', text(long), text('(\\pL+)+\\d')), call('UpperUTF8', types.text, text(long)),
