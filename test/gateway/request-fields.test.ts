@@ -166,7 +166,8 @@ const context = { regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer:
 
 /** Where a field's name has another meaning. */
 const special: Readonly<Record<string, Message>> = {
-  LeaseGrant: { ID: 2n }, Compact: { revision: 2n }, LeaseTimeToLive: { keys: false }, WatchGlobalConfig: { revision: 2n },
+  LeaseGrant: { ID: 2n }, Compact: { revision: 2n }, LeaseTimeToLive: { keys: false }, WatchGlobalConfig: { revision: 4n },
+  Watch: { rangeEnd: txnKey('a') },
   AcquireTokenBuckets: { requests: [{ ruItems: { items: [{}] } }] },
 }
 
@@ -185,7 +186,8 @@ function usual(method: string, apiVersion: number): Message {
     name: 'DEFAULT', requests: [{ Empty: { testId: 1n } }], requestIds: [1n], ID: 1n, startRevision: 2n, resourceGroupName: 'DEFAULT',
     compare: [{ key: key('a') }], success: [operation], failure: [operation], target: 1n, barrierId: 'backup', ttlSeconds: 5n,
     keyspaceScope: { keyspaceId: 0xffff_ffff }, changes: [{ name: 'a' }], names: ['a'],
-    group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {} }, ...special[method],
+    ...method.endsWith('ResourceGroup') && { group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {} } },
+    ...special[method],
   }
 }
 

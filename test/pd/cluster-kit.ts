@@ -47,6 +47,8 @@ export interface Shape {
   readonly msMax?: number
   /** Stores see how much of their disks is free. */
   readonly hasDiskSpace?: boolean
+  /** What the stores support. Default: all features. */
+  readonly storeFeatures?: bigint
   readonly pd?: Partial<PdConfig>
   readonly store?: Partial<StoreConfig>
 }
@@ -170,7 +172,8 @@ export class Cluster implements SimWorld {
     const [env, onFatal, address] = [node.boot(), this.#onFatal(node), `${name}:20160`]
     const [raftLog, engine] = [disk.openLog(env, onFatal), disk.openEngine(env)]
     const assembly = new StoreAssembly({
-      env, secret, pdAddresses: this.#pdAddresses, config: { ...defaultStoreConfig, ...this.shape.store }, features: ownFeatures, raftLog, engine,
+      env, secret, pdAddresses: this.#pdAddresses, config: { ...defaultStoreConfig, ...this.shape.store }, raftLog, engine,
+      features: this.shape.storeFeatures ?? ownFeatures,
       keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }), signal: never, onFatal,
       metaOf: storeId => ({ storeId, address, statusAddress: '', labels: {}, version: 'test', state: 'up', startedAtWallMs: 0 }),
       onRefused: (_id, error) => { onFatal(error) }, onSuperseded: () => { onFatal(new Error('superseded')) },

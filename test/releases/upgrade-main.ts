@@ -10,6 +10,7 @@ import type { KarstClient } from '../../src/index.js'
 import { Nodes, runCli } from './nodes.js'
 import type { Node } from './nodes.js'
 import { buildRelease, currentRoot, libraryOf, manifestOf } from './releases.js'
+import { upgradeGateway } from './upgrade-gateway.js'
 import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
 
 const timeoutMs = 60_000
@@ -100,6 +101,7 @@ async function run(home: string): Promise<void> {
 const home = mkdtempSync(join(tmpdir(), 'karst-upgrade-'))
 try {
   await run(home)
+  await upgradeGateway(buildRelease('290b2f5'), join(home, 'gateway'))
   rmSync(home, { recursive: true })
 } catch (error) {
   console.error(error, `\nthe upgrade test failed; the data folders are kept in ${home}`)

@@ -1,0 +1,91 @@
+/** A rolling upgrade as gRPC clients of `--grpc-addr` see it: etcd keys under load, and data in the keyspace of the V1 view. */
+import assert from 'node:assert/strict'
+import { mkdirSync } from 'node:fs'
+import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
+import { OpenDoor } from '../gateway/open-endpoint.js'
+import { Node, Nodes } from './nodes.js'
+import { currentRoot } from './releases.js'
+
+const reservedKey = bytes('x\xff\xff\xfeold')
+const retried = <T>(what: string, run: () => Promise<T>): Promise<T> => waitFor(what, patienceMs, () => run().catch(() => undefined), 100)
+
+/** Each member has a client that adds keys, and overwrites one key that it then reads from the next member. */
+function startLoad(clients: readonly EtcdClient[]) {
+  const [acknowledged, stale] = [new Map<string, string>(), [] as string[]]
+  let isStopped = false
+  const running = Promise.all(clients.map(async (client, at) => {
+    for (let round = 0; !isStopped; round++) {
+      for (const key of [`load/${at}/${round}`, `load/${at}`]) {
+        await retried(`a put of ${key}`, () => client.put(key, String(round)))
+        acknowledged.set(key, String(round))
+      }
+      const read = await clients[(at + 1) % clients.length]!.get(`load/${at}`).catch(() => String(round))
+      if (read !== String(round)) stale.push(`load/${at} is ${read} after round ${round}`)
+      await new Promise(resolve => { setTimeout(resolve, 20) })
+    }
+  }))
+  return {
+    acknowledged, stale,
+    progress: (goal = acknowledged.size + 20) => waitFor('more puts', patienceMs, () => acknowledged.size >= goal || undefined),
+    stop: () => {
+      isStopped = true
+      return running
+    },
+  }
+}
+
+async function readReserved(pdAddress: string, isNew: boolean): Promise<string> {
+  const door = await OpenDoor.at(pdAddress)
+  try {
+    const context = await door.contextOf(reservedKey)
+    if (isNew) {
+      const mutations = [{ key: reservedKey, value: bytes('kept') }]
+      await door.tikv.call('KvPrewrite', { context, mutations, primaryLock: reservedKey, startVersion: await door.timestamp(), tryOnePc: true })
+    }
+    const version = await door.timestamp()
+    const { value, error, regionError } = await door.tikv.call('KvGet', { context, key: reservedKey, version })
+    const { pairs } = await door.tikv.call('KvScan', { context, startKey: reservedKey.subarray(0, 4), limit: 9, version })
+    if (regionError !== undefined) throw new Error(regionError.message)
+    return error?.abort ?? `${text(value)} ${pairs.map(pair => text(pair.value)).join()}`
+  } finally {
+    door.close()
+  }
+}
+
+export async function upgradeGateway(previous: string, home: string): Promise<void> {
+  mkdirSync(home)
+  const planned = await Nodes.plan(home, { pd: 3, stores: 1 })
+  const addresses = (await loopbackPorts(planned.all.map(() => 0))).map(port => `127.0.0.1:${port}`)
+  const nodes = planned.all.map(({ name, statusAddress, args }, at) => new Node(name, statusAddress, home, [...args, '--grpc-addr', addresses[at]!]))
+  const clients = planned.pd.map((_, at) => new EtcdClient(addresses[at]!))
+  try {
+    await Promise.all(nodes.map(node => node.start(previous)))
+    assert.equal(await retried('the store', () => readReserved(addresses[0]!, true)), 'kept kept')
+    const load = startLoad(clients)
+    // The store goes second, so that the feature is enabled while the last member starts.
+    for (const node of [nodes[0]!, nodes[3]!, nodes[1]!, nodes[2]!]) {
+      await load.progress()
+      await node.stop()
+      await node.start(currentRoot)
+      await node.untilReady()
+    }
+    await retried('the etcd store', () => clients[0]!.kv.call('Range', prefixed('load/')))
+    await load.progress()
+    await load.stop()
+    assert.deepEqual(load.stale, [])
+    await Promise.all(nodes.map(node => node.stop('SIGKILL')))
+    await Promise.all(nodes.map(node => node.start(currentRoot)))
+    for (const client of clients) {
+      const { kvs } = await retried('all keys', () => client.kv.call('Range', prefixed('load/')))
+      assert.deepEqual(new Map(kvs.map(({ key, value }) => [text(key), text(value)])), load.acknowledged)
+    }
+    console.log(`gRPC: all ${load.acknowledged.size} etcd keys are imported, and no read was stale`)
+    assert.equal(await retried('the store', () => readReserved(addresses[0]!, false)), 'kept kept')
+    console.log('gRPC: keyspace 16777214 still has its data')
+  } finally {
+    for (const client of clients) client.close()
+    await Promise.all(nodes.map(node => node.stop('SIGKILL')))
+  }
+}
