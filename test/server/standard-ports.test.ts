@@ -96,7 +96,7 @@ t.test('on a shared port, gRPC and HTTP connections cannot use up those of the o
 t.test('security.tidb-hosts decides by the address of the connection', async t => {
   const pages = { page: ({ trust }) => Promise.resolve({ kind: 'json', body: trust }) } satisfies Partial<StatusPages>
   const post = async (hosts: readonly string[], headers = {}): Promise<string> => {
-    const status = new StatusServer(STATUSARGS)
+    const status = await StatusServer.listen('127.0.0.1:0', pages as unknown as StatusPages, undefined, hosts)
     const listener = await listenGrpc('127.0.0.1:0', {
       slots: new ConnectionSlots(1), grpc: () => {}, http: socket => { status.accept(socket, 'pd.test:2379', 'standard') },
     })
