@@ -12,6 +12,8 @@ export interface BenchOptions {
   readonly warmUp: number
   readonly rounds: number
   readonly records: number
+  /** Of the coprocessor's table. */
+  readonly rows: number
   readonly valueBytes: number
   readonly batchKeys: number
   readonly scanRows: number
@@ -90,10 +92,10 @@ export const parse = {
     return value
   },
   vs: (text: string): string => {
-    if (['etcd', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
+    if (['etcd', 'postgres', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
-    throw new InvalidArgumentError('Expected etcd, ws, tls, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
+    throw new InvalidArgumentError('Expected etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, built with npm run bootstrap')
   },
   client: listOf(text => {
     const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', go: 'Go', '1': '1 connection', n: 'N connections' }
