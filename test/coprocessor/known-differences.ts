@@ -7,12 +7,18 @@ interface KnownDifference {
   readonly title: RegExp
   /** The values are as the text protocol sends them. */
   readonly args: (...args: string[]) => boolean
+  /** It arises only when TiDB reads its operands from karst, so the recordings must match. */
+  readonly isOnlyLive?: boolean
 }
 
 export const knownDifferences: readonly KnownDifference[] = [
   {
     why: 'TiDB drops integer digits from a product of more than 81 digits, which makes it wrong from the tenth digit on',
     title: /^a \* b over decimal\(65,0\), decimal\(65,30\)$/, args: (a, b) => a.length > 9 && a.length + b.length > 81,
+  },
+  {
+    why: 'near 81 digits, the fraction digits that TiDB keeps depend on the leading zeros of the factors, and a response has none',
+    title: /^a \* b over decimal\(65,30\)/, args: (...factors) => factors.some(factor => factor.length > 64), isOnlyLive: true,
   },
   {
     why: 'TiDB misses the overflow of 0 - -2^63, and returns -2^63',

@@ -98,8 +98,10 @@ void t.test('every signature that TiDB pushes is recorded, unless it has no inpu
 for (const { file, wallMs, calls } of recordings) {
   void t.test(`${file}: values, errors and warnings are those of TiDB`, async t => {
     const evaluator = new Evaluator(families, { ...testHost, wallMs: () => wallMs })
-    const differences = calls.flatMap(each => each.cases.flatMap(recorded =>
-      replay(evaluator, each, recorded).filter(() => knownDifference(each.title, recorded.args) === undefined)))
+    const differences = calls.flatMap(each => each.cases.flatMap(recorded => replay(evaluator, each, recorded).filter(() => {
+      const known = knownDifference(each.title, recorded.args)
+      return known === undefined || known.isOnlyLive === true
+    })))
     t.ok(calls.length > 0)
     t.equal(differences.length, 0, 'no case differs')
     for (const difference of differences.slice(0, 100)) t.comment(difference)

@@ -131,6 +131,8 @@ export const check: Check = {
     await inSessions(await testbed.startTidb(), calls, async sql => {
       // A temporary table stays in TiDB's memory, so writing it costs no commit.
       await sql.query('create temporary table sink (v bigint)')
+      // Waiting for statistics can time out on a busy machine, which adds a warning.
+      await sql.query('set tidb_stats_load_sync_wait = 0')
       const comparison = new Comparison(sql, differences, counts)
       return async (call, at) => {
         if (at % 500 === 0) console.log(`  call ${at} of ${calls.length}`)
