@@ -69,7 +69,7 @@ const table: Readonly<Record<Role, Routes>> = {
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
       ReportSplit`,
     grpc: {
-      'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion',
+      'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
       'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
       'import_sstpb.ImportSST': 'Write Ingest MultiIngest DuplicateDetect SwitchMode GetMode Compact',
       'backup.Backup': 'backup',

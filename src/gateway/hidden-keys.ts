@@ -37,18 +37,18 @@ export function around(hidden: BareKeys, range: EngineRange): readonly EngineRan
   return parts.filter(({ start, end }) => compareBytes(start, end) < 0)
 }
 
-/** The store's handlers for a port with the V2 view: they cannot reach the keys of the V1 view. */
-export function hiding(handlers: RpcHandlers, hidden: BareKeys): RpcHandlers {
+/** The store's handlers for a port with the V2 view: while `isHiding`, they cannot reach the keys of the V1 view. */
+export function hiding(handlers: RpcHandlers, hidden: BareKeys, isHiding: () => boolean): RpcHandlers {
   const prefix = hidden.raw(emptyBytes)
   const isHidden = (key: Uint8Array): boolean => prefix.every((byte, at) => key[at] === byte)
   const guarded = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
     const keys = pointKeys[name] as ((request: Requests[RpcName]) => Keys) | undefined
     if (keys !== undefined) {
-      return (request, respond, rpc) => keys(request).some(isHidden) ? respond(refusal) : handler(request, respond, rpc)
+      return (request, respond, rpc) => keys(request).some(isHidden) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
     }
     // The view with a TTL has raw keys only, and no raw range leaves its keyspace.
     if (hidden.api !== '1' || !['KvScan', 'KvScanLock', 'KvDeleteRange'].includes(name)) return handler
-    return (request, respond, rpc) => handler({ ...request, ...outside(hidden, request as EngineRange) }, respond, rpc)
+    return (request, respond, rpc) => handler({ ...request, ...isHiding() && outside(hidden, request as EngineRange) }, respond, rpc)
   }
   return Object.fromEntries(Object.entries(handlers).map(([name, run]) => [name, guarded(name as RpcName, run as RpcHandler<RpcName>)]))
 }

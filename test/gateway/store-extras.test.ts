@@ -89,9 +89,9 @@ for (const api of [1, 2] as const) {
 
     await t.test('what is not supported gets a final error with its name', async t => {
       const final = (name: string): object => ({ regionError: { message: new RegExp(`${name} is not supported`), raftEntryTooLarge: Object } })
-      for (const cmd of ['Import', 'GC', 'FlashbackToVersion', 'PrepareFlashbackToVersion'] as const) {
+      for (const cmd of ['Import', 'GC', 'FlashbackToVersion', 'PrepareFlashbackToVersion', 'RawCoprocessor'] as const) {
         t.match(await batch(batches.encode({ requests: [{ [cmd]: {} }], requestIds: [1n] })), [{ [cmd]: final(cmd) }])
-        t.match(await tikv.call(`Kv${cmd}`, {}), final(cmd))
+        t.match(await tikv.call(cmd === 'RawCoprocessor' ? cmd : `Kv${cmd}`, {}), final(cmd))
       }
       const foreign = await batch(batches.encode({ requests: [{ Get: { context: { clusterId: 1n } } }], requestIds: [1n] }))
       t.match(foreign, [{ Get: { regionError: { message: /this is cluster/, raftEntryTooLarge: Object } } }])

@@ -46,6 +46,7 @@ export interface TikvService {
   KvImport: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
   KvGC: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
   KvFlashbackToVersion: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
+  RawCoprocessor: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
   KvPrepareFlashbackToVersion: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
   MvccGetByStartTs: { readonly request: UnsupportedRequest; readonly response: UnsupportedResponse; readonly kind: 'unary' }
 }
@@ -62,7 +63,7 @@ export interface BatchCommandsResponse {
 }
 
 export interface BatchedRequest {
-  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Import' | 'GC' | 'FlashbackToVersion' | 'PrepareFlashbackToVersion' | 'Empty' | undefined
+  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Import' | 'GC' | 'RawCoprocessor' | 'FlashbackToVersion' | 'PrepareFlashbackToVersion' | 'Empty' | undefined
   readonly Get: kvrpcpb.GetRequest | undefined
   readonly Scan: kvrpcpb.ScanRequest | undefined
   readonly Prewrite: kvrpcpb.PrewriteRequest | undefined
@@ -94,13 +95,14 @@ export interface BatchedRequest {
   readonly BroadcastTxnStatus: kvrpcpb.BroadcastTxnStatusRequest | undefined
   readonly Import: UnsupportedRequest | undefined
   readonly GC: UnsupportedRequest | undefined
+  readonly RawCoprocessor: UnsupportedRequest | undefined
   readonly FlashbackToVersion: UnsupportedRequest | undefined
   readonly PrepareFlashbackToVersion: UnsupportedRequest | undefined
   readonly Empty: EmptyRequest | undefined
 }
 
 export interface BatchedResponse {
-  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Import' | 'GC' | 'FlashbackToVersion' | 'PrepareFlashbackToVersion' | 'Empty' | undefined
+  readonly cmd: 'Get' | 'Scan' | 'Prewrite' | 'Commit' | 'Cleanup' | 'BatchGet' | 'BatchRollback' | 'ScanLock' | 'ResolveLock' | 'DeleteRange' | 'RawGet' | 'RawBatchGet' | 'RawPut' | 'RawBatchPut' | 'RawDelete' | 'RawBatchDelete' | 'RawScan' | 'RawDeleteRange' | 'RawBatchScan' | 'Coprocessor' | 'PessimisticLock' | 'PessimisticRollback' | 'CheckTxnStatus' | 'TxnHeartBeat' | 'CheckSecondaryLocks' | 'Flush' | 'BufferBatchGet' | 'GetHealthFeedback' | 'BroadcastTxnStatus' | 'Import' | 'GC' | 'RawCoprocessor' | 'FlashbackToVersion' | 'PrepareFlashbackToVersion' | 'Empty' | undefined
   readonly Get: kvrpcpb.GetResponse | undefined
   readonly Scan: kvrpcpb.ScanResponse | undefined
   readonly Prewrite: kvrpcpb.PrewriteResponse | undefined
@@ -132,6 +134,7 @@ export interface BatchedResponse {
   readonly BroadcastTxnStatus: kvrpcpb.BroadcastTxnStatusResponse | undefined
   readonly Import: UnsupportedResponse | undefined
   readonly GC: UnsupportedResponse | undefined
+  readonly RawCoprocessor: UnsupportedResponse | undefined
   readonly FlashbackToVersion: UnsupportedResponse | undefined
   readonly PrepareFlashbackToVersion: UnsupportedResponse | undefined
   readonly Empty: EmptyResponse | undefined

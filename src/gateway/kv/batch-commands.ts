@@ -25,7 +25,7 @@ const names = {
   RawDelete: 'RawDelete', RawBatchDelete: 'RawBatchDelete', RawScan: 'RawScan', RawDeleteRange: 'RawDeleteRange',
   RawBatchScan: 'RawBatchScan', Coprocessor: 'Coprocessor',
   Import: 'KvImport', GC: 'KvGC', FlashbackToVersion: 'KvFlashbackToVersion',
-  PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion',
+  PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion', RawCoprocessor: 'RawCoprocessor',
 } as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
 
 const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))

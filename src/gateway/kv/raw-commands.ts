@@ -15,7 +15,7 @@ import { refuse, Refused } from './region-errors.js'
 import { answered, checkAnswerBytes, inRegionError, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
-type Raw = Pick<UnaryCalls<TikvService>, Extract<keyof TikvService, `Raw${string}`>>
+type Raw = Pick<UnaryCalls<TikvService>, Exclude<Extract<keyof TikvService, `Raw${string}`>, 'RawCoprocessor'>>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 
 /** There is one family of raw values. */

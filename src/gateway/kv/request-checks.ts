@@ -23,7 +23,8 @@ export function checkedCommands<Commands extends object>(commands: Commands, cal
   const checked = (name: string, run: Command): Command => answered(inRegionError, async (request: Checked, caller) => {
     const { context } = request
     calls.checkCluster(context)
-    checkApiVersion(context, name.startsWith('Raw') && calls.bareKeys === undefined && !hasOwnPrefix(request))
+    const isRaw = name.startsWith('Raw') && name !== 'RawCoprocessor'
+    checkApiVersion(context, isRaw && calls.bareKeys === undefined && !hasOwnPrefix(request))
     checkFeatures(request)
     if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)
     return await run(request, caller)

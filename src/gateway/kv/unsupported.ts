@@ -14,6 +14,7 @@ const advice = {
   KvGC: 'advance the GC safe point in PD',
   KvPrepareFlashbackToVersion: 'karst has no flashback; read old data at an earlier timestamp',
   KvFlashbackToVersion: 'karst has no flashback; read old data at an earlier timestamp',
+  RawCoprocessor: 'karst has no coprocessor plugins',
   MvccGetByStartTs: 'use MvccGetByKey',
 } as const
 

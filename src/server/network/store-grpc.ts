@@ -81,8 +81,8 @@ export class StoreGrpc {
    * @param stores  all that PD knows @throws StartupError('addressInUse')
    */
   async prepare(stores: readonly StoreMeta[]): Promise<void> {
-    const { settings: { standardGrpc }, address } = this.#host
-    this.recordedView = stores.length === 0 ? standardGrpc.initialView : recordedView(stores)
+    const { settings: { standardGrpc, bareApi }, address } = this.#host
+    this.recordedView = stores.length === 0 ? standardGrpc.initialView ?? bareApi ?? '1' : recordedView(stores)
     if (!standardGrpc.isEnabled || this.addresses.standard !== '') return
     const protocols = this.#protocols('standard')
     const isDefault = standardGrpc.address === ''
@@ -115,8 +115,10 @@ export class StoreGrpc {
       const { storeServices } = await import('../../gateway/kv/store-services.js')
       const bareKeys = bareKeysOf(this.view(port))
       const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
+      // A cluster of an earlier release has recorded no view. Its clients may have data in the keyspace of the V1 view.
+      const isHiding = (): boolean => this.recordedView !== undefined
       const destroyRange: StoreGrpcOptions['destroyRange'] = async (from, to) => {
-        for (const range of hidden === undefined ? [{ start: from, end: to }] : around(hidden, { start: from, end: to })) {
+        for (const range of hidden && isHiding() ? around(hidden, { start: from, end: to }) : [{ start: from, end: to }]) {
           await this.#connect().client.destroyRange(range, destroyTimeoutMs)
         }
       }
@@ -124,7 +126,7 @@ export class StoreGrpc {
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
       return storeServices({
         coprocessor: this.#host.coprocessor, uploads: this.#keep(new Uploads(env, scratchDisk(this.#host.folder))),
-        env, handlers: hidden === undefined ? handlers : hiding(handlers, hidden), storeId, clusterId, destroyRange, storeAddresses,
+        env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       })
     }))
