@@ -40,7 +40,7 @@ t.test('the standard ports of two stores', async t => {
   await once(other, 'listening')
   const warnings: unknown[] = []
   const cluster = await startCluster({
-    stores: 2, ports: { stores: [first, second] },
+    stores: 2, ports: { stores: [first, second] }, storeConfig: { 'server.standard-grpc-addr': '' },
     log: (_node, level, event, fields) => { if (event === 'store.grpc-port-unavailable') warnings.push({ level, ...fields }) },
   })
   const pd = new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD')
