@@ -167,7 +167,6 @@ const context = { regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer:
 /** Where a field's name has another meaning. */
 const special: Readonly<Record<string, Message>> = {
   LeaseGrant: { ID: 2n }, Compact: { revision: 2n }, LeaseTimeToLive: { keys: false }, WatchGlobalConfig: { revision: 4n },
-  Watch: { rangeEnd: txnKey('a') },
   AcquireTokenBuckets: { requests: [{ ruItems: { items: [{}] } }] },
 }
 
@@ -192,7 +191,9 @@ function usual(method: string, apiVersion: number): Message {
 }
 
 /** A second request, for fields that count only in place of others. */
-const alternatives: Readonly<Record<string, Message>> = { KvResolveLock: { startVersion: 0n, keys: [], txnInfos: [{ txn: 3n }] } }
+const alternatives: Readonly<Record<string, Message>> = {
+  KvResolveLock: { startVersion: 0n, keys: [], txnInfos: [{ txn: 3n }] }, Watch: { rangeEnd: txnKey('a') },
+}
 
 /** Other values for a field. */
 function variants(field: protobuf.Field, value: unknown): readonly unknown[] {
