@@ -2,7 +2,7 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { concatBytes, emptyBytes, toHex } from '../common/bytes.js'
-import { KeyCodec } from '../common/key-codec.js'
+import { KeyCodec, prefixEnd } from '../common/key-codec.js'
 import { decodeBytes, encodeBytes } from '../common/memcomparable.js'
 import { isInSharedSpace, sharedSpace } from '../common/row-kinds.js'
 import { viewOf } from '../gateway/key-view.js'
@@ -47,13 +47,24 @@ export const txnCodecOf = ({ mode, keyspace }: KeyOptions): KeyCodec =>
 export const storedTxnKey = (codec: KeyCodec, key: Uint8Array): Uint8Array =>
   codec.layout.isEncoded ? codec.toStored(key) : concatBytes(codec.layout.prefix, key)
 
+const rawPrefixOf = async ({ mode, keyspace }: KeyOptions, pd: PdClient): Promise<Uint8Array> =>
+  mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
+
 /** @returns what turns a key of this mode into an engine key, which is what regions are bounded by */
 export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(key: Uint8Array) => Uint8Array> {
-  const { mode, keyspace } = options
+  const { mode } = options
   if (mode === 'engine') return key => key
   if (mode !== 'raw' && mode !== 'v1-raw') return key => encodeBytes(storedTxnKey(txnCodecOf(options), key))
-  const prefix = mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
+  const prefix = await rawPrefixOf(options, pd)
   return key => encodeBytes(concatBytes(prefix, key))
+}
+
+/** All keys of this mode, in engine keys. */
+export async function engineSpaceOf(options: KeyOptions, pd: PdClient): Promise<{ readonly start: Uint8Array; readonly end: Uint8Array }> {
+  if (options.mode === 'engine') return { start: emptyBytes, end: emptyBytes }
+  if (options.mode !== 'raw' && options.mode !== 'v1-raw') return txnCodecOf(options).space
+  const prefix = await rawPrefixOf(options, pd)
+  return { start: encodeBytes(prefix), end: encodeBytes(prefixEnd(prefix)) }
 }
 
 function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace: number; readonly key: Uint8Array } {

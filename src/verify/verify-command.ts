@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Argument, InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
+import { shellWord } from '../common/shell.js'
 import { processesFor, runCaseOn } from './cases/processes.js'
 import { caseNames } from './cases/table.js'
 import type { CaseName } from './cases/table.js'
@@ -329,7 +330,7 @@ function conclude(what: string, run: Judgement, flags: CommonFlags, seed: number
     print([`${mark} verify ${what}  ${verdict}  seed=${seed}`, ...lines.map(line => `  ${line}`), ...reasons])
     if (verdict !== 'passed') {
       print([`  rerun       ${replay}   (same random choices; timing may differ)`,
-        ...(flags.history ? [`  recheck     karst verify check --history ${flags.history}`] : [])])
+        ...(flags.history ? [`  recheck     karst verify check --history ${shellWord(flags.history)}`] : [])])
     }
   }
   return exitCodeOf[verdict]
