@@ -23,17 +23,17 @@ async function blockAndWake(one: Sql, other: Sql, table: string): Promise<void> 
   await other.query('commit')
 }
 
-/** Writes 200 MiB, which is more than a region holds by default. */
+/** Writes 420 MiB, which is more than a region holds by default. */
 async function growAndSpread(sql: Sql): Promise<void> {
   await sql.query('create table growing (id int primary key auto_increment, v mediumblob)')
   const values = Array.from({ length: 64 }, () => `(concat(${Array.from({ length: 32 }, () => 'random_bytes(1024)').join()}))`).join()
-  for (let mebibytes = 0; mebibytes < 200; mebibytes += 2) await sql.query(`insert into growing (v) values ${values}`)
+  for (let mebibytes = 0; mebibytes < 420; mebibytes += 2) await sql.query(`insert into growing (v) values ${values}`)
   const regions = await waitFor('regions of the table with leaders on two stores', 3 * patienceMs, async () => {
     const all = await rows(sql, 'show table growing regions')
     return new Set(all.map(row => row[4])).size > 1 ? all : undefined
   }, 1_000)
   console.log(`# the table has ${regions.length} regions, led by stores ${regions.map(row => row[4]).join(', ')}`)
-  assert.deepEqual(await rows(sql, 'select count(*), sum(length(v)) from growing'), [['6400', String(200 << 20)]])
+  assert.deepEqual(await rows(sql, 'select count(*), sum(length(v)) from growing'), [[String(420 * 32), String(420 << 20)]])
 }
 
 export const check: Check = {
