@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
+import { shellWord } from '../../common/shell.js'
 import type { Rebuild } from '../../pd/core/rebuild.js'
 import type { PdSettings } from '../../server/config/pd-schema.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
@@ -116,6 +117,7 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)
   printLine(`Stores do not keep these settings, so set them again once PD is running: ${lost.join(', ')}.`)
   printLine('Scheduling and repairs stay paused until you run: karst ctl scheduler resume all')
-  printLine(isDone ? `Created in ${resolve(dataDir)}. Start PD with its usual flags: karst pd --name ${name} --data-dir ${dataDir}`
+  printLine(isDone ? `Created in ${resolve(dataDir)}. Start PD with its usual flags: `
+    + `karst pd --name ${name} --data-dir ${shellWord(dataDir)}`
     : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} creates this PD in ${resolve(dataDir)}.`)
 }

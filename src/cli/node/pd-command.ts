@@ -43,6 +43,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
+  for (const text of values.warnings) log(settings.name, 'warn', 'config.warning', { text })
   growHeapAs('pd')
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,

@@ -50,6 +50,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
+  for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
   growHeapAs('store')
   shrinkHeapWhenIdle()
   return await runNode({

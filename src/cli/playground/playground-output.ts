@@ -1,4 +1,5 @@
 import { relative } from 'node:path'
+import { shellWord } from '../../common/shell.js'
 import { printJson, printLine } from '../output.js'
 import type { Child } from './playground-processes.js'
 import type { PlaygroundTidbOptions, TidbRow } from './playground-tidb.js'
@@ -100,7 +101,7 @@ function karst(): string {
   const called = process.argv[1] ?? 'karst'
   if (!called.endsWith('.mjs')) return 'karst'
   const path = relative(process.cwd(), called)
-  return path.startsWith('.') ? path : `./${path}`
+  return shellWord(/^\.\.?\//.test(path) ? path : `./${path}`)
 }
 
 export function reportExit(child: Child, end: string): void {
@@ -111,5 +112,4 @@ export function reportExit(child: Child, end: string): void {
     + `restart it, run in another shell:\n  ${commandLine(plan.args)}\n`)
 }
 
-export const commandLine = (args: readonly string[]): string => [karst(), ...args].map(quoted).join(' ')
-const quoted = (word: string): string => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`
+export const commandLine = (args: readonly string[]): string => [karst(), ...args.map(shellWord)].join(' ')

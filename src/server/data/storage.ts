@@ -9,6 +9,7 @@ import { MemRaftLog } from '../../engine/mem-raft-log.js'
 import { versionRules } from '../../mvcc/gc.js'
 import type { Checksum } from '../../store/api.js'
 import { cacheBytesOf } from '../store/cache-size.js'
+import { withinCapacity } from '../store/capacity.js'
 import { Closers } from '../process/closers.js'
 import { claimFolder, folderNames } from './data-folder.js'
 import type { FolderKind } from './data-folder.js'
@@ -47,6 +48,8 @@ export interface StoreSizes extends LogSizes {
   readonly backgroundJobs: number
   /** `storage.reserve-space`, held by a placeholder file; absent or 0: none is made. */
   readonly reserveDiskBytes?: number
+  /** `raftstore.capacity`; absent or 0: the whole disk. */
+  readonly capacityBytes?: number
 }
 
 /** A disk fails in the background: nothing written later is acknowledged, and the process must end. */
@@ -92,7 +95,8 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
       path: ensureFolder(folder, 'db'), memtableBytes, blockCacheBytes: cacheBytesOf(blockCacheBytes), backgroundJobs, onError: onDiskError,
     })
     return {
-      engine, raftLog, folder, checksum: fastCrc32c, diskSpace: space,
+      engine, raftLog, folder, checksum: fastCrc32c,
+      diskSpace: () => withinCapacity(space(), sizes.capacityBytes ?? 0, () => engine.stats().diskBytes + raftLog.stats().diskBytes),
       close: async () => {
         await engine.close()
         await close()

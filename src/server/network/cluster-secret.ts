@@ -1,11 +1,14 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import {
-  chmodSync, closeSync, fsyncSync, linkSync, mkdirSync, openSync, readFileSync, rmSync, statSync, writeSync,
+  chmodSync, closeSync, fsyncSync, linkSync, mkdirSync, openSync, rmSync, statSync, writeSync,
 } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { shellWord } from '../../common/shell.js'
 import type { ClusterSecret } from '../../transport/handshake.js'
 import { isCode, syncFolder } from '../data/files.js'
+import { isPrivateMode } from '../data/secret-mode.js'
+import { readText } from '../data/text-file.js'
 import { StartupError } from '../process/startup-error.js'
 
 /** 32 bytes as base64 without padding, which is shorter than as hex. */
@@ -14,7 +17,6 @@ const charactersMax = 4_096
 /** Fewer different characters are no dice. */
 const differentMin = 10
 const secretText = /^[A-Za-z0-9+/=_.:-]+$/
-const othersMay = 0o077
 
 const generate = (): string => randomBytes(32).toString('base64')
 
@@ -102,7 +104,7 @@ function writeOnce(path: string, text: string): void {
 /** @throws StartupError('config') */
 export const readClusterSecret = (path: string): ClusterSecret => new Secret(readSecretFile(path, 'the cluster secret'))
 
-/** @returns the one random word in a file that only its owner can read @throws StartupError('config') */
+/** @returns the one random word in a file that other users cannot read @throws StartupError('config') */
 export function readSecretFile(path: string, name: 'the cluster secret' | 'the status token'): string {
   const refused = (why: string, cause?: unknown): StartupError =>
     new StartupError('config', `${name} ${path} ${why}`, cause === undefined ? {} : { cause })
@@ -110,17 +112,17 @@ export function readSecretFile(path: string, name: 'the cluster secret' | 'the s
   try {
     const found = statSync(path)
     if (!found.isFile()) throw refused('is not a file')
-    if (process.platform !== 'win32' && (found.mode & othersMay) !== 0) {
+    if (process.platform !== 'win32' && !isPrivateMode(found)) {
       const mode = (found.mode & 0o777).toString(8)
-      throw refused(`can be read or written by other users (mode ${mode}); run: chmod 600 ${path}`)
+      throw refused(`can be read or written by other users (mode ${mode}); run: chmod 600 ${shellWord(path)}`)
     }
     if (found.size > charactersMax) throw refused(`has ${found.size} bytes; the limit is ${charactersMax}`)
-    text = readFileSync(path, 'latin1').trim()
+    text = readText(path).trim()
   } catch (error) {
     if (error instanceof StartupError) throw error
     throw refused(`cannot be read: ${(error as Error).message}`, error)
   }
-  const advice = `create one with: head -c 32 /dev/urandom | base64 > ${path}`
+  const advice = `create one with: head -c 32 /dev/urandom | base64 > ${shellWord(path)}`
   if (text.length < charactersMin) throw refused(`is too short: 32 random bytes as base64 or hex are expected; ${advice}`)
   if (!secretText.test(text)) throw refused(`is not one word of base64 or hex; ${advice}`)
   if (new Set(text).size < differentMin) throw refused(`is not random; ${advice}`)

@@ -164,7 +164,7 @@ export class PdProcess implements PdFace {
     const keeper = new PdIdentityKeeper(storage)
     const known = keeper.load({ name: this.name, members: isJoining ? undefined : configured.map(member => member.name) })
     const birth = new MemberBootstrap({
-      env, name: this.name, keeper, isJoining, members: configured.map(member => member.name), peerUrls: settings.peerUrls,
+      env, name: this.name, keeper, isJoining, members: configured.map(member => member.name), peerUrls: settings.advertisePeerUrls,
       others: isJoining ? settings.join.map(withoutScheme)
         : configured.filter(member => member.name !== this.name).map(member => withoutScheme(member.peerUrls[0] ?? '')),
       clientUrls: () => this.#ownClientUrls(), isStopped: () => this.#state === 'stopping',
@@ -216,7 +216,7 @@ export class PdProcess implements PdFace {
    */
   async #beginLife(identity: PdIdentity, keeper: PdIdentityKeeper): Promise<void> {
     const { env } = this
-    const addresses = [...this.clientAddresses, ...this.#options.settings.peerUrls.map(withoutScheme)]
+    const addresses = [...this.clientAddresses, ...this.#options.settings.advertisePeerUrls.map(withoutScheme)]
     const hello = (): Hello => ({ ...this.#assembly.hello(), nodeId: 0 })
     for (const address of identity.addresses ?? []) {
       if (addresses.includes(address)) continue
@@ -234,7 +234,7 @@ export class PdProcess implements PdFace {
 
   /** How members are reached, as far as this folder and the configuration know; PD's state knows the rest. */
   #membersFor(identity: PdIdentity, configured: readonly PdMember[]): readonly PdMember[] {
-    const { peerUrls } = this.#options.settings
+    const { advertisePeerUrls: peerUrls } = this.#options.settings
     const own: PdMember = { name: this.name, memberId: identity.memberId, clientUrls: this.#ownClientUrls(), peerUrls }
     // Who came later knows the ids from the group; where a member lives the configuration may know better.
     const others = identity.peers?.map(peer => ({
@@ -310,7 +310,7 @@ const listening = (server: Promise<RpcServer>): Promise<RpcServer> => server.cat
 
 /** @throws StartupError('config') */
 export function membersOf(settings: PdSettings): readonly PdMember[] {
-  const { name, peerUrls, initialCluster } = settings
+  const { name, advertisePeerUrls: peerUrls, initialCluster } = settings
   const parsed = parseInitialCluster(initialCluster === '' ? `${name}=${peerUrls[0] ?? 'http://127.0.0.1:2380'}` : initialCluster)
   if (!parsed.ok) throw new StartupError('config', parsed.error)
   if (parsed.value.some(member => member.name === name)) return parsed.value
