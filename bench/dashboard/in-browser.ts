@@ -76,7 +76,7 @@ export async function measureCpu(trial: Trial, regions: number): Promise<void> {
 
 export async function takeScreenshots(trial: Trial): Promise<void> {
   const [browser, ground] = [await launch(trial), await playground(trial, '--demo')]
-  const viewer = await Viewer.open(browser, ground.dashboard, { viewport: { width: 1_400, height: 1_345 } })
+  const viewer = await Viewer.open(browser, ground.dashboard, { viewport: { width: 1_400, height: 1_035 } })
   const devTools = await viewer.page.context().newCDPSession(viewer.page)
   for (const scene of ['A crash', 'A bad disk']) await viewer.shows('.scene', scene)
   await viewer.shows('.store.warn', 'leads 0')
