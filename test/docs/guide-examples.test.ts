@@ -10,7 +10,7 @@ import { codeBlocks, read, root } from './markdown.js'
 /** Only ends an example that hangs. */
 const exampleMsMax = 180_000
 
-for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md']) {
+for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md', 'docs/tables.md']) {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)
     t.same([...codeBlocks(text, 'ts'), ...codeBlocks(text, '')], [], 'no example is left out because of its language tag')

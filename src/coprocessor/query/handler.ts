@@ -11,7 +11,7 @@ const defaultTimeoutMs = 60_000
 
 /** Serves the binary protocol's Query request. */
 export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
-  return ({ context, at, keyspace, bounds, plan, rows, skipsCache }, respond, { arrivedAtMs }) => {
+  return ({ context, at, keyspace, bounds, plan, rows, skipsCache }, respond, { arrivedAtMs, onAbandoned }) => {
     const refuse = (reason: string): void => { respond(err({ kind: 'InvalidArgument', reason })) }
     if (keyspace > keyspaceMax) return refuse(`the keyspace is ${keyspace}; the limit is ${keyspaceMax}`)
     if (bounds.length % 2 === 1) return refuse(`a query has ${bounds.length} bounds: send a start and an end for each range`)
@@ -21,7 +21,9 @@ export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
     }
     const ranges = Array.from({ length: bounds.length / 2 }, (_, at): EngineRange => ({ start: bounds[2 * at]!, end: bounds[2 * at + 1]! }))
     const givenRows = rows.length > 0 ? rows : undefined
-    service.run({
+    let cancel = (): void => undefined
+    onAbandoned?.(() => { cancel() })
+    cancel = service.run({
       context, at, codec, ranges, program: { format: 'query', type: 0, bytes: plan }, givenRows, skipsCache,
       // The plan decides where a page ends.
       pagingSize: givenRows === undefined ? Infinity : 0, cachedVersion: undefined,

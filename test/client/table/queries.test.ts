@@ -1,5 +1,6 @@
 /** Compares queries with the same computation over an array, on both engines. */
 import t from 'tap'
+import type { Test } from 'tap'
 import { count, openTable, startCluster } from '../../../src/index.js'
 import type { Condition, Fields, Query } from '../../../src/index.js'
 import { temporaryFolder } from '../../engine/helpers.js'
@@ -10,7 +11,6 @@ import type { Item } from './kit.js'
 
 useSteadyClock()
 
-type Test = InstanceType<typeof t.Test>
 const order = (left: unknown, right: unknown): number => typeof left === 'string' ? Buffer.compare(Buffer.from(left), Buffer.from(right as string))
   : left === right ? 0 : left === null ? -1 : right === null ? 1 : (left as number) < (right as number) ? -1 : 1
 const text = (value: unknown): string => JSON.stringify(value, (_, one: unknown) => typeof one === 'bigint' ? `${one}n` : one)

@@ -23,7 +23,7 @@ const env = {
     return { cancel: () => timers.delete(run) }
   },
 } as unknown as Env
-const settings = { workers: 1, tasksMax: 20, taskMemoryBytesMax: 1 << 20 }
+const settings = { workers: 1, tasksMax: 20, cacheBytes: 0, taskMemoryBytesMax: 1 << 20 }
 const pool = new WorkerPool(env, settings, new URL('./programs.js', import.meta.url).href)
 t.teardown(async () => {
   await pool.close()
