@@ -348,7 +348,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
     if (handler !== undefined) {
       // What a handler throws is a broken invariant: nobody catches it here, the process ends.
-      handler(request, this.#responder(name, id, frameBytes, reserveBytes), context)
+      const own = name === 'Query' ? this.#cancelled.stoppable(id, context) : context
+      handler(request, this.#responder(name, id, frameBytes, reserveBytes), own)
       return
     }
     if (name === 'Ping') this.#answer(name, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
@@ -413,9 +414,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       this.#parts.counters.add('transport_cancelled_requests_total')
       return undefined
     }
-    if (this.#inFlight > 0 && this.#cancelled.add(frame.requestId)) {
-      this.#parts.counters.add('transport_cancelled_requests_total')
-    }
+    if (this.#inFlight > 0 && this.#cancelled.add(frame.requestId)) this.#parts.counters.add('transport_cancelled_requests_total')
     return undefined
   }
 
@@ -483,6 +482,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #end(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#cancelled.stopAll()
     this.#helloTimer?.cancel()
     this.#leave?.()
     this.#joiner.clear()
