@@ -136,7 +136,7 @@ export class TlsCredentials {
     const [own] = chain
     if (!own.checkPrivateKey(key)) throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
     if (expiryMsOf(own) < Date.now()) throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)
-    if (Date.parse(own.validFrom) > Date.now()) {
+    if (new Date(own.validFrom) > new Date()) {
       throw new TlsConfigError(`${this.#describe('cert')} is not valid before ${own.validFrom}: check the clock`)
     }
     const loaded = { pem, chain, authorities, context: this.#attempt('cert', 'cannot be used', () => createSecureContext(pem)) }

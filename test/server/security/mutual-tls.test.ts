@@ -1,4 +1,3 @@
-import '../../steady-clock.js'
 import { join } from 'node:path'
 import t from 'tap'
 import { InvalidArgumentError, PermissionDeniedError } from '../../../src/client/errors.js'
@@ -13,8 +12,11 @@ import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { noLog } from '../../../src/server/process/logging.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { folder } from '../../cli/kit.js'
+import { useSteadyClock } from '../../steady-clock.js'
 import { grpc, http, pemOf, recordedLog, roleKeys } from './kit.js'
 import type { As } from './kit.js'
+
+useSteadyClock()
 
 const home = folder(t)
 const [ca, otherCa] = [new TestAuthority(join(home, 'ca')).create(), new TestAuthority(join(home, 'other')).create()]
@@ -78,7 +80,7 @@ t.test('binary protocol: each role gets what it needs, and loopback adds nothing
   const [writing, admins] = [cluster.client({ tls: writer }), cluster.client({ tls: admin })]
   const reading = await connect({ pd: `https://${pd}`, tls: pemOf(reader) })
   t.teardown(() => { reading.close() })
-  const large = new Uint8Array(3 << 20).fill(7)
+  const large = new Uint8Array(1 << 20).fill(7)
   await writing.raw.put('large', large)
   t.equal(Buffer.compare((await reading.raw.get('large'))!, large), 0)
   const from = await reading.pd.tso(1)

@@ -1,4 +1,3 @@
-import '../../steady-clock.js'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -9,7 +8,10 @@ import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import type { CertificateFiles } from '../../../src/server/network/test-authority.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { folder } from '../../cli/kit.js'
+import { useSteadyClock } from '../../steady-clock.js'
 import { http, recordedLog } from './kit.js'
+
+useSteadyClock()
 
 const home = folder(t)
 const [oldCa, newCa] = [new TestAuthority(join(home, 'old')).create(), new TestAuthority(join(home, 'new')).create()]
