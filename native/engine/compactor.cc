@@ -45,6 +45,11 @@ bool Compactor::Add(int32_t cf, std::string start, std::string end) {
   return true;
 }
 
+Compactor::Counts Compactor::counts() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return {jobs_.size() + (isRunningJob_ ? 1 : 0), failedJobs_};
+}
+
 void Compactor::Loop() {
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {
@@ -59,12 +64,15 @@ void Compactor::Loop() {
     }
     const Job job = std::move(jobs_.front());
     jobs_.pop_front();
+    isRunningJob_ = true;
     const bool needsFlush = std::exchange(needsFlush_, false);
     lock.unlock();
     // Nobody waits for the result. A failed disk shows in the next write.
     if (needsFlush) engine_->db()->Flush(rocksdb::FlushOptions(), engine_->families()).PermitUncheckedError();
-    Compact(job.cf, job.start, job.end);
+    const bool isDone = Compact(job.cf, job.start, job.end);
     lock.lock();
+    isRunningJob_ = false;
+    if (!isDone) failedJobs_++;
   }
 }
 

@@ -26,6 +26,13 @@ class Compactor {
    * @param horizonMs, restSeconds  see FindUntidy @returns false: it does so still
    */
   bool Tidy(uint64_t horizonMs, uint64_t restSeconds);
+  struct Counts {
+    /** Added ranges that are queued or running. */
+    size_t pending;
+    /** Added ranges that were given up. */
+    size_t failed;
+  };
+  Counts counts();
   /** JS thread. Waits for the current CompactFiles call, and joins. Idempotent. */
   void Stop();
 
@@ -49,6 +56,8 @@ class Compactor {
   /** A job was added since the last flush, so its deletes may be in memtables. */
   bool needsFlush_ = false;
   bool isTidying_ = false;
+  bool isRunningJob_ = false;
+  size_t failedJobs_ = 0;
   uint64_t horizonMs_ = 0;
   uint64_t restSeconds_ = 0;
   std::atomic<bool> stopping_{false};

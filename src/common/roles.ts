@@ -64,7 +64,7 @@ const table: Readonly<Record<Role, Routes>> = {
   admin: {
     // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/access.ts).
     binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
-      AddMember RemoveMember ReplaceMember TransferPdLeader KvIngest RawIngest PdExport PdIngest
+      AddMember RemoveMember ReplaceMember TransferPdLeader KvIngest RawIngest PdExport PdIngest CompactRange
       ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
       ReportSplit`,

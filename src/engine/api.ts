@@ -128,6 +128,8 @@ export interface EngineStats {
   readonly rangeTombstones: number
   /** The disk is full. Unflushed data stays in memory and is written when space is available. */
   readonly isOutOfSpace: boolean
+  /** Ranges given to `compact` that are queued or running, and that were given up so far. Absent for the in-memory engine. */
+  readonly rangeCompactions?: { readonly pending: number; readonly failed: number }
   /** How long engine calls have blocked the event loop. Undefined for the in-memory engine. */
   readonly calls: EngineCalls | undefined
 }

@@ -224,11 +224,12 @@ export class RocksEngine implements Engine {
 
   stats(): EngineStats {
     try {
-      const [diskBytes, memtableBytes, pendingCompactionBytes, stalled, , , rangeTombstones, outOfSpace] = addon.engineStats(this.#handle)
+      const [diskBytes, memtableBytes, pendingCompactionBytes, stalled, , , rangeTombstones, outOfSpace, pending, failed]
+        = addon.engineStats(this.#handle)
       return {
         diskBytes: diskBytes!, memtableBytes: memtableBytes!, pendingCompactionBytes: pendingCompactionBytes!,
         stalled: stalled !== 0, readsWaiting: this.reads.waiting, rangeTombstones: rangeTombstones!,
-        isOutOfSpace: outOfSpace !== 0,
+        isOutOfSpace: outOfSpace !== 0, rangeCompactions: { pending: pending!, failed: failed! },
         calls: callsOf(addon.engineCalls(this.#handle), this.reads.left),
       }
     } catch (error) {

@@ -451,6 +451,7 @@ export const FrameKind = {
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
+  CompactRange: 39,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49, KvIngest: 44, RawIngest: 45, RawExport: 46,
   PdExport: 54, PdIngest: 55,
   PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,

@@ -31,6 +31,7 @@ export interface UpkeepRequests {
     readonly version: number
   }
   CheckRegion: { readonly context: RequestContext; readonly safePoint: Ts }
+  CompactRange: { readonly start: Uint8Array; readonly end: Uint8Array; readonly isPoll: boolean }
   GetDigest: { readonly regionId: RegionId; readonly index: LogIndex }
 }
 
@@ -38,6 +39,7 @@ export interface UpkeepResponses {
   SurveyReplicas: { readonly storeId: StoreId; readonly replicas: readonly ReplicaReport[] }
   Salvage: { readonly regions: readonly Region[] }
   CheckRegion: { readonly region: Region; readonly index: LogIndex; readonly replicas: readonly ReplicaVerdict[] }
+  CompactRange: { readonly pending: number; readonly failed: number; readonly diskBytes: number }
   /** state: unknown, running, done, unreadable or skipped */
   GetDigest: { readonly state: string; readonly reason: string; readonly parts: readonly string[] }
 }

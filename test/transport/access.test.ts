@@ -24,7 +24,8 @@ const peersOnly: readonly RpcName[] = [
   'PollOperators',
 ]
 const adminsOnly: readonly RpcName[] =
-  ['AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore']
+  ['AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore',
+    'CompactRange']
 
 /** Every handler here answers StaleCommand: it was asked. */
 function answers(message: Uint8Array): string[] {

@@ -171,6 +171,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SyncHeat: [{ untilMs: 1_800_000_000_000 }],
   SyncRegions: [{ term: 0, sequence: 0, copyFrom: undefined }, { term: 3, sequence: 9, copyFrom: new Uint8Array(0) }],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
+  CompactRange: [{ start: Uint8Array.of(1), end: Uint8Array.of(2), isPoll: true }],
   GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
@@ -265,6 +266,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
     storeId: storeId(7), uptimeMs: 9_000, slowThresholdMs: 100, requests: [{ kind: 'RawPut', buckets: [0, 2, 1], count: 3, sumMs: 0.1, errors: 1 }],
     slow: [{ kind: 'RawPut', msAgo: 5, regionId: regionId(9), key: Uint8Array.of(1), client: '10.0.0.1:5', outcome: 'ok', waterfall }],
   }],
+  CompactRange: [{ pending: 3, failed: 1, diskBytes: 2 ** 40 }],
   GetDigest: [{ state: 'done', reason: '', parts: ['1 ab', '0 cd'] }],
   SurveyReplicas: [{ storeId: storeId(7), replicas: [
     { region, peerId: peerId(3), lastTerm: 6, lastIndex: 77, hasTail: true, isLeader: false, isDamaged: true, mergesInto: regionId(9) }] }],

@@ -3,6 +3,7 @@ import { physicalOf, storeId } from '../../common/ids.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
+import { addCompact } from './ctl-compact.js'
 import { addGc } from './ctl-gc.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
@@ -29,6 +30,7 @@ Examples:
   karst ctl region show 4                           show the Raft state of each replica
   karst ctl region check                            compare the replicas of every region
   karst ctl region split --key m                    split a region at a key
+  karst ctl region split --key m --mode txn         split at a transactional key; also v1-raw and v1-txn
   karst ctl region split --region 4                 split a region roughly in half
   karst ctl region transfer-leader --region 4 --to-store 2
   karst ctl region add-peer --region 4 --store 5
@@ -62,6 +64,7 @@ Examples:
   karst ctl slow --since 10m                        list the slowest requests with a time breakdown
   karst ctl gc                                      show the GC safe point and what holds it back
   karst ctl resolved                                show each store's resolved timestamp
+  karst ctl compact --store 3                       compact a store's files to reclaim the space of deleted data
   karst ctl tso                                     get a timestamp
 
 Commands that change PD's state need --cluster-secret-file, unless they reach the PD leader over loopback.
@@ -80,6 +83,7 @@ export function register(program: Command): void {
   addPlacement(ctl)
   addScheduling(ctl)
   addResolved(ctl)
+  addCompact(ctl)
   addTso(ctl)
   addOperators(ctl)
   addUnsafeRecover(ctl)

@@ -12,7 +12,7 @@ export const storeRequests = [
   'KvCheckSecondaryLocks', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvScanLock', 'KvResolveLock', 'KvFlush', 'KvBufferGet', 'KvInspect',
   'KvDeleteRange', 'ReportWaits', 'ListLockWaits', 'SurveyLocks', 'KvReadIndex', 'TellSafeTs', 'GetSafeTs', 'KvWatch',
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'WarmLog', 'Ping',
-  'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'StoreVitals', 'KvIngest', 'RawIngest', 'RawExport',
+  'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'CompactRange', 'StoreVitals', 'KvIngest', 'RawIngest', 'RawExport',
 ] as const satisfies readonly RpcName[]
 /** Between members of PD. */
 export const memberRequests = ['GreetMember', 'SyncRegions', 'SyncHeat', 'ForwardHttp'] as const satisfies readonly RpcName[]

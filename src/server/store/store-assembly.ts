@@ -32,6 +32,7 @@ import { Closers } from '../process/closers.js'
 import { ClusterClock } from './cluster-clock.js'
 import { containedEnv, containedHandler } from './contained-requests.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
 import { RpcEndpoint, storeRequests } from '../network/rpc-endpoint.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
@@ -164,7 +165,10 @@ export class StoreAssembly {
     this.#closers.add(() => { checks.close() })
     const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
     store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
-    this.#door.open({ ...storeHandlers(store, serviceEnv, this.txns, clock), ...checks.handlers, StoreVitals: this.vitals.answer })
+    this.#door.open({
+      ...storeHandlers(store, serviceEnv, this.txns, clock), ...checks.handlers, StoreVitals: this.vitals.answer,
+      CompactRange: compactRange(this.#place.engine),
+    })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)

@@ -4143,6 +4143,41 @@ export function readSalvageRequest(r: BodyReader, t: number): Requests['Salvage'
   }
 }
 
+export function writeCompactRangeRequest(w: FrameWriter, v: Requests['CompactRange']): number {
+  const t = w.table(layouts.compactRangeRequestLayout)
+  w.bytes(t + 4, v.start)
+  w.bytes(t + 8, v.end)
+  w.setU8(t + 12, v.isPoll ? 1 : 0)
+  return t
+}
+
+export function readCompactRangeRequest(r: BodyReader, t: number): Requests['CompactRange'] {
+  const vt = r.vtable(t)
+  return {
+    start: r.bytes(t, vt, 4),
+    end: r.bytes(t, vt, 6),
+    isPoll: r.fieldU8(t, vt, 8) !== 0,
+  }
+}
+
+export function writeCompactRangeResponse(w: FrameWriter, v: Responses['CompactRange']): number {
+  const t = w.table(layouts.compactRangeResponseLayout)
+  w.absent(t, 4)
+  w.setU32(t + 16, v.pending)
+  w.setU32(t + 20, v.failed)
+  w.setU64(t + 4, v.diskBytes)
+  return t
+}
+
+export function readCompactRangeResponse(r: BodyReader, t: number): Responses['CompactRange'] {
+  const vt = r.vtable(t)
+  return {
+    pending: r.fieldU32(t, vt, 6),
+    failed: r.fieldU32(t, vt, 8),
+    diskBytes: r.fieldU64(t, vt, 10) as never,
+  }
+}
+
 export function writeStoreVitalsRequest(w: FrameWriter, v: Requests['StoreVitals']): number {
   const t = w.table(layouts.storeVitalsRequestLayout)
   w.setU32(t + 4, v.slowMax)
@@ -4395,6 +4430,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.salvageRequestLayout, responseLayout: layouts.splitRegionResponseLayout,
     writeRequest: writeSalvageRequest, readRequest: readSalvageRequest,
     writeResponse: writeSplitRegionResponse, readResponse: readSplitRegionResponse,
+  },
+  CompactRange: {
+    name: 'CompactRange', kind: 39,
+    requestLayout: layouts.compactRangeRequestLayout, responseLayout: layouts.compactRangeResponseLayout,
+    writeRequest: writeCompactRangeRequest, readRequest: readCompactRangeRequest,
+    writeResponse: writeCompactRangeResponse, readResponse: readCompactRangeResponse,
   },
   SnapshotBegin: {
     name: 'SnapshotBegin', kind: 40,

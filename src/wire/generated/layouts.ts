@@ -2246,6 +2246,25 @@ export const salvageRequestLayout: Layout = {
   ],
 }
 
+export const compactRangeRequestLayout: Layout = {
+  name: 'CompactRangeRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'start', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'end', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isPoll', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const compactRangeResponseLayout: Layout = {
+  name: 'CompactRangeResponse', isResponse: true, tableBytes: 24, vtable: [12, 24, 12, 16, 20, 4],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'pending', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'failed', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'diskBytes', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeVitalsRequestLayout: Layout = {
   name: 'StoreVitalsRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [

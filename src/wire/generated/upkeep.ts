@@ -830,3 +830,201 @@ static deserialize(buffer: Uint8Array):SalvageRequest {
   return SalvageRequest.getRootAsSalvageRequest(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class CompactRangeRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):CompactRangeRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsCompactRangeRequest(bb:flatbuffers.ByteBuffer, obj?:CompactRangeRequest):CompactRangeRequest {
+  return (obj || new CompactRangeRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsCompactRangeRequest(bb:flatbuffers.ByteBuffer, obj?:CompactRangeRequest):CompactRangeRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new CompactRangeRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+start(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+startLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+startArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+end(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+endLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+endArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+isPoll():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+static startCompactRangeRequest(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addStart(builder:flatbuffers.Builder, startOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, startOffset, 0);
+}
+
+static createStartVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startStartVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addEnd(builder:flatbuffers.Builder, endOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, endOffset, 0);
+}
+
+static createEndVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startEndVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static addIsPoll(builder:flatbuffers.Builder, isPoll:boolean) {
+  builder.addFieldInt8(2, +isPoll, +false);
+}
+
+static endCompactRangeRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // start
+  builder.requiredField(offset, 6) // end
+  return offset;
+}
+
+static createCompactRangeRequest(builder:flatbuffers.Builder, startOffset:flatbuffers.Offset, endOffset:flatbuffers.Offset, isPoll:boolean):flatbuffers.Offset {
+  CompactRangeRequest.startCompactRangeRequest(builder);
+  CompactRangeRequest.addStart(builder, startOffset);
+  CompactRangeRequest.addEnd(builder, endOffset);
+  CompactRangeRequest.addIsPoll(builder, isPoll);
+  return CompactRangeRequest.endCompactRangeRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):CompactRangeRequest {
+  return CompactRangeRequest.getRootAsCompactRangeRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class CompactRangeResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):CompactRangeResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsCompactRangeResponse(bb:flatbuffers.ByteBuffer, obj?:CompactRangeResponse):CompactRangeResponse {
+  return (obj || new CompactRangeResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsCompactRangeResponse(bb:flatbuffers.ByteBuffer, obj?:CompactRangeResponse):CompactRangeResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new CompactRangeResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+pending():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+failed():number {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
+}
+
+diskBytes():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startCompactRangeResponse(builder:flatbuffers.Builder) {
+  builder.startObject(4);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addPending(builder:flatbuffers.Builder, pending:number) {
+  builder.addFieldInt32(1, pending, 0);
+}
+
+static addFailed(builder:flatbuffers.Builder, failed:number) {
+  builder.addFieldInt32(2, failed, 0);
+}
+
+static addDiskBytes(builder:flatbuffers.Builder, diskBytes:bigint) {
+  builder.addFieldInt64(3, diskBytes, BigInt('0'));
+}
+
+static endCompactRangeResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createCompactRangeResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, pending:number, failed:number, diskBytes:bigint):flatbuffers.Offset {
+  CompactRangeResponse.startCompactRangeResponse(builder);
+  CompactRangeResponse.addError(builder, errorOffset);
+  CompactRangeResponse.addPending(builder, pending);
+  CompactRangeResponse.addFailed(builder, failed);
+  CompactRangeResponse.addDiskBytes(builder, diskBytes);
+  return CompactRangeResponse.endCompactRangeResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):CompactRangeResponse {
+  return CompactRangeResponse.getRootAsCompactRangeResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}
