@@ -34,6 +34,8 @@ async function withCluster<T>(run: (cluster: ProcessCluster, client: KarstClient
   const connection = connectTo(cluster.pdAddresses, 120_000)
   try {
     await untilWhole(cluster, connection)
+    // The readiness probe wrote it, and a restore needs an empty target.
+    await connection.client.raw.delete('verify/serving')
     const result = await run(cluster, connection.client)
     assert.deepEqual(cluster.crashes, [])
     return result

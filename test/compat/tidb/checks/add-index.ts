@@ -4,7 +4,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { withStoreKills } from '../faults.js'
+import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
+import { killAndRestart } from '../faults.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
@@ -21,11 +22,11 @@ async function checkOtherTools(sql: Sql, folder: string): Promise<void> {
 }
 
 export const check: Check = {
-  about: 'ADD INDEX under writes and store kills [--rows 64000]; IMPORT INTO, and the refusal of BR and flashback',
+  about: 'ADD INDEX under writes and a store kill [--rows 64000]; IMPORT INTO, and the refusal of BR and flashback',
   run: args => Testbed.run(async testbed => {
     const count = Number(parseArgs({ args, options: { rows: { type: 'string' } } }).values.rows ?? 64_000)
     const tidb = await testbed.startTidb()
-    const [sql, writer] = [await connectSql(tidb), await connectSql(tidb)]
+    const [sql, writer, observer] = [await connectSql(tidb), await connectSql(tidb), await connectSql(tidb)]
     await checkOtherTools(sql, testbed.folder)
     await sql.query('create table big (id int primary key, k int, s varchar(40)); insert into big values (0, 0, md5(0))')
     let size = 1
@@ -36,14 +37,20 @@ export const check: Check = {
         await writer.query(`update big set k = k + 1, s = uuid() where id = ${randomInt(size)}`).then(() => { updates++ }, () => {})
       }
     })()
-    await withStoreKills(testbed.cluster!, 12_000, async () => {
+    const cluster = testbed.cluster!
+    const killing = (async () => {
+      await waitFor('the backfill', 5 * patienceMs, async () =>
+        isOver || await scalar(observer, 'select count(*) from mysql.tidb_background_subtask where state = "running"') !== '0' || undefined)
+      await killAndRestart(cluster, cluster.stores[0]!)
+    })()
+    await Promise.all([killing, (async () => {
       await sql.query('alter table big add index (k), add unique index (s)')
       await assert.rejects(sql.query('alter table big add unique index twice (k)'), { errno: 1062 })
-    }).finally(() => { isOver = true })
+    })()]).finally(() => { isOver = true })
     await writing
     console.log(`# ${size} rows, ${updates} updates meanwhile`)
     await sql.query('admin check table big')
     assert.equal(await scalar(sql, 'select count(*) from big use index (s)'), String(size))
-    for (const session of [sql, writer]) session.destroy()
+    for (const session of [sql, writer, observer]) session.destroy()
   }),
 }

@@ -32,6 +32,8 @@ export const check: Check = {
     await Promise.all([source.servers[0]!.kill(), source.cluster!.stopAll()])
 
     await target.startCluster()
+    // The readiness probe wrote it.
+    await target.connection!.client.raw.delete('verify/serving')
     await backup(target, 'restore', location)
     const after = await connectSql(await target.startTidb())
     assert.deepEqual(await checksums(after), expected)
