@@ -97,7 +97,7 @@ t.test('each panel shows what ctl says', async t => {
       [[`txn ${key}`, lockedBy, String(waiting)], [lockedBy, 'txn seat']]]
   })
   await agree(t, 'the charts have the rates of the load, and latencies', async () => {
-    const [reads, writes, ...latencies] = await viewer.texts('#latency b')
+    const [reads, writes, ...latencies] = await viewer.texts('#readsOk, #writesOk, #latency b:is([id$=P50], [id$=P99])')
     return [[Math.round(Number(reads) / Number(writes) / 5) * 5, latencies.filter(text => /^[\d.]+ [µm]?s$/.test(text)).length], [20, 6]]
   })
 })
