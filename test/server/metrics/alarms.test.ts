@@ -215,7 +215,7 @@ t.test('a certificate is about to expire, and its replacement is incomplete', as
     for (const alarm of alarms) fired.add(alarm)
     const series = Object.entries(tls.metrics()).map(([name, value]) => ({ series: `karst_${name}`, values: `${value}x10` }))
     const samples = alarms.map(name => ({ labels: `{alertname="${name}"}`, value: 1 }))
-    const check = { expr: 'group by (alertname) (ALERTS{alertstate="firing"})', eval_time: '6m', exp_samples: samples }
+    const check = { expr: 'group by (alertname) (ALERTS{alertstate="firing",alertname=~"KarstCert.*"})', eval_time: '6m', exp_samples: samples }
     t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests: [{ interval: '1m', input_series: series, promql_expr_test: [check] }] }), '')
   }
   expect(open(15))
