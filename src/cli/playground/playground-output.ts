@@ -92,8 +92,10 @@ const certificateLines = ({ folder, browserPassword }: PlaygroundTls): readonly 
 ]
 
 const tlsCommands = ({ admin, reader }: PlaygroundTls, dashboard: string): readonly string[] => [
-  `  export KARST_CA_PATH=${quoted(admin.caPath)} KARST_CERT_PATH=${quoted(admin.certPath)} KARST_KEY_PATH=${quoted(admin.keyPath)}`,
-  `  curl --cacert ${quoted(reader.caPath)} --cert ${quoted(reader.certPath)} --key ${quoted(reader.keyPath)} ${dashboard}ready`,
+  `  export KARST_CA_PATH=${shellWord(admin.caPath)} KARST_CERT_PATH=${shellWord(admin.certPath)}`
+    + ` KARST_KEY_PATH=${shellWord(admin.keyPath)}`,
+  `  curl --cacert ${shellWord(reader.caPath)} --cert ${shellWord(reader.certPath)}`
+    + ` --key ${shellWord(reader.keyPath)} ${dashboard}ready`,
 ]
 
 /** How this program was called, for copying. */
