@@ -35,7 +35,12 @@ class ColumnWriter {
   size_t heapBytes() const { return used_; }
   /** The current row did not fit. `heapBytes` is the size that it needs. */
   bool isOverflowing() const { return used_ > heap_.size; }
-  void EndRow() { row_++; }
+  void EndRow() {
+    row_++;
+    usedByRows_ = used_;
+  }
+  /** Forgets what was written of the current row. */
+  void DropRow() { used_ = usedByRows_; }
 
   bool PutNull(Cell cell) {
     cell.block->nulls[row_] = 1;
@@ -126,6 +131,7 @@ class ColumnWriter {
   const Span heap_;
   size_t used_ = 0;
   size_t row_ = 0;
+  size_t usedByRows_ = 0;
 };
 
 }  // namespace karst::coprocessor

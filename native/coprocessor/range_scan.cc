@@ -7,9 +7,14 @@ namespace {
 
 /** A scan steps over this many versions of a key, and seeks past the rest. */
 constexpr int kVersionStepsMax = 8;
+constexpr size_t kPrefetchBytes = 512;
 
 Slice WithoutTs(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
 std::string AboveVersions(const Slice& engineKey) { return engineKey.ToString().append(kTimestampBytes + 1, '\xff'); }
+
+bool IsShortPut(const Slice& record, WriteRecord* write) {
+  return write->Parse(record) && write->type() == WriteRecord::kPut && write->hasShortValue() && write->gcFence() == nullptr;
+}
 
 }  // namespace
 
@@ -53,6 +58,7 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
   SeekTo(from);
   if (position_->locks == Position::kUnknown || (position_->locks == Position::kNext && IsBefore(position_->nextLock, from))) FindLock(from);
   while (!source_.isOver()) {
+    if (!isReverse_) ReadPlainRows(position_->locks == Position::kNext && IsBefore(position_->nextLock, to) ? Slice(position_->nextLock) : to);
     // After a long run of tombstones the iterator pauses on one. That key is read like any other, and counts as a whole batch of work.
     const bool isPaused = !writes_.stoppedAt().empty();
     bool hasVersions = isPaused || writes_.valid();
@@ -76,6 +82,49 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
     if (mayBeLocked) FindLock(PositionAfter(key_));
   }
   return kMore;
+}
+
+/**
+ * The fast path of a forward scan: unlocked keys below `to` whose newest version is a visible Put that holds its value. It stops before
+ * any other key. Each call on the iterator passes through three virtual layers, so it makes each only once per row.
+ */
+void RangeScan::ReadPlainRows(const Slice& to) {
+  const bool endsBeforeIterator = to != Slice(high_);
+  bool mayHaveVersionsLeft = false;
+  while (out_.rows() < rowsMax_ && steps_ < request_.keysMax && writes_.valid()) {
+    const Slice key = WithoutTs(writes_.key());
+    if (mayHaveVersionsLeft && key == Slice(key_)) {
+      SkipVersions();
+      mayHaveVersionsLeft = false;
+      continue;
+    }
+    if (key.empty() || (endsBeforeIterator && key.compare(to) >= 0) || IsNewer(key.data() + key.size(), request_.ts)) break;
+    const Slice record = writes_.value();
+    // The following rows lie behind this one in its block.
+    __builtin_prefetch(record.data() + kPrefetchBytes);
+    __builtin_prefetch(record.data() + kPrefetchBytes + 64);
+    WriteRecord write;
+    if (!IsShortPut(record, &write)) break;
+    if (!decoder_.Decode(key, write.shortValue(), out_) || out_.isOverflowing()) {
+      out_.DropRow();
+      break;
+    }
+    key_.assign(key.data(), key.size());
+    value_ = write.shortValue();
+    reader_.totalVersions++;
+    steps_++;
+    EndRow();
+    writes_.Next();
+    mayHaveVersionsLeft = true;
+  }
+  if (mayHaveVersionsLeft) SkipVersions();
+}
+
+void RangeScan::EndRow() {
+  out_.EndRow();
+  processedBytes_ += key_.size() + value_.size();
+  // Long values take time even if few of their columns are copied.
+  steps_ += static_cast<uint32_t>(value_.size() >> 9);
 }
 
 /** Neighbouring ranges, as in an index look-up, often need no seek. */
@@ -131,10 +180,7 @@ std::optional<RangeScan::Status> RangeScan::ReadKey(bool hasVersions, bool mayBe
   if (found == KeyReader::kValue) {
     if (!decoder_.Decode(key_, value_, out_)) return Stop(kCorrupt, decoder_.problem());
     if (out_.isOverflowing()) return Stop(kHeapTooSmall, Slice());
-    out_.EndRow();
-    processedBytes_ += key_.size() + value_.size();
-    // Long values take time even if few of their columns are copied.
-    steps_ += static_cast<uint32_t>(value_.size() >> 9);
+    EndRow();
   }
   if (hasVersions) SkipVersions();
   return std::nullopt;
@@ -150,7 +196,7 @@ std::optional<RangeScan::Status> RangeScan::Stop(Status status, const Slice& rea
 /** The common case: the visible version is a Put that holds its value. */
 bool RangeScan::TakeShortValue(const Slice& record) {
   WriteRecord write;
-  if (!write.Parse(record) || write.type() != WriteRecord::kPut || !write.hasShortValue() || write.gcFence() != nullptr) return false;
+  if (!IsShortPut(record, &write)) return false;
   reader_.totalVersions++;
   value_ = write.shortValue();
   return true;

@@ -60,6 +60,8 @@ class RangeScan {
   std::optional<Status> ReadKey(bool hasVersions, bool mayBeLocked);
   std::optional<Status> Stop(Status status, const Slice& reason);
 
+  void ReadPlainRows(const Slice& to);
+  void EndRow();
   void SeekTo(const Slice& from);
   void FindLock(const Slice& from);
   KeyReader::Found ReadForward();

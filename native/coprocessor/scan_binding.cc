@@ -197,6 +197,23 @@ napi_value DecodeColumns(napi_env env, napi_callback_info info) {
   return BytesOf(env, Packed(summary, {Slice(), Slice(), engineKey, decoder.problem(), Slice()}));
 }
 
+/** countVersions(engine, snapshot, start, end): steps through CF write and decodes nothing. The benchmark uses it as the bound of a scan. */
+napi_value CountVersions(napi_env env, napi_callback_info info) {
+  Args<4> args(env, info);
+  Reader reader;
+  if (Failure failure = ReaderOf(env, args.Int(0), args.Int(1), kFamilyWrite, &reader); !failure.ok()) return Throw(env, failure);
+  const std::string start = SliceOf(args.Bytes(2)).ToString();
+  const std::string end = SliceOf(args.Bytes(3)).ToString();
+  const std::atomic<bool> cancelled = false;
+  RecordSource source(*reader.engine, reader.options, &cancelled);
+  Rows versions(source, kFamilyWrite, start, end);
+  double count = 0;
+  for (versions.Seek(start); versions.valid(); versions.Next()) count += versions.value().empty() ? 0 : 1;
+  int32_t unused = 0;
+  if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
+  return Number(env, count);
+}
+
 /** columnCacheOpen(bytesMax): returns the id of a new cache. */
 napi_value ColumnCacheOpen(napi_env env, napi_callback_info info) { return Int(env, Caches::All().Open(Args<1>(env, info).U64(0))); }
 
@@ -227,6 +244,7 @@ napi_value LowerThreadPriority(napi_env env, napi_callback_info info) {
 void karst::InitCoprocessor(napi_env env, napi_value exports) {
   Export<coprocessor::ScanColumns>(env, exports, "scanColumns");
   Export<coprocessor::DecodeColumns>(env, exports, "decodeColumns");
+  Export<coprocessor::CountVersions>(env, exports, "countVersions");
   Export<coprocessor::ColumnCacheOpen>(env, exports, "columnCacheOpen");
   Export<coprocessor::ColumnCacheClose>(env, exports, "columnCacheClose");
   Export<coprocessor::ColumnCacheFigures>(env, exports, "columnCacheFigures");

@@ -33,6 +33,7 @@ export interface Addon {
   recordsRead(engine: number, snapshot: number, requestBytes: number, tier: number): number
   scanColumns(engine: number, snapshot: number, read: Uint8Array, columns: Uint8Array, ranges: Uint8Array, previous: Uint8Array,
     rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array, cache: number, region: number, index: number): Uint8Array
+  countVersions(engine: number, snapshot: number, start: Uint8Array, end: Uint8Array): number
   columnCacheOpen(bytesMax: number): number
   columnCacheClose(cache: number): void
   columnCacheFigures(cache: number): Uint8Array
