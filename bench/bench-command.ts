@@ -58,6 +58,10 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./scenarios/large.js')).runLarge(...of) },
   { name: 'watch', about: 'event delay and event rate for 1, 100 and 1,000 watchers of a prefix',
     run: async (...of) => await (await import('./scenarios/watchers.js')).runWatch(...of) },
+  { name: 'coprocessor', about: 'six push-down queries over --rows rows, uncached and cached; takes --vs postgres',
+    run: async (...of) => await (await import('./coprocessor/queries.js')).runQueries(...of) },
+  { name: 'coprocessor-gets', about: 'point-get latency on an idle store, and with eight push-down scans queued',
+    run: async (...of) => await (await import('./coprocessor/gets.js')).runGets(...of) },
   { name: 'readers', about: 'leader, replica and stale reads; writes with 1,000 watchers',
     run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of) },
 ]
@@ -80,6 +84,7 @@ Examples:
   karst bench put get --vs ws --rounds 15       compare uWebSockets.js with the ws package
   karst bench put --vs tls --client typescript  compare mutual TLS with plaintext ws and the default transport
   karst bench put --pd 10.0.0.1:2379            use an existing cluster; writes go to --keyspace
+  karst bench coprocessor --vs postgres         compare push-down queries with PostgreSQL (Debian: postgresql)
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
@@ -93,6 +98,7 @@ export function register(program: Command): void {
     .option('--warm-up <n>', 'seconds of unmeasured load before each client\'s first round', parse.warmUp, 1)
     .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
     .option('--records <n>', 'number of keys to preload', parse.records, 100_000)
+    .option('--rows <n>', 'coprocessor: rows in the table', parse.records, 1_000_000)
     .option('--value-bytes <n>', 'value size', parse.valueBytes, 256)
     .option('--batch-keys <n>', 'keys per request in batch-put and batch-get', parse.batchKeys, 100)
     .option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100)
@@ -106,7 +112,7 @@ export function register(program: Command): void {
     .option('--set <key=value>', 'store setting for the workloads\' temporary cluster; repeatable',
       (text, before: string[] = []) => [...before, text])
     .option('--dir <folder>', 'data folder of the temporary clusters; put it on the disk to measure', 'karst-data/bench')
-    .option('--vs <system>', 'compare with: etcd, ws (the ws package), tls (mutual TLS and ws), keep (no MVCC garbage collection), '
+    .option('--vs <system>', 'compare with: etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), keep (no MVCC garbage collection), '
       + 'one (one region), untimed (no latency histograms), or the folder of another checkout', parse.vs)
     .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
     .option('--markdown', 'also print the result as Markdown')
@@ -119,6 +125,9 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   if (special && names.length > 1) command.error(`error: ${special.name} cannot be combined with other workloads`, { exitCode: 2, code: 'karst.usage' })
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.pd && special) command.error(`error: ${special.name} starts its own cluster; remove --pd`, { exitCode: 2, code: 'karst.usage' })
+  if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
+    command.error('error: --vs postgres needs the workload coprocessor', { exitCode: 2, code: 'karst.usage' })
+  }
   const stop = new AbortController()
   const onSignal = (): void => {
     if (stop.signal.aborted) process.exit(interrupted)

@@ -1,0 +1,142 @@
+/** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL. */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { BenchError, median } from '../harness/figures.js'
+import { describe, machineFacts } from '../harness/machine.js'
+import type { Machine } from '../harness/machine.js'
+import type { BenchOptions } from '../harness/options.js'
+import { residentBytes } from '../harness/processes.js'
+import { asTable, markdownTable, summarize } from '../harness/report.js'
+import type { Measurement, Summary } from '../harness/report.js'
+import type { RunContext } from '../harness/run-context.js'
+import { filterSum, loadSql, quantityOf, works } from './data.js'
+import type { Work } from './data.js'
+import { cpuMs, LoadedStore, patient } from './loaded-store.js'
+import { findPostgres, Postgres } from './postgres.js'
+
+const warmUpRuns = 3
+const runsPerRound = 3
+const [peer, cached, inClient, bare] = ['postgres', 'karst, cached', 'karst, scan in the client', 'RocksDB, bare iteration']
+
+/** A way to run a query. */
+interface Contender {
+  readonly system: string
+  /** The server, if it is another process. */
+  readonly pid: number | undefined
+  /** @returns a function that gives the result as lines, and the duration if the contender has timed itself */
+  readonly run: (run: number) => Promise<{ readonly lines: () => string[]; readonly ms?: number }>
+}
+
+function contendersOf(work: Work, store: LoadedStore, postgres: Postgres | undefined): Contender[] {
+  const pushed = (system: string, cache: boolean): Contender => ({
+    system, pid: store.pid, run: async run => {
+      const rows = await work.query(store.sales.query(), run).toArray({ ...patient, cache })
+      return { lines: () => rows.map(row => Object.values(row).join('|')) }
+    },
+  })
+  const contenders = [pushed('karst', false), pushed(cached, true)]
+  if (postgres !== undefined) {
+    contenders.push({ system: peer, pid: postgres.pid, run: run => postgres.query(work.sql(run)).then(({ rows, ms }) => ({ lines: () => rows, ms })) })
+  }
+  if (work === filterSum) {
+    contenders.push({
+      system: inClient, pid: store.pid, run: run => store.sumInClient(quantityOf(run)).then(total => ({ lines: () => [String(total)] })),
+    })
+  }
+  return contenders
+}
+
+/** Runs the contenders in turn, and checks that their results are equal. */
+async function measure(work: string, contenders: readonly Contender[], rounds: number, signal: AbortSignal): Promise<Measurement[]> {
+  const measurements: Measurement[] = []
+  for (let round = 0, first = 0; round <= rounds; round++) {
+    const runs = Array.from({ length: round === 0 ? warmUpRuns : runsPerRound }, () => first++)
+    const expected = new Map<number, string>()
+    for (const { system, pid, run } of contenders) {
+      const [times, serverMs, clientMs] = [[] as number[], [] as number[], [] as number[]]
+      // One scan through the client takes as long as many of the others.
+      for (const at of system === inClient ? runs.slice(0, 1) : runs) {
+        signal.throwIfAborted()
+        const [serverBefore, before, startMs] = [pid === undefined ? 0 : cpuMs(pid), process.cpuUsage(), performance.now()]
+        const { lines, ms = performance.now() - startMs } = await run(at)
+        const { user, system: kernel } = process.cpuUsage(before)
+        times.push(ms)
+        serverMs.push(pid === undefined ? 0 : cpuMs(pid) - serverBefore)
+        clientMs.push(system === peer ? 0 : (user + kernel) / 1_000)
+        const result = lines().sort().join()
+        if (result !== (expected.get(at) ?? result)) throw new BenchError(`${work}: ${system} and ${contenders[0]!.system} differ`)
+        expected.set(at, result)
+      }
+      const [seconds, slowest] = [times.reduce((sum, ms) => sum + ms) / 1_000, Math.max(...times)]
+      if (round === 0) continue
+      measurements.push({
+        system, client: 'one query at a time', sharing: 'shared', work, inFlight: 1, rate: 0, round, operations: times.length, failed: 0, seconds,
+        perSecond: times.length / seconds, p50: median(times), p99: slowest, p999: slowest, firstError: undefined,
+        serverCpuUs: median(serverMs) * 1_000, clientCpuUs: median(clientMs) * 1_000,
+      })
+    }
+  }
+  return measurements
+}
+
+const heads = ['query', 'system', 'ms', 'server CPU ms', 'client CPU ms', 'speed ×', 'by CPU ×']
+const left = new Set(['query', 'system'])
+const cpuUs = ({ serverCpuUs, clientCpuUs }: Summary): number => serverCpuUs + clientCpuUs
+
+function report(measurements: readonly Measurement[], notes: string[], machine: Machine, options: BenchOptions, context: RunContext): void {
+  const summaries = summarize(measurements, peer)
+  const find = (work: string, system: string): Summary | undefined => summaries.find(one => one.work === work && one.system === system)
+  const summary = works.flatMap(({ name }) => summaries.filter(({ work }) => work === name)).map(one => {
+    const other = one.system === peer ? undefined : find(one.work, peer)
+    return { ...one, cpuRatio: other && cpuUs(other) / cpuUs(one) }
+  })
+  const [pushed, scanned] = [find(filterSum.name, 'karst')!, find(filterSum.name, inClient)!]
+  notes.push(`uncached push-down is ${(pushed.perSecond / scanned.perSecond).toFixed(1)}× as fast as scanning through the client, `
+    + `and ${(cpuUs(scanned) / cpuUs(pushed)).toFixed(1)}× by CPU time`)
+  const rows = summary.map(one => [
+    one.work, one.system, ...[1e6 / one.perSecond, one.serverCpuUs, one.clientCpuUs].map(us => (us / 1_000).toFixed(1)),
+    ...[one.rateRatio, one.cpuRatio].map(ratio => ratio?.toFixed(2) ?? '–'),
+  ])
+  const list = notes.map(note => `- ${note}`).join('\n')
+  context.print(`${asTable(heads, rows, left)}\n${list}\n${describe(machine)}`)
+  if (options.markdown) context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n\n${list}\n`)
+  if (options.json === undefined) return
+  mkdirSync(resolve(options.json, '..'), { recursive: true })
+  const figures = { command: context.command, machine, options, summary, pairs: [], notes, measurements }
+  writeFileSync(options.json, `${JSON.stringify(figures, undefined, 1)}\n`)
+}
+
+export async function runQueries(options: BenchOptions, context: RunContext): Promise<void> {
+  const [{ rows, rounds, vs }, { signal }] = [options, context]
+  if (vs !== undefined && vs !== peer) throw new BenchError('coprocessor can be compared only with postgres')
+  if (vs === peer) findPostgres()
+  const machine = machineFacts(resolve(options.dir))
+  await LoadedStore.use(options, signal, async store => {
+    // PostgreSQL keeps a table in its buffers during a scan only if it takes less than a quarter of them.
+    const postgres = vs === peer ? await Postgres.start(Math.max(128 << 20, 512 * rows)) : undefined
+    const measurements: Measurement[] = []
+    const loadedBytes = residentBytes(store.pid)
+    try {
+      await postgres?.send(loadSql(rows))
+      for (const work of works) measurements.push(...await measure(work.name, contendersOf(work, store, postgres), rounds, signal))
+    } finally {
+      await postgres?.stop()
+    }
+    const mib = (bytes: number): number => Math.round(bytes / 2 ** 20)
+    const notes = [
+      `${rows.toLocaleString('en')} rows on one store; constants change with each run; the index range covers a tenth of the rows`,
+      'karst bypasses the column cache, and "karst, cached" uses it; the results of all systems were equal',
+      ...postgres === undefined ? [] : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`],
+      `the store had ${mib(loadedBytes)} MiB resident after loading, and ${mib(residentBytes(store.pid))} MiB after the queries`,
+    ]
+    await store.iterateBare(async iterate => {
+      const run: Contender['run'] = () => {
+        const found = iterate()
+        if (found < rows) throw new BenchError(`the bare iteration found ${found} of ${rows} rows`)
+        return Promise.resolve({ lines: () => [] })
+      }
+      measurements.push(...await measure(filterSum.name, [{ system: bare, pid: undefined, run }], rounds, signal))
+    })
+    report(measurements, notes, machine, options, context)
+  })
+}
