@@ -81,7 +81,8 @@ export class S3Storage implements BackupStorage {
       if (status >= 200 && status < 300) return body
       const code = textOf(String(body), 'Code')
       if (action === 'read' && status === 404 && code !== 'NoSuchBucket') return undefined
-      const reason = status === 0 ? String(body) : `HTTP ${status} ${code ?? ''} ${textOf(String(body), 'Message') ?? ''}`.replace(/[ .]+$/, '')
+      const reason = status === 0 ? String(body)
+        : `HTTP ${status} ${code ?? ''} ${textOf(String(body), 'Message') ?? ''}`.replace(/[ .]+$/, '')
       if (status > 0 && status < 500 && status !== 429 && code !== 'RequestTimeout') {
         throw new BackupError('StorageRefused', `${failed}: ${reason}. Check the bucket, the region and the credentials`)
       }
