@@ -63,13 +63,10 @@ export class RowWrites {
       bytes += wire.length + value.length + entryOverheadBytes
     }
     const claims = [...this.#claims.values()]
-    if (claims.length > 0) {
-      const keys = claims.map(({ key }) => key)
-      // A pessimistic transaction then reads the latest values, and an optimistic one conflicts with a concurrent writer.
-      await txn.lock(keys, options)
-      const taken = (await txn.batchGet(keys, options)).findIndex(value => value !== undefined)
-      if (taken >= 0) throw this.#duplicate(claims[taken]!)
-    }
+    // A pessimistic transaction then reads the latest claims, and its commit does not fail on an entry that changed after its start.
+    await txn.lock(this.#writes.map(({ key }) => key), options)
+    const taken = (await txn.batchGet(claims.map(({ key }) => key), options)).findIndex(value => value !== undefined)
+    if (taken >= 0) throw this.#duplicate(claims[taken]!)
     bytes += access.bufferedBytes()
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
     for (const { key, value } of this.#writes) {
