@@ -44,12 +44,12 @@ const serverFields: readonly Field[] = [
   },
   {
     key: 'server.grpc-addr', kind: 'address', default: '', flag: 'grpc-addr',
-    doc: 'Address of an extra gRPC server for TiKV clients, with the keys of storage.api-version. It has no authentication. Port 0 picks '
+    doc: 'Address of an extra gRPC server for TiKV clients, with the keys of storage.api-version. Port 0 picks '
       + 'a free port. Empty: disabled.',
   },
   {
     key: 'server.enable-standard-grpc', kind: 'boolean', default: true,
-    doc: 'Serve the TiKV clients that connect to PD\'s client port. The listener has no authentication.',
+    doc: 'Serve the TiKV clients that connect to PD\'s client port.',
   },
   {
     key: 'server.standard-grpc-addr', kind: 'address', default: '', flag: 'standard-grpc-addr',
