@@ -115,7 +115,7 @@ function storeSpace(folder: string, placeholder: Placeholder): DiskSpace {
   const device = deviceOf(folder)
   const [dbDevice = device, raftDevice = device] = [deviceOf(db), deviceOf(raft)]
   const data = dbDevice === device ? ofFolder : diskSpace(db)
-  return raftDevice === dbDevice ? data : { ...data, raftLog: diskSpace(raft) }
+  return raftDevice === dbDevice ? data : { ...data, raftLog: raftDevice === device ? ofFolder : diskSpace(raft) }
 }
 
 /** How the Raft log and RocksDB report a lock that is held. Anchored, because the paths in a message can contain any word. */

@@ -160,7 +160,9 @@ for (const part of ['raft', 'db']) {
       '--json', '--pd', address, '--addr', '127.0.0.1:0', '--status-addr', '127.0.0.1:0', '--data-dir', join(dir, 'store'),
       '--set', 'storage.reserve-space=24MiB'], { stdio: ['ignore', 'pipe', 'ignore'] })
     t.teardown(() => { store.kill('SIGKILL') })
-    const { statusAddress } = JSON.parse(String((await once(store.stdout, 'data'))[0])) as { statusAddress: string }
+    const line = String((await once(store.stdout, 'data'))[0])
+    const { statusAddress } = JSON.parse(line) as { statusAddress?: string }
+    if (statusAddress === undefined) throw new Error(`the store did not start: ${line}`)
     const ready = (text: RegExp): Promise<true> => waitFor(String(text), patienceMs, async () =>
       text.test(await (await fetch(`http://${statusAddress}/ready?verbose`)).text()) || undefined)
     const put = ['kv', 'put', 'k', 'v', '--pd', address, '--timeout', '1s']
