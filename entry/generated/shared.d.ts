@@ -65,6 +65,31 @@ type Priority = 'low' | 'normal' | 'high';
  */
 type ReadFrom = 'leader' | 'follower' | 'nearest';
 
+/** The role that each route needs under TLS: one table for the binary protocol, gRPC and HTTP. docs/security.md summarises it. */
+/** In ascending order: each role includes the ones before it. */
+declare const roles: readonly ["read-only", "read-write", "admin"];
+type Role = (typeof roles)[number];
+interface Denial {
+    readonly commonName: string;
+    readonly role: Role;
+    readonly route: string;
+    readonly needs: Role;
+}
+/** A client whose certificate was verified. */
+declare class Identity {
+    #private;
+    readonly commonName: string;
+    readonly role: Role;
+    constructor(commonName: string, role: Role, onDenied: (denial: Denial) => void);
+    /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
+    denial(asked: string): string | undefined;
+    barrierDenial(ttlMs: number): string | undefined;
+    /** Below admin, each certificate has GC barriers of its own, so that it cannot move or drop another service's. */
+    barrierOwner(owner: string): string;
+    /** The client for which this one forwards a call. It never has a higher role. */
+    actingFor(commonName: string, role: Role): Identity;
+}
+
 /**
  * A node's access to time, randomness and the network. Production uses the real ones (server/process/real-env.ts), and the simulator
  * uses seeded ones (sim/). Core modules must not use Date, performance, timers, Math.random, crypto or sockets directly; `npm run
@@ -72,6 +97,7 @@ type ReadFrom = 'leader' | 'follower' | 'nearest';
  *
  * When a node is killed, its timers and deferred calls never run, and its connections close.
  */
+
 interface Env {
     /** The node's name in logs and traces, such as `store-1`. */
     readonly name: string;
@@ -126,6 +152,8 @@ interface Connection {
     readonly remote: string;
     /** Accepted over loopback, from a program that is neither a browser nor a proxy. */
     readonly isLocal?: boolean;
+    /** Accepted over TLS: the client's certificate. */
+    readonly identity?: Identity | undefined;
     /** The handler owns the bytes passed to `onMessage` and may keep them. */
     readonly isGiving?: boolean;
     /**
@@ -642,6 +670,165 @@ interface GcStatus {
     readonly heldBy: string;
 }
 
+/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
+interface LockInfo {
+    readonly primaryLock: Uint8Array;
+    /** The start timestamp of the transaction that holds the lock. */
+    readonly lockVersion: Ts;
+    readonly key: Uint8Array;
+    /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
+    readonly lockTtl: bigint;
+    readonly txnSize: bigint;
+    readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock';
+    readonly lockForUpdateTs: Ts;
+    readonly useAsyncCommit: boolean;
+    readonly minCommitTs: Ts;
+    readonly secondaries: readonly Uint8Array[];
+}
+type WriteConflictReason = 'Optimistic' | 'PessimisticRetry' | 'SelfRolledBack' | 'RcCheckTs' | 'LazyUniquenessCheck';
+type Assertion = 'None' | 'Exist' | 'NotExist';
+/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
+type AbortReason = 
+/** The pessimistic lock that the prewrite relies on is missing or was replaced. */
+'PessimisticLockNotFound'
+/** The transaction was rolled back before it requested this lock. */
+ | 'PessimisticLockRolledBack'
+/** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
+ | 'LockTypeNotMatch'
+/** commit_ts <= start_ts. */
+ | 'InvalidTxnTso'
+/** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
+ | 'InvalidMaxTsUpdate' | 'InvalidRequest';
+/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
+interface WaitForEntry {
+    readonly txn: Ts;
+    readonly waitForTxn: Ts;
+    readonly key: Uint8Array;
+}
+/**
+ * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
+ * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
+ */
+type KeyError = {
+    readonly kind: 'Locked';
+    readonly lock: LockInfo;
+} | {
+    readonly kind: 'WriteConflict';
+    readonly startTs: Ts;
+    readonly conflictTs: Ts;
+    readonly conflictCommitTs: Ts;
+    readonly key: Uint8Array;
+    readonly primary: Uint8Array;
+    readonly reason: WriteConflictReason;
+} | {
+    readonly kind: 'AlreadyExist';
+    readonly key: Uint8Array;
+} | {
+    readonly kind: 'CommitTsExpired';
+    readonly startTs: Ts;
+    readonly attemptedCommitTs: Ts;
+    readonly key: Uint8Array;
+    readonly minCommitTs: Ts;
+} | {
+    readonly kind: 'TxnNotFound';
+    readonly startTs: Ts;
+    readonly primaryKey: Uint8Array;
+}
+/** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
+ | {
+    readonly kind: 'TxnLockNotFound';
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+    readonly key: Uint8Array;
+}
+/** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
+ | {
+    readonly kind: 'Committed';
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+    readonly key: Uint8Array;
+} | {
+    readonly kind: 'AssertionFailed';
+    readonly startTs: Ts;
+    readonly key: Uint8Array;
+    readonly assertion: Assertion;
+    readonly existingStartTs: Ts;
+    readonly existingCommitTs: Ts;
+} | {
+    readonly kind: 'PrimaryMismatch';
+    readonly lock: LockInfo;
+}
+/** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
+ | {
+    readonly kind: 'Deadlock';
+    readonly startTs: Ts;
+    readonly lock: LockInfo;
+    readonly waitChain: readonly WaitForEntry[];
+} | {
+    readonly kind: 'Abort';
+    readonly reason: AbortReason;
+    readonly startTs: Ts;
+    readonly key: Uint8Array;
+    readonly detail: string;
+};
+
+/**
+ * Reads as plain data: what the reference reader (reader.ts) and the native one are asked and answer. Both must agree
+ * to the byte; read-text.ts has the text in which they are compared.
+ */
+type Isolation = 
+/** A snapshot: locks that might commit at or below ts are in the way. */
+'SI'
+/** What is committed; locks are ignored. */
+ | 'RC'
+/** What is committed, provided that nothing newer is: else WriteConflict, and the statement reads again. */
+ | 'RcCheckTs';
+interface ReadAt$1 {
+    /** tsMax: the latest. */
+    readonly ts: Ts;
+    readonly isolation: Isolation;
+    /** Start timestamps of transactions that are rolled back, or commit above ts: their locks are passed. */
+    readonly resolvedLocks: readonly Ts[];
+    /**
+     * Of such as are committed at or below ts: their locks are read as if they were commit records. A large transaction, which reads at
+     * its start ts, names itself to see what it has flushed.
+     */
+    readonly committedLocks: readonly Ts[];
+    /** On another replica than the leader "the latest" may not pass a lock by being its primary key. */
+    readonly isReplicaRead: boolean;
+    /** Answer commit timestamps; locks of committed transactions have none, and are in the way then. */
+    readonly needCommitTs: boolean;
+}
+/** TiKV's ScanDetailV2. */
+interface ReadStatistics {
+    /** Rows answered without an error, and the bytes of their keys and values. */
+    readonly processedVersions: number;
+    readonly processedVersionsSize: number;
+    /** Write records whose content was looked at. Newer ones than ts are passed by a seek and do not count. */
+    readonly totalVersions: number;
+}
+
+/** Push-down queries. schemas/query.fbs describes the fields. */
+
+interface QueryRequests {
+    Query: {
+        readonly context: RequestContext;
+        readonly at: ReadAt$1;
+        readonly keyspace: number;
+        readonly bounds: readonly Uint8Array[];
+        readonly plan: Uint8Array;
+        readonly rows: PackedRows;
+        readonly skipsCache: boolean;
+    };
+}
+interface QueryResponses {
+    Query: {
+        readonly errors: readonly KeyError[];
+        readonly result: Uint8Array;
+        readonly resume: Uint8Array | undefined;
+    };
+}
+
 /** Scheduling requests to PD, and the load that stores report for it. Later versions may add values to the `string` fields. */
 
 /** Rates per second, averaged over the last few seconds. */
@@ -789,107 +976,55 @@ interface ScheduleResponses {
     };
 }
 
-/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
-interface LockInfo {
-    readonly primaryLock: Uint8Array;
-    /** The start timestamp of the transaction that holds the lock. */
-    readonly lockVersion: Ts;
-    readonly key: Uint8Array;
-    /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
-    readonly lockTtl: bigint;
-    readonly txnSize: bigint;
-    readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock';
-    readonly lockForUpdateTs: Ts;
-    readonly useAsyncCommit: boolean;
-    readonly minCommitTs: Ts;
-    readonly secondaries: readonly Uint8Array[];
+/** Bulk reads and writes for index builds, backup and restore. Rows have wire keys, and ranges have engine keys. */
+interface BulkRequests {
+    /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
+    KvIngest: {
+        readonly context: RequestContext;
+        readonly commitTs: Ts;
+        readonly rows: PackedRows;
+        readonly deletes: readonly Uint8Array[];
+    };
+    /** Writes rows as RawExport returns them. */
+    RawIngest: {
+        readonly context: RequestContext;
+        readonly rows: PackedRows;
+    };
+    /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
+    RawExport: {
+        readonly context: RequestContext;
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+    };
+    /** The keys of PD's etcd store that a backup keeps. */
+    PdExport: {
+        readonly kind?: undefined;
+    };
+    /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
+    PdIngest: {
+        readonly afterTs: Ts;
+        readonly rows: PackedRows;
+    };
 }
-type WriteConflictReason = 'Optimistic' | 'PessimisticRetry' | 'SelfRolledBack' | 'RcCheckTs' | 'LazyUniquenessCheck';
-type Assertion = 'None' | 'Exist' | 'NotExist';
-/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
-type AbortReason = 
-/** The pessimistic lock that the prewrite relies on is missing or was replaced. */
-'PessimisticLockNotFound'
-/** The transaction was rolled back before it requested this lock. */
- | 'PessimisticLockRolledBack'
-/** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
- | 'LockTypeNotMatch'
-/** commit_ts <= start_ts. */
- | 'InvalidTxnTso'
-/** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
- | 'InvalidMaxTsUpdate' | 'InvalidRequest';
-/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
-interface WaitForEntry {
-    readonly txn: Ts;
-    readonly waitForTxn: Ts;
-    readonly key: Uint8Array;
+interface BulkResponses {
+    KvIngest: {
+        readonly errors: readonly KeyError[];
+    };
+    RawIngest: {
+        readonly kind?: undefined;
+    };
+    /** Values are in their stored form (rawkv/codec.ts). `resume`: the next page's start, or undefined at the end of the range or region. */
+    RawExport: {
+        readonly rows: PackedRows;
+        readonly resume: Uint8Array | undefined;
+    };
+    PdExport: {
+        readonly rows: PackedRows;
+    };
+    PdIngest: {
+        readonly kind?: undefined;
+    };
 }
-/**
- * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
- * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
- */
-type KeyError = {
-    readonly kind: 'Locked';
-    readonly lock: LockInfo;
-} | {
-    readonly kind: 'WriteConflict';
-    readonly startTs: Ts;
-    readonly conflictTs: Ts;
-    readonly conflictCommitTs: Ts;
-    readonly key: Uint8Array;
-    readonly primary: Uint8Array;
-    readonly reason: WriteConflictReason;
-} | {
-    readonly kind: 'AlreadyExist';
-    readonly key: Uint8Array;
-} | {
-    readonly kind: 'CommitTsExpired';
-    readonly startTs: Ts;
-    readonly attemptedCommitTs: Ts;
-    readonly key: Uint8Array;
-    readonly minCommitTs: Ts;
-} | {
-    readonly kind: 'TxnNotFound';
-    readonly startTs: Ts;
-    readonly primaryKey: Uint8Array;
-}
-/** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
- | {
-    readonly kind: 'TxnLockNotFound';
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-    readonly key: Uint8Array;
-}
-/** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
- | {
-    readonly kind: 'Committed';
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-    readonly key: Uint8Array;
-} | {
-    readonly kind: 'AssertionFailed';
-    readonly startTs: Ts;
-    readonly key: Uint8Array;
-    readonly assertion: Assertion;
-    readonly existingStartTs: Ts;
-    readonly existingCommitTs: Ts;
-} | {
-    readonly kind: 'PrimaryMismatch';
-    readonly lock: LockInfo;
-}
-/** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
- | {
-    readonly kind: 'Deadlock';
-    readonly startTs: Ts;
-    readonly lock: LockInfo;
-    readonly waitChain: readonly WaitForEntry[];
-} | {
-    readonly kind: 'Abort';
-    readonly reason: AbortReason;
-    readonly startTs: Ts;
-    readonly key: Uint8Array;
-    readonly detail: string;
-};
 
 /** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
 
@@ -1035,42 +1170,6 @@ interface SecondaryLocks {
 }
 
 /**
- * Reads as plain data: what the reference reader (reader.ts) and the native one are asked and answer. Both must agree
- * to the byte; read-text.ts has the text in which they are compared.
- */
-type Isolation = 
-/** A snapshot: locks that might commit at or below ts are in the way. */
-'SI'
-/** What is committed; locks are ignored. */
- | 'RC'
-/** What is committed, provided that nothing newer is: else WriteConflict, and the statement reads again. */
- | 'RcCheckTs';
-interface ReadAt {
-    /** tsMax: the latest. */
-    readonly ts: Ts;
-    readonly isolation: Isolation;
-    /** Start timestamps of transactions that are rolled back, or commit above ts: their locks are passed. */
-    readonly resolvedLocks: readonly Ts[];
-    /**
-     * Of such as are committed at or below ts: their locks are read as if they were commit records. A large transaction, which reads at
-     * its start ts, names itself to see what it has flushed.
-     */
-    readonly committedLocks: readonly Ts[];
-    /** On another replica than the leader "the latest" may not pass a lock by being its primary key. */
-    readonly isReplicaRead: boolean;
-    /** Answer commit timestamps; locks of committed transactions have none, and are in the way then. */
-    readonly needCommitTs: boolean;
-}
-/** TiKV's ScanDetailV2. */
-interface ReadStatistics {
-    /** Rows answered without an error, and the bytes of their keys and values. */
-    readonly processedVersions: number;
-    readonly processedVersionsSize: number;
-    /** Write records whose content was looked at. Newer ones than ts are passed by a seek and do not count. */
-    readonly totalVersions: number;
-}
-
-/**
  * Transactional requests: the commands of txn/actions, each with its region. A KeyError is part of a normal response, and a command
  * that returns one has changed nothing. Keys are wire keys unless a field says engine keys.
  */
@@ -1093,7 +1192,7 @@ interface LockedKeyAnswer {
 }
 /** A read that a follower or learner serves, as reported to the leader. */
 interface ReplicaRead {
-    readonly at: ReadAt;
+    readonly at: ReadAt$1;
     /** Engine keys. For a range: its start and end, which may be empty. */
     readonly keys: readonly Uint8Array[];
     readonly isRange: boolean;
@@ -1117,16 +1216,17 @@ interface LockQueue {
     readonly waiters: readonly {
         readonly txn: Ts;
         readonly waitedMs: number;
+        readonly waitForTxn?: Ts | undefined;
     }[];
 }
 interface TxnRequests {
     KvGet: InRegion & {
-        readonly at: ReadAt;
+        readonly at: ReadAt$1;
         readonly keys: readonly Uint8Array[];
     };
     /** [start, end) in engine keys. An empty end means the end of the region. */
     KvScan: InRegion & {
-        readonly at: ReadAt;
+        readonly at: ReadAt$1;
         readonly start: Uint8Array;
         readonly end: Uint8Array;
         readonly isReverse: boolean;
@@ -1345,6 +1445,11 @@ interface UpkeepRequests {
         readonly context: RequestContext;
         readonly safePoint: Ts;
     };
+    CompactRange: {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+        readonly isPoll: boolean;
+    };
     GetDigest: {
         readonly regionId: RegionId;
         readonly index: LogIndex;
@@ -1362,6 +1467,11 @@ interface UpkeepResponses {
         readonly region: Region;
         readonly index: LogIndex;
         readonly replicas: readonly ReplicaVerdict[];
+    };
+    CompactRange: {
+        readonly pending: number;
+        readonly failed: number;
+        readonly diskBytes: number;
     };
     /** state: unknown, running, done, unreadable or skipped */
     GetDigest: {
@@ -1386,6 +1496,21 @@ interface RequestLatencies extends Latencies {
     readonly kind: string;
     /** How many of `count` returned a ServerError. */
     readonly errors: number;
+    /** Those of `buckets` that failed, with a ServerError or a key error. Absent from release 290b2f5. */
+    readonly failedBuckets?: readonly number[] | undefined;
+}
+interface ProcessLoad {
+    readonly cpuMs: number;
+    readonly cores: number;
+    readonly residentBytes: number;
+    readonly memoryBytes: number;
+}
+interface CoprocessorLoad {
+    readonly succeeded: number;
+    readonly failed: number;
+    readonly processMs: number;
+    readonly rows: number;
+    readonly tasks: number;
 }
 interface SlowRequest {
     /** The name of the request, or `RaftAppend` for a write to the Raft log (also on followers). */
@@ -1408,6 +1533,8 @@ interface StoreVitals {
     readonly requests: readonly RequestLatencies[];
     /** Slowest first. */
     readonly slow: readonly SlowRequest[];
+    readonly process?: ProcessLoad | undefined;
+    readonly coprocessor?: CoprocessorLoad | undefined;
 }
 
 /**
@@ -1642,7 +1769,7 @@ interface StoreSurvey {
     readonly features: bigint;
 }
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-interface Requests extends TxnRequests, MemberRequests, UpkeepRequests, ScheduleRequests {
+interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequests, ScheduleRequests, QueryRequests {
     RawGet: {
         readonly context: RequestContext;
         readonly key: Uint8Array;
@@ -1818,7 +1945,7 @@ interface RouteAnswer {
     readonly heardStoreId: StoreId | 0;
     readonly heardMsAgo: number;
 }
-interface Responses extends TxnResponses, MemberResponses, UpkeepResponses, ScheduleResponses {
+interface Responses extends TxnResponses, BulkResponses, MemberResponses, UpkeepResponses, ScheduleResponses, QueryResponses {
     RawGet: Explainable & {
         readonly value: Uint8Array | undefined;
     };
@@ -1960,6 +2087,40 @@ interface RaftEnvelope {
     readonly isTombstone: boolean;
 }
 
+/** Why a call got no response. With `sent: false` it never reached the server. With `sent: true` the server may have executed it. */
+type CallFailure = {
+    readonly kind: 'ConnectionLost' | 'Timeout' | 'Aborted' | 'QueueFull' | 'Refused' | 'Closed';
+    readonly sent: boolean;
+    readonly reason: string;
+};
+type CallResult<N extends RpcName> = {
+    readonly answered: true;
+    readonly result: RpcResult<N>;
+} | {
+    readonly answered: false;
+    readonly failure: CallFailure;
+};
+interface CallOptions {
+    readonly timeoutMs: number;
+    readonly signal?: AbortSignal;
+}
+/** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
+interface RpcChannel {
+    readonly address: string;
+    readonly isConnected: boolean;
+    /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
+    readonly isSilent?: boolean;
+    /** Called once a second while `isSilent` is true. */
+    onSilent?: (() => void) | undefined;
+    /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
+    breakOff?(reason: string): void;
+    /** Never rejects. Calls made in one event-loop iteration are sent together. */
+    call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>;
+    /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
+    send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void;
+    close(): void;
+}
+
 /** The incarnation of a store process, and the earlier incarnations of its data directory that PD may have on record. */
 interface StoreBearer {
     readonly incarnation: number;
@@ -2070,40 +2231,6 @@ declare class AbortWatch {
     add(signal: AbortSignal, listener: () => void): void;
     /** Does nothing for what is not there any more. */
     remove(signal: AbortSignal, listener: () => void): void;
-}
-
-/** Why a call got no response. With `sent: false` it never reached the server. With `sent: true` the server may have executed it. */
-type CallFailure = {
-    readonly kind: 'ConnectionLost' | 'Timeout' | 'Aborted' | 'QueueFull' | 'Refused' | 'Closed';
-    readonly sent: boolean;
-    readonly reason: string;
-};
-type CallResult<N extends RpcName> = {
-    readonly answered: true;
-    readonly result: RpcResult<N>;
-} | {
-    readonly answered: false;
-    readonly failure: CallFailure;
-};
-interface CallOptions {
-    readonly timeoutMs: number;
-    readonly signal?: AbortSignal;
-}
-/** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
-interface RpcChannel {
-    readonly address: string;
-    readonly isConnected: boolean;
-    /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
-    readonly isSilent?: boolean;
-    /** Called once a second while `isSilent` is true. */
-    onSilent?: (() => void) | undefined;
-    /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
-    breakOff?(reason: string): void;
-    /** Never rejects. Calls made in one event-loop iteration are sent together. */
-    call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>;
-    /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
-    send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void;
-    close(): void;
 }
 
 /**
@@ -2495,6 +2622,8 @@ type PutPair = readonly [key: RawKeyInput, value: Bytes] | {
 declare class RawClient {
     #private;
     constructor(router: Router, keyspace: number, timeoutMs: number);
+    /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
+    static overSharedSpace(raw: RawClient): RawClient;
     /** @returns undefined if the key does not exist or has expired */
     get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
     get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>;
@@ -2788,6 +2917,57 @@ declare class LockResolver {
     end(startTs: Ts, primary: Uint8Array, deadline: Deadline): Promise<Ts>;
 }
 
+/** What a transaction reads at a wire key instead of the snapshot; no value: the key is absent. */
+interface OwnWrite {
+    readonly key: Uint8Array;
+    readonly value: Uint8Array | undefined;
+}
+
+interface PageRange {
+    /** Engine keys; `end` is never empty. */
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly isReverse: boolean;
+    readonly keysOnly: boolean;
+    readonly pageRows: number;
+}
+interface SnapshotSource {
+    /** `ts` is the start of a transaction that has flushed writes already: they are read as well. */
+    readonly isOwn?: boolean;
+    readonly readFrom?: ReadFrom | undefined;
+}
+/** What tables need from a transaction or a snapshot. */
+interface ReadAccess {
+    readonly keyspace: number;
+    reads(options: ReadOptions): Promise<SnapshotReads>;
+    deadline(options: ReadOptions): Deadline;
+    /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */
+    ownWrites(start: Uint8Array, end: Uint8Array): readonly OwnWrite[];
+    bufferedBytes(): number;
+    /** Keeps a transaction from counting as idle while a page is fetched. */
+    pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>;
+}
+type ReadAt = Requests['KvGet']['at'];
+/** What was committed at a timestamp, whatever locks stand in the way. Wire keys in, values out. */
+declare class SnapshotReads implements Passes {
+    #private;
+    readonly calls: TxnCalls;
+    readonly ts: Ts;
+    resolved: readonly Ts[];
+    committed: readonly Ts[];
+    constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn, readFrom }?: SnapshotSource);
+    get(key: Uint8Array, deadline: Deadline, isExplained?: boolean): Promise<Explained<Uint8Array | undefined>>;
+    /** @returns the values in the order of `keys`, with undefined for each missing key */
+    batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]>;
+    /** Rows of a range, page by page; keys without their prefix. No page is empty. */
+    pages(range: PageRange, deadline: () => Deadline): AsyncGenerator<Row[], void, undefined>;
+    /** The settings of a read that another module sends. */
+    reading(deadline: Deadline): CallSettings;
+    /** Handles the locks that such a read met. Send it again afterwards, with a new `readAt`. */
+    pass(errors: readonly KeyError[], deadline: Deadline, backoff: Backoff): Promise<void>;
+    readAt(): ReadAt;
+}
+
 /** What the transactions of one client share. */
 interface TxnContext {
     readonly calls: TxnCalls;
@@ -2817,6 +2997,7 @@ declare class Snapshot {
     #private;
     /** @param ts  undefined: the time of the first read */
     constructor(context: TxnContext, ts: Ts | undefined, options?: SnapshotOptions);
+    static accessOf(snapshot: Snapshot): ReadAccess;
     /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
     get ts(): bigint | undefined;
     /** @returns undefined if the key does not exist */
@@ -2980,6 +3161,7 @@ declare class Transaction {
     readonly attempt: number;
     /** @param options  validated, and not shared with the caller */
     constructor(services: TxnServices, options: TxnOptions, attempt?: Attempt);
+    static accessOf(txn: Transaction): ReadAccess;
     /** The start timestamp. undefined before the first read, lock or commit. */
     get startTs(): bigint | undefined;
     get isOpen(): boolean;
@@ -3278,4 +3460,4 @@ declare class KarstClient {
 }
 
 export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, InvalidArgumentError, KarstClient, KarstError, KeyExistsError, LargeTransaction, LimitExceededError, LockTimeoutError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError, UnsupportedError, Watch, WriteConflictError };
-export type { Bytes, CasOptions, Change, ClientOptions, DeadlockEdge, Entry, Env, ExplainOption, Explained, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, LockOptions, LogFields, LogIndex, LogLevel, Network, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadFrom, ReadOptions, RegionId, RpcChannel, ScanOptions, SnapshotOptions, Swap, Term, TransactOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, WatchOptions, Waterfall, WriteOptions };
+export type { Bytes, CasOptions, Change, ClientOptions, DeadlockEdge, Entry, Env, ExplainOption, Explained, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, LockOptions, LogFields, LogIndex, LogLevel, Network, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RpcChannel, ScanOptions, SnapshotOptions, Swap, Term, TransactOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, WatchOptions, Waterfall, WriteOptions };

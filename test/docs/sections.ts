@@ -13,7 +13,8 @@ import { examples } from './examples.js'
 /** From dist/test/docs/. */
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 export const pagePath = `${root}docs/PROTOCOL.md`
-const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft', 'snapshot', 'survey', 'upkeep', 'vitals'].map(name => ({
+const schemaText = ['common', 'kv', 'txn', 'pd', 'pd_members', 'schedule', 'raft', 'snapshot', 'survey', 'upkeep', 'vitals', 'bulk',
+  'query'].map(name => ({
   name, text: readFileSync(`${root}schemas/${name}.fbs`, 'utf8'),
 }))
 

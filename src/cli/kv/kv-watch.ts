@@ -46,8 +46,9 @@ function askedFor(key: string | undefined, options: WatchCommandOptions): WatchO
   if (from !== undefined && !/^\d{1,20}$/.test(from)) throw usageError('--from takes a timestamp, such as the first column of this '
     + 'command\'s output')
   if (from !== undefined && state) throw usageError('--state cannot be combined with --from')
-  return {
-    ...key === undefined ? translation.range(rangeOf(options)) : { key: translation.key(keyArgument(key, isHex(options))) },
-    ...(from !== undefined && { from: BigInt(from) }), ...(state && { withState: true }),
-  }
+  const since = { ...(from !== undefined && { from: BigInt(from) }), ...(state && { withState: true }) }
+  if (key !== undefined) return { key: translation.key(keyArgument(key, isHex(options))), ...since }
+  const range = translation.range(rangeOf(options))
+  if (range.prefix !== undefined) return { prefix: range.prefix, ...since }
+  return { ...(range.start && { start: range.start }), ...(range.end && { end: range.end }), ...since }
 }

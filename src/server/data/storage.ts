@@ -96,7 +96,7 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
     })
     return {
       engine, raftLog, folder, checksum: fastCrc32c,
-      diskSpace: () => withinCapacity(space(), sizes.capacityBytes ?? 0, () => engine.stats().diskBytes + raftLog.stats().diskBytes),
+      diskSpace: () => withinCapacity(space(), sizes.capacityBytes ?? 0, () => engine.stats().diskBytes + raftLog.space.diskBytes),
       close: async () => {
         await engine.close()
         await close()

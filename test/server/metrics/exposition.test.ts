@@ -27,7 +27,10 @@ const boundedLabels = [
 /** A release exported this name, so PD keeps it beside karst_pd_tso_clock_ahead_seconds, although promtool rejects the `_ms` suffix. */
 const acceptedFinding = 'exit 3: karst_pd_tso_clock_ahead_ms metric names should not contain abbreviated units\n'
 
-/** With TLS, which adds series. Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs seconds of writes. */
+/**
+ * With TLS, which adds series. Until the pages have all that ops/ names: some series begin with their first event, and a slow score needs
+ * seconds of writes.
+ */
 async function pagesUnderLoad(dataDir: string): Promise<string[]> {
   const tls = new TestAuthority(folder(t)).create().issue('node')
   const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }

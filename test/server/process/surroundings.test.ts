@@ -82,7 +82,8 @@ t.test('a new data folder may hold the node\'s own log, and still nothing else',
 })
 
 t.test('only a lock that is held counts as "in use"', async t => {
-  const codeOf = (code: StorageError['code'], message: string): unknown => (startupErrorOf(new StorageError(code, message), '/d') as Error & { code: string }).code
+  const codeOf = (code: StorageError['code'], message: string): unknown =>
+    (startupErrorOf(new StorageError(code, message), '/d') as Error & { code: string }).code
   t.equal(codeOf('corruption', 'Corruption: block checksum mismatch in /d/db/9.sst'), 'dataDirDamaged')
   t.equal(codeOf('noSpace', 'open /block-storage/raft/LOCK: No space left on device'), 'dataDirFull')
   t.equal(codeOf('io', 'IO error: while open a file for lock: /d/db/LOCK: Permission denied'), 'dataDirDamaged')
