@@ -38,7 +38,6 @@ export function wrapInt(value: Int, unsigned: boolean): Int {
   return toInt(unsigned ? BigInt.asUintN(64, BigInt(value)) : BigInt.asIntN(64, BigInt(value)))
 }
 
-// eslint-disable-next-line no-control-regex -- the whole ASCII range
 const asciiOnly = /^[\x00-\x7f]*$/
 export const isAscii = (text: string): boolean => asciiOnly.test(text)
 
