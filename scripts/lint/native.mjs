@@ -1,7 +1,9 @@
 // @ts-check
 // Runs clang-tidy, with the checks of .clang-tidy, on each C++ file that is not exempt.
-import { spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { createRequire } from 'node:module'
+import { availableParallelism } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { filesBelow } from '../install/files.mjs'
 import { packageRoot } from '../install/package-root.mjs'
@@ -19,6 +21,13 @@ if (!hasCommand('clang-tidy')) {
   console.error('clang-tidy is not installed. Run this as root: apt-get install clang-tidy')
   process.exit(1)
 }
-const { status } = spawnSync('clang-tidy', ['--quiet', ...files, '--', ...flags], { cwd: packageRoot, stdio: 'inherit' })
-if (status === 0) console.log(`clang-tidy: ${files.length} files, no findings`)
-process.exit(status ?? 1)
+const waiting = [...files]
+let hasFailed = false
+await Promise.all(Array.from({ length: availableParallelism() }, async () => {
+  for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
+    const [status] = await once(spawn('clang-tidy', ['--quiet', file, '--', ...flags], { cwd: packageRoot, stdio: 'inherit' }), 'exit')
+    hasFailed ||= status !== 0
+  }
+}))
+if (hasFailed) process.exit(1)
+console.log(`clang-tidy: ${files.length} files, no findings`)
