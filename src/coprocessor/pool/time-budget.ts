@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { ignore } from '../../common/assert.js'
 
-/** How long this thread has been runnable without getting a processor. */
-function runQueueMs(): number {
+/** The CPU time of this thread, or undefined if the kernel has no scheduler statistics. */
+function threadCpuMs(): number | undefined {
   try {
-    return Number(readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[1]) / 1e6
+    return Number(readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[0]) / 1e6 || undefined
   } catch (error) {
-    ignore(error, 'without scheduler statistics, all time counts')
-    return 0
+    ignore(error, 'then all elapsed time counts')
+    return undefined
   }
 }
 
@@ -16,17 +16,18 @@ function runQueueMs(): number {
  * to the low-priority threads, which get the least time there. Only a task that has used half of its budget asks the kernel.
  */
 export class TimeBudget {
-  #dueMs: number
-  #waitedMs: number | undefined
+  #checkAtMs: number
+  /** The thread's CPU time at which the second half is used up. */
+  #cpuEndMs: number | undefined
 
-  constructor(readonly ms: number) { this.#dueMs = ms / 2 }
+  constructor(readonly ms: number) { this.#checkAtMs = ms / 2 }
 
   /** @param elapsedMs  the duration of the task's slices so far */
   isSpent(elapsedMs: number): boolean {
-    if (elapsedMs <= this.#dueMs) return false
-    const waitedMs = runQueueMs()
-    this.#dueMs = this.#waitedMs === undefined ? elapsedMs + this.ms / 2 : this.#dueMs + waitedMs - this.#waitedMs
-    this.#waitedMs = waitedMs
-    return elapsedMs > this.#dueMs
+    if (elapsedMs <= this.#checkAtMs) return false
+    const cpuMs = threadCpuMs() ?? elapsedMs
+    this.#cpuEndMs ??= cpuMs + this.ms / 2
+    this.#checkAtMs = elapsedMs + this.#cpuEndMs - cpuMs
+    return cpuMs >= this.#cpuEndMs
   }
 }
