@@ -40,7 +40,7 @@ import type { PdFace } from '../http/pd-pages.js'
 import { StartupError } from '../process/startup-error.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
-import { startupErrorOf } from '../data/storage.js'
+import { startupErrorOf } from '../data/folder-errors.js'
 import type { LogStorage } from '../data/storage.js'
 
 export interface PdMemberOptions {

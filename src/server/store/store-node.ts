@@ -25,7 +25,7 @@ import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-
 import { StartupError } from '../process/startup-error.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
-import { startupErrorOf } from '../data/storage.js'
+import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
 import { StoreAssembly } from './store-assembly.js'
 import type { StoreFaults } from './store-faults.js'
