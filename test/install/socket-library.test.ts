@@ -45,7 +45,7 @@ t.test('a fallback is logged as a warning and shown in /status and benchmark out
     import { describe, machineFacts } from './dist/bench/harness/machine.js'
     const levels = {}
     const log = (node, level, event) => { if (event === 'transport.sockets') levels[node] = level }
-    const cluster = await startCluster({ stores: 1, log, storeConfig: { 'server.sockets': 'ws' } })
+    const cluster = await startCluster({ stores: 1, pd: 3, log, storeConfig: { 'server.sockets': 'ws' } })
     const [pd, store] = await Promise.all([cluster.pdStatusAddresses[0], cluster.stores[0].statusAddress]
       .map(async address => (await (await fetch('http://' + address + '/status')).json()).sockets))
     await cluster.close()
