@@ -33,8 +33,9 @@ Command.prototype.parseAsync = async function (this: commander.Command) {
   const outputs: string[] = []
   for (const args of JSON.parse(process.env.KARST_COMMAND_LINES ?? '[]') as string[][]) {
     let output = ''
-    process.stdout.write = (text: string | Uint8Array) => {
+    process.stdout.write = (text: string | Uint8Array, written?: unknown) => {
       output += Buffer.from(text).toString()
+      if (typeof written === 'function') process.nextTick(written)
       return true
     }
     outputs.push(await parse.call(this, args, { from: 'user' }).then(() => output, () => ''))
