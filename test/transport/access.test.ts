@@ -24,7 +24,8 @@ const peersOnly: readonly RpcName[] = [
   'PollOperators',
 ]
 const adminsOnly: readonly RpcName[] =
-  ['AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore',
+  ['KvIngest', 'RawIngest', 'PdExport', 'PdIngest',
+    'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore',
     'CompactRange']
 
 /** Every handler here answers StaleCommand: it was asked. */
