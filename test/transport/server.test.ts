@@ -180,8 +180,8 @@ t.test('another cluster is refused in words and counted', async t => {
 t.test('Ping is answered by everybody; what has no handler or no codec is Unimplemented', async t => {
   const s = await new Setup().serve({})
   const raw = s.connect()
-  raw.say(requestFrame('Ping', 1, { sentAtMs: 12.5 }), getFrame(2), emptyFrame(127, 3), emptyFrame(126, 4))
-  t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 254 4']])
+  raw.say(requestFrame('Ping', 1, { sentAtMs: 12.5 }), getFrame(2), emptyFrame(127, 3), emptyFrame(125, 4))
+  t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 253 4']])
 })
 
 t.test('handlers are told who asks and when', async t => {
