@@ -23,7 +23,7 @@ import type { Cell } from './values.js'
 export async function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(
   client: KarstClient, definition: TableDefinition<Columns, Key>, options: ReadOptions = {},
 ): Promise<Table<RowOf<Columns>, Key>> {
-  const declared = checkDefinition(definition as TableDefinition)
+  const declared = checkDefinition(definition as unknown as TableDefinition)
   return new Table(client, layoutOf(await client.transact(txn => register(txn, declared), options)))
 }
 
