@@ -16,7 +16,6 @@ import type { DiskSpace } from './files.js'
 import { startupErrorOf } from './folder-errors.js'
 import { refuseForeignFiles } from './foreign-files.js'
 import { Placeholder } from '../store/placeholder.js'
-import { StartupError } from '../process/startup-error.js'
 
 /** Where a PD member keeps its state. */
 export interface LogStorage {
