@@ -68,7 +68,10 @@ export class SurfaceProbe {
 
     const storeArgs = ['--labels', 'zone=a', '--set', 'raftstore.raft-election-timeout-ticks=50', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
     const nodes = this.#nodes = await Nodes.plan(home, { pd: 1, stores: 2, storeArgs, pdArgs: ['--set', 'replication.max-replicas=2'] })
-    const [pd, store] = await nodes.start(root)
+    const pd = await nodes.pd[0]!.start(root)
+    // Its field `unknown` is a string only until the stores have reported, so it is probed before they start.
+    await this.#commands('ctl', ['store progress'])
+    const [store] = await Promise.all(nodes.stores.map(node => node.start(root)))
     this.#add([...shapeOf('json pd $', pd), ...shapeOf('json store $', store)])
     await nodes.untilReplicated()
     const { regions } = await (await nodes.pd[0]!.fetch('/pd/api/v1/regions')).json() as { regions: { id: number }[] }
