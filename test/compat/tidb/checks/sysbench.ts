@@ -14,7 +14,8 @@ export const check: Check = {
     const tidb = await testbed.startTidb()
     const sysbench = (...more: string[]): Promise<string> => runProgram('sysbench', ['oltp_read_write', '--mysql-host=127.0.0.1',
       `--mysql-port=${tidb.port}`, '--mysql-user=root', '--mysql-db=test', `--table-size=${tableRows}`, '--rand-type=uniform', ...more])
-    await sysbench('prepare')
+    // TiDB's AUTO_INCREMENT leaves gaps. The workload would fill them, and change the number of rows.
+    await sysbench('--auto_inc=off', 'prepare')
     await withStoreKills(testbed.cluster!, 60_000, () => sysbench(`--time=${seconds}`, `--threads=${threads}`, '--report-interval=30', 'run'))
     const sql = await connectSql(tidb)
     await sql.query('admin check table sbtest1')
