@@ -1,8 +1,9 @@
 /** Which keys a backup holds. A *space* is one keyspace of one kind, or TiDB's unprefixed `m` or `t` keys. */
-import { compareBytes, prefixEnd, utf8 } from '../common/bytes.js'
+import { compareBytes, prefixEnd, startsWith, utf8 } from '../common/bytes.js'
 import type { EngineRange } from '../common/key-codec.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import { sharedSpace } from '../common/row-kinds.js'
+import { metadataPrefixes } from '../gateway/pd/metadata-store.js'
 import { keyspaceMax, wireKey } from '../rawkv/codec.js'
 
 export type RowKind = 'txn' | 'raw'
@@ -17,16 +18,11 @@ export const dataRanges: Readonly<Record<RowKind, readonly EngineRange[]>> = {
 
 export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] === 0x72 || key[0] === 0x78 ? 4 : 1)
 
-export function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
-  for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false
-  return true
-}
-
 /** Where a restore records its progress, in the last raw keyspace. */
 export const restorePrefix = 'karst-restore/'
-const internalPrefixes = [restorePrefix, 'doors/', 'etcd/', 'external-ts'].map(prefix => wireKey(keyspaceMax, utf8(prefix)))
+const internalPrefixes = [restorePrefix, ...metadataPrefixes].map(prefix => wireKey(keyspaceMax, utf8(prefix)))
 
-/** Whether a raw key describes its own cluster (gateway/pd/metadata-store.ts), and must not be copied to another. */
+/** Whether a raw key describes its own cluster, and must not be copied to another. */
 export const isInternal = (key: Uint8Array): boolean => key[3] === 0xff && internalPrefixes.some(prefix => startsWith(key, prefix))
 
 /** Whether clients reach the keys of a space only through a certain key view (docs/design/key-views.md). */

@@ -1,4 +1,4 @@
-import { compareBytes, concatBytes, emptyBytes } from './bytes.js'
+import { compareBytes, concatBytes, emptyBytes, startsWith } from './bytes.js'
 import type { LockInfo } from './key-error.js'
 import { ceilDecoded, decodeBytes, encodeBytes } from './memcomparable.js'
 import { sharedSpace } from './row-kinds.js'
@@ -67,7 +67,7 @@ export class KeyCodec {
   /** Whether a stored key belongs to this layout. */
   contains(storedKey: Uint8Array): boolean {
     const { kind, prefix } = this.layout
-    return kind === 'unprefixed' ? storedKey[0] === 0x6d || storedKey[0] === 0x74 : prefix.every((byte, at) => storedKey[at] === byte)
+    return kind === 'unprefixed' ? storedKey[0] === 0x6d || storedKey[0] === 0x74 : startsWith(storedKey, prefix)
   }
 
   /** A client's range, in which an empty bound is open. The result never leaves `space`, so a scan cannot reach other data. */

@@ -1,4 +1,4 @@
-import { compareBytes, emptyBytes } from '../common/bytes.js'
+import { compareBytes, emptyBytes, startsWith } from '../common/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import type { EngineRange } from '../common/key-codec.js'
 import { err } from '../common/result.js'
@@ -40,7 +40,7 @@ export function around(hidden: BareKeys, range: EngineRange): readonly EngineRan
 /** The store's handlers for a port with the V2 view: while `isHiding`, they cannot reach the keys of the V1 view. */
 export function hiding(handlers: RpcHandlers, hidden: BareKeys, isHiding: () => boolean): RpcHandlers {
   const prefix = hidden.raw(emptyBytes)
-  const isHidden = (key: Uint8Array): boolean => prefix.every((byte, at) => key[at] === byte)
+  const isHidden = (key: Uint8Array): boolean => startsWith(key, prefix)
   const guarded = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
     const keys = pointKeys[name] as ((request: Requests[RpcName]) => Keys) | undefined
     if (keys !== undefined) {

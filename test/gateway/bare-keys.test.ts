@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Test } from 'tap'
 import { encodeBytes } from '../../src/common/memcomparable.js'
-import { crc64 } from '../../src/gateway/kv/crc64.js'
+import { crc64 } from '../../src/common/crc64.js'
 import type { KeyspaceService } from '../../src/gateway/generated/keyspacepb.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { PDService, TsoResponse } from '../../src/gateway/generated/pdpb.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { crc64 } from '../../src/gateway/kv/crc64.js'
+import { crc64 } from '../../src/common/crc64.js'
 import type * as kvrpcpb from '../../src/gateway/generated/kvrpcpb.js'
 import type { Timestamp } from '../../src/gateway/generated/pdpb.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'

@@ -1,14 +1,9 @@
+import { crc64 } from '../../common/crc64.js'
 import { MessageReader } from '../tipb/message-reader.js'
 import { PlanError } from '../types/errors.js'
+import { arrayOf } from '../types/values.js'
 import type { Bytes } from '../types/values.js'
 import type { Collector } from './collector.js'
-
-/** CRC-64/XZ, in 32-bit halves: the low word of each entry, then the high word. */
-const table = Int32Array.from({ length: 512 }, (_, at) => {
-  let bits = BigInt(at >> 1)
-  for (let round = 0; round < 8; round++) bits = bits >> 1n ^ (bits & 1n) * 0xc96c5795d7870f42n
-  return Number(BigInt.asIntN(32, at % 2 === 0 ? bits : bits >> 32n))
-})
 
 /** The XOR of the CRC-64 of each pair, for a `tipb.ChecksumRequest`. Its rule replaces a key prefix, as BR does when it restores. */
 export function checksumCollector(data: Uint8Array): Collector {
@@ -21,19 +16,7 @@ export function checksumCollector(data: Uint8Array): Collector {
       else if (rule.field === 2) newPrefix = rule.bytes()
     }
   }
-  let [sumLow, sumHigh, pairCount, byteCount] = [0, 0, 0, 0]
-  const addPair = (bytes: Bytes): void => {
-    let [low, high] = [-1, -1]
-    for (let at = 0; at < bytes.length; at++) {
-      const entry = 2 * ((low ^ bytes.charCodeAt(at)) & 0xff)
-      low = (low >>> 8 | high << 24) ^ table[entry]!
-      high = high >>> 8 ^ table[entry + 1]!
-    }
-    sumLow ^= ~low
-    sumHigh ^= ~high
-    pairCount++
-    byteCount += bytes.length
-  }
+  let [sum, pairCount, byteCount] = [0n, 0, 0]
   return {
     scan: { kind: 'pairs' },
     add({ batch, selection }) {
@@ -41,9 +24,12 @@ export function checksumCollector(data: Uint8Array): Collector {
       for (let row = 0; row < selection.count; row++) {
         const key = keys[row] as Bytes
         if (!key.startsWith(newPrefix)) throw new PlanError('a key in the ranges does not start with the prefix of the rewrite rule')
-        addPair(oldPrefix + key.slice(newPrefix.length) + (values[row] as Bytes))
+        const pair = arrayOf(oldPrefix + key.slice(newPrefix.length) + (values[row] as Bytes))
+        sum ^= crc64(pair)
+        pairCount++
+        byteCount += pair.length
       }
     },
-    write: out => out.int(1, BigInt(sumHigh >>> 0) << 32n | BigInt(sumLow >>> 0)).int(2, pairCount).int(3, byteCount),
+    write: out => out.int(1, sum).int(2, pairCount).int(3, byteCount),
   }
 }

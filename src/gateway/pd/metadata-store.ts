@@ -11,6 +11,8 @@ export const metadataKeyspace = keyspaceMax
 const doorPrefix = 'doors/'
 const etcdPrefix = 'etcd/'
 const externalTsKey = 'external-ts'
+/** Every key of this store starts with one of these. */
+export const metadataPrefixes = [doorPrefix, etcdPrefix, externalTsKey] as const
 
 const tsOf = (text: Uint8Array | undefined): bigint => text === undefined ? 0n : BigInt(new TextDecoder().decode(text))
 
