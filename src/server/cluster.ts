@@ -101,8 +101,8 @@ export interface Cluster {
 const startMsMax = 60_000
 const portAttemptsMax = 5
 
-const wish = (wishes: readonly number[] | undefined, count: number): number[] =>
-  Array.from({ length: count }, (_, at) => wishes?.[at] ?? 0)
+const preferred = (ports: readonly number[] | undefined, count: number): number[] =>
+  Array.from({ length: count }, (_, at) => ports?.[at] ?? 0)
 
 /** Starts PD and stores on loopback from the same code as `karst pd` and `karst store`; resolves when the cluster serves. */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
@@ -144,7 +144,7 @@ class LocalCluster implements Cluster {
   async start(): Promise<void> {
     const { stores = 3, timeoutMs = startMsMax, ports = {} } = this.#options
     await this.#startMembers()
-    const storePorts = await loopbackPorts([...wish(ports.stores, stores), ...wish(undefined, stores)])
+    const storePorts = await loopbackPorts([...preferred(ports.stores, stores), ...preferred(undefined, stores)])
     for (let at = 0; at < stores; at++) {
       this.#stores.push(new StoreSlot(`store-${at + 1}`, {
         'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,
@@ -161,7 +161,7 @@ class LocalCluster implements Cluster {
   async #startMembers(): Promise<void> {
     const { pd = 1, ports = {} } = this.#options
     for (let attempt = 1; ; attempt++) {
-      const found = await loopbackPorts([...wish(ports.pd, pd), ...wish(undefined, pd), ...wish(ports.status, pd)])
+      const found = await loopbackPorts([...preferred(ports.pd, pd), ...preferred(undefined, pd), ...preferred(ports.status, pd)])
       const [clients, peers, pages] = [found.slice(0, pd), found.slice(pd, 2 * pd), found.slice(2 * pd)]
       const initialCluster = peers.map((port, at) => `pd-${at + 1}=http://127.0.0.1:${port}`).join(',')
       this.#pd = clients.map((port, at) => new PdSlot(`pd-${at + 1}`, {

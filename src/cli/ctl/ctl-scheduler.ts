@@ -33,10 +33,10 @@ export function addScheduling(ctl: Command): void {
       const [from, to] = [given.from, given.to].map(text => text === undefined ? undefined : keyArgument(text, given.hex === true))
       await onCluster(command, async ({ pd }, options) => {
         const bound = async (key: Uint8Array | undefined): Promise<Uint8Array> => key ? (await engineKeysOf(given, pd))(key) : emptyBytes
-        const wish = { action, scheduler: nameOf(words), start: await bound(from), end: await bound(to) }
-        await pd.changeScheduling(wish)
-        if (options.json) printJson({ ok: true, action, scheduler: wish.scheduler })
-        else printLine(`${wish.scheduler} is ${done}`)
+        const request = { action, scheduler: nameOf(words), start: await bound(from), end: await bound(to) }
+        await pd.changeScheduling(request)
+        if (options.json) printJson({ ok: true, action, scheduler: request.scheduler })
+        else printLine(`${request.scheduler} is ${done}`)
       })
     })
   }

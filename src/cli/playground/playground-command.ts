@@ -197,7 +197,7 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls
   const startedAtMs = performance.now()
   const { startCluster } = await import('../../server/cluster.js')
   const { pdPort, stores, pd, set = [] } = options
-  const wishes = (count: number, first: number, step: number): number[] => Array.from({ length: count }, (_, at) => first + at * step)
+  const preferred = (count: number, first: number, step: number): number[] => Array.from({ length: count }, (_, at) => first + at * step)
   const entry = (text: string): readonly [string, string] => {
     const at = text.indexOf('=')
     return [text.substring(0, at < 0 ? text.length : at), at < 0 ? '' : text.substring(at + 1)]
@@ -210,7 +210,7 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls
     pdConfig: { 'grpc-addr': anyPort, ...tls?.nodeKeys, ...Object.fromEntries(set.filter(isOfPd).map(entry)) },
     storeConfig: { 'server.grpc-addr': anyPort, ...tls?.nodeKeys, ...Object.fromEntries(set.filter(one => !isOfPd(one)).map(entry)) },
     ...(pdPort !== 0 && {
-      ports: { pd: wishes(pd, pdPort, 10), status: wishes(pd, pdPort + 1, 10), stores: wishes(stores, 20_160, 1) },
+      ports: { pd: preferred(pd, pdPort, 10), status: preferred(pd, pdPort + 1, 10), stores: preferred(stores, 20_160, 1) },
     }),
   })
   const inMemory = cluster.stores.map((store, at): FaultyStore => ({

@@ -148,15 +148,15 @@ const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260, standardGrpc: 
 export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
   // Compiled here if need be, because the children's standard error is not shown.
   addonPath()
-  const wishes = (count: number, first: number, step: number): number[] =>
+  const preferred = (count: number, first: number, step: number): number[] =>
     Array.from({ length: count }, (_, at) => plan.pdPort === 0 ? 0 : first + at * step)
   const groups = [
-    wishes(plan.pd, plan.pdPort, 10), wishes(plan.pd, plan.pdPort + 1, 10), Array.from({ length: plan.pd }, () => 0),
-    wishes(plan.stores, firstPorts.store, 1), wishes(plan.stores, firstPorts.status, 1),
-    wishes(plan.pd, plan.pdPort + 2, 10), wishes(plan.stores, firstPorts.grpc, 1), wishes(plan.stores, firstPorts.standardGrpc, 1),
+    preferred(plan.pd, plan.pdPort, 10), preferred(plan.pd, plan.pdPort + 1, 10), Array.from({ length: plan.pd }, () => 0),
+    preferred(plan.stores, firstPorts.store, 1), preferred(plan.stores, firstPorts.status, 1),
+    preferred(plan.pd, plan.pdPort + 2, 10), preferred(plan.stores, firstPorts.grpc, 1), preferred(plan.stores, firstPorts.standardGrpc, 1),
   ]
   const ports = await loopbackPorts(groups.flat())
-  const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdDoors = [], doors = [], standards = []] =
+  const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdGrpcPorts = [], grpcPorts = [], standards = []] =
     groups.map(({ length }) => ports.splice(0, length))
   const local = (port: number | undefined): string => `127.0.0.1:${port}`
   const logDir = join(plan.dataDir, 'logs')
@@ -166,14 +166,14 @@ export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly 
   const cluster = peers.map((port, at) => `pd-${at + 1}=http://${local(port)}`).join(',')
   const pd = clients.map((port, at): ChildPlan => ({
     kind: 'pd', name: `pd-${at + 1}`, args: ['pd', '--name', `pd-${at + 1}`, '--client-urls', `http://${local(port)}`,
-      '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), '--grpc-addr', local(pdDoors[at]),
+      '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), '--grpc-addr', local(pdGrpcPorts[at]),
       '--initial-cluster', cluster,
       '--data-dir', join(plan.dataDir, `pd-${at + 1}`), '--cluster-secret-file', secret,
       ...setFlags(plan, isOfPd)],
   }))
   const stores = addresses.map((port, at): ChildPlan => ({
     kind: 'store', name: `store-${at + 1}`, args: ['store', '--addr', local(port), '--status-addr', local(statuses[at]),
-      '--grpc-addr', local(doors[at]), '--standard-grpc-addr', local(standards[at]),
+      '--grpc-addr', local(grpcPorts[at]), '--standard-grpc-addr', local(standards[at]),
       '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
       '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
       ...zoneLabels(plan, at), ...storeSets(plan)],

@@ -25,7 +25,7 @@ class Lane<T> {
   }
 }
 
-/** Reads several streams concurrently, and no faster than its consumer. Whoever stops early has to abort the streams' requests. */
+/** Reads several streams concurrently, and no faster than its consumer. A caller that stops early must abort the streams' requests. */
 export async function* fanOut<Part, T>(
   parts: AsyncIterator<Part, void>, open: (part: Part) => AsyncIterator<T, void>, { concurrency, keepsOrder, startsSmall }: FanOut,
 ): AsyncGenerator<T, void> {

@@ -43,7 +43,7 @@ export type Scan = TableScan | IndexScan | PairScan
 /** Rows 0 to `count - 1`. Column `n` has the representation `kindOf(columns[n].type)`, and a TIMESTAMP is in the session's time zone. */
 export interface ScanBatch extends Batch { readonly count: number }
 
-/** The visible rows of a request's key ranges. Whoever opens a source also closes it. */
+/** The visible rows of a request's key ranges. The code that opens a source also closes it. */
 export interface RowSource {
   /**
    * Errors, such as a lock in the way or a `DecodeError`, pass through the executors unchanged.

@@ -9,7 +9,7 @@ const refreshSoonMs = 250
 
 export interface MemberUrlsOptions {
   readonly env: Env
-  readonly metadata: Pick<MetadataStore, 'announce' | 'doors'>
+  readonly metadata: Pick<MetadataStore, 'announce' | 'memberUrls'>
   /** This member and its URL. */
   readonly name: string
   readonly url: string
@@ -44,7 +44,7 @@ export class MemberUrls {
     if (env.clock.monotonicMs() - this.#refreshedAtMs < (knowsAll ? refreshMs : refreshSoonMs)) return
     this.#refreshedAtMs = env.clock.monotonicMs()
     const refreshed = async (): Promise<void> => {
-      const urls = new Map(await metadata.doors())
+      const urls = new Map(await metadata.memberUrls())
       if (urls.get(name) !== url) await metadata.announce(name, url)
       this.#urls = urls.set(name, url)
     }

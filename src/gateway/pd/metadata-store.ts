@@ -3,16 +3,16 @@ import { copyBytes } from '../../common/bytes.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 
 /**
- * What PD's side of the door has to remember for its clients stands in the cluster itself, in the last keyspace: every member's
- * door finds the same, and it outlives them.
+ * PD's gateway keeps its metadata in the last keyspace, where every member sees the same values and they outlive the members.
  */
 export const metadataKeyspace = keyspaceMax
 
-const doorPrefix = 'doors/'
+/** Released clusters store this name. */
+const memberUrlPrefix = 'doors/'
 const etcdPrefix = 'etcd/'
 const externalTsKey = 'external-ts'
 /** Every key of this store starts with one of these. */
-export const metadataPrefixes = [doorPrefix, etcdPrefix, externalTsKey] as const
+export const metadataPrefixes = [memberUrlPrefix, etcdPrefix, externalTsKey] as const
 
 const tsOf = (text: Uint8Array | undefined): bigint => text === undefined ? 0n : BigInt(new TextDecoder().decode(text))
 
@@ -23,12 +23,12 @@ export class MetadataStore {
 
   // —— where the members of PD speak gRPC
 
-  async announce(member: string, url: string): Promise<void> { await this.#raw.put(doorPrefix + member, url) }
+  async announce(member: string, url: string): Promise<void> { await this.#raw.put(memberUrlPrefix + member, url) }
 
-  async doors(): Promise<ReadonlyMap<string, string>> {
-    const rows = await this.#raw.scan({ prefix: doorPrefix }).toArray()
+  async memberUrls(): Promise<ReadonlyMap<string, string>> {
+    const rows = await this.#raw.scan({ prefix: memberUrlPrefix }).toArray()
     const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
-    return new Map(rows.map(({ key, value }) => [text(key).substring(doorPrefix.length), text(value)]))
+    return new Map(rows.map(({ key, value }) => [text(key).substring(memberUrlPrefix.length), text(value)]))
   }
 
   // —— a time at which clients agree to read

@@ -121,7 +121,7 @@ export class PdProcess implements PdFace {
   /** The advertised `--grpc-addr`; '': none. */
   get grpcAddress(): string { return this.#ports.extraAddress }
   readonly config = (): unknown => ({ ...this.#options.config?.(), ...runtimeValues(this.node.state.scheduling.tuning.settings) })
-  get doorUrls(): PdFace['doorUrls'] { return this.#ports.extraUrls?.all }
+  get grpcUrls(): PdFace['grpcUrls'] { return this.#ports.extraUrls?.all }
   get setLogLevel(): PdFace['setLogLevel'] { return this.#options.setLogLevel }
 
   /** Requests are answered when the group has a leader: here, or by sending them there. */

@@ -23,8 +23,8 @@ export interface ApiHost {
   readonly env: Env
   readonly node: PdNode
   readonly startedAtWallMs: number
-  /** URLs of the members' doors for TiKV's clients, by name. Clients can forge them: they are shown and never dialled. */
-  readonly doorUrls?: (() => Promise<ReadonlyMap<string, string>>) | undefined
+  /** URLs of the members' gRPC listeners for TiKV's clients, by name. Clients can forge them: they are shown and never dialled. */
+  readonly grpcUrls?: (() => Promise<ReadonlyMap<string, string>>) | undefined
   readonly setLogLevel?: ((level: LogLevel) => void) | undefined
 }
 

@@ -6,10 +6,10 @@ import { apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js
 
 /** With the URLs that gRPC returns on this port. */
 async function membersOf({ host, node, port }: Call): Promise<readonly Member[]> {
-  const doors = port === 'extra' ? await host.doorUrls?.() : undefined
+  const urls = port === 'extra' ? await host.grpcUrls?.() : undefined
   return node.members().map(member => {
-    const door = doors?.get(member.name)
-    return door === undefined ? member : { ...member, clientUrls: [door] }
+    const url = urls?.get(member.name)
+    return url === undefined ? member : { ...member, clientUrls: [url] }
   })
 }
 
