@@ -42,7 +42,7 @@ async function buildAddon(output) {
 
 /** Makes a copy of the package that has a dist/ folder. @param {string} output */
 async function buildCopy(output) {
-  copyFromPackage(['bin', 'scripts', 'src', 'bench', 'native', 'binding.gyp'], output)
+  copyFromPackage(['bin', 'scripts', 'src', 'bench', 'native', 'binding.gyp', 'packaging/tidb'], output)
   writeFileSync(join(output, 'package.json'), JSON.stringify({ ...manifest, installedAt: packageRoot }))
   for (const name of Object.keys(manifest.dependencies)) {
     const link = join(output, 'node_modules', name)

@@ -22,7 +22,7 @@ const addonName = () =>
 
 /** The transpiled copy links to this installation's dependencies, so the installation's path is part of its name. */
 const copyName = () =>
-  `karst-${manifest.version}-${hashOf(['package.json', ...['src', 'bench', 'native', 'scripts'].flatMap(filesBelow)], packageRoot).substring(0, 16)}`
+  `karst-${manifest.version}-${hashOf(['package.json', ...['src', 'bench', 'native', 'scripts', 'packaging/tidb'].flatMap(filesBelow)], packageRoot).substring(0, 16)}`
 
 /**
  * Runs a script in a child process that reports progress on standard error and its failure on standard output.
