@@ -1,4 +1,5 @@
 /** What TiDB and client-rust need of a store beyond reads and writes, in both API versions. */
+import protobuf from 'protobufjs'
 import t from 'tap'
 import { limits } from '../../src/common/limits.js'
 import type { BackupResponse } from '../../src/gateway/generated/backup.js'
@@ -100,6 +101,23 @@ for (const api of [1, 2] as const) {
       t.match(codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent').decode(feed!).events, [{ regionId: 9n, error: { compatibility: Object } }])
       const [backup] = (await client.call('/backup.Backup/backup', framed(Buffer.alloc(0)))).messages
       t.match(codecOf<BackupResponse>('backup.BackupResponse').decode(backup!).error?.msg, /does not support BR/)
+    })
+
+    await t.test('a batch command that is newer than our .proto gets a final error under its own field number', async t => {
+      const newer = protobuf.parse(`syntax = "proto3";
+        message RegionError { string message = 1; bytes raft_entry_too_large = 9; }
+        message Body { RegionError region_error = 1; }
+        message Command { oneof cmd { Body get = 1; Body next = 41; Body fork = 1000; } }
+        message Batch { repeated Command commands = 1; repeated uint32 ids = 2; }`).root.lookupType('Batch')
+      const sent = newer.encode({ commands: [{ next: {} }, { get: {} }, { fork: {} }, {}], ids: [5, 6, 7, 8] }).finish()
+      const byId = Object.fromEntries((await client.call(batchPath, framed(sent))).messages.flatMap(message => {
+        const { commands, ids } = newer.toObject(newer.decode(message)) as { commands: object[]; ids: number[] }
+        return ids.map((id, at) => [id, commands[at]])
+      }))
+      const final = (field: number): object =>
+        ({ regionError: { message: new RegExp(`command ${field} of .* is not supported`), raftEntryTooLarge: Object } })
+      t.match(byId, { 5: { next: final(41) }, 6: { get: Object }, 7: { fork: final(1000) } })
+      t.strictSame(byId[8], {}, 'no command, so no response type')
     })
 
     await t.test('damaged protobuf gets a response or a typed status, and the store keeps serving', async t => {

@@ -1,13 +1,12 @@
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
-import { commandsOf } from './batch-message.js'
-import type { UnparsedCommand } from './batch-message.js'
-import type { BatchCommandsResponse, BatchedRequest, BatchedResponse, TikvService } from '../generated/tikvpb.js'
+import { commandsOf, encodeAnswers, undeclaredResponse } from './batch-message.js'
+import type { CommandResponse, UnparsedCommand } from './batch-message.js'
+import type { BatchedRequest, TikvService } from '../generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
 import { decoded, Status, statusOf } from '../grpc/call.js'
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
-import type { Sent } from '../grpc/proto-codec.js'
 import type { PointCommands } from './point-commands.js'
 import { inRegionError } from './store-calls.js'
 
@@ -31,7 +30,6 @@ const names = {
 const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))
 
 const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
-const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
 
 /** Of all oversized request messages of a store. client-go packs up to 128 commands into one whatever their size. */
 export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
@@ -49,7 +47,7 @@ interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
 
 interface Answer {
   readonly id: bigint
-  readonly response: Sent<BatchedResponse>
+  readonly response: CommandResponse
   readonly claim: ResponseClaim
 }
 
@@ -114,7 +112,7 @@ class BatchStream implements MessageReceiver {
     const caller = { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call }
     this.#running++
     this.#requestBytes += bytes.length
-    const done = (response: Sent<BatchedResponse> | undefined): void => {
+    const done = (response: CommandResponse | undefined): void => {
       if (response === undefined) {
         return void this.#respond(bytes, caller).then(done, (error: unknown) => { done(this.#failure(bytes, error)) })
       }
@@ -128,21 +126,23 @@ class BatchStream implements MessageReceiver {
   }
 
   /** An invalid command gets a final error. Otherwise the response is empty, which clients treat as a failed RPC of unknown outcome. */
-  #failure(bytes: Uint8Array, error: unknown): Sent<BatchedResponse> {
+  #failure(bytes: Uint8Array, error: unknown): CommandResponse {
     const { code, message } = statusOf(this.#env, 'BatchCommands', error)
-    const cmd = code === Status.INVALID_ARGUMENT ? firstFieldOf('tikvpb.BatchedRequest', bytes) : undefined
-    return cmd === undefined ? {} : { [cmd]: inRegionError(`${cmd}: ${message}`) }
+    if (code !== Status.INVALID_ARGUMENT) return {}
+    const cmd = firstFieldOf('tikvpb.BatchedRequest', bytes)
+    return cmd === undefined ? undeclaredResponse(bytes) : { [cmd]: inRegionError(`${cmd}: ${message}`) }
   }
 
-  async #respond(bytes: Uint8Array, caller: Caller): Promise<Sent<BatchedResponse>> {
+  async #respond(bytes: Uint8Array, caller: Caller): Promise<CommandResponse> {
     if (bytes.length > limits.frameBytesMax) {
       const cmd = firstFieldOf('tikvpb.BatchedRequest', bytes)
       const message = `a command of ${bytes.length} bytes exceeds the limit of ${limits.frameBytesMax}: send fewer or smaller pairs`
-      return cmd === undefined ? {} : { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
+      if (cmd === undefined) return undeclaredResponse(bytes)
+      return { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
     }
     const request = decoded(requests, bytes)
     const { cmd } = request
-    if (cmd === undefined) return {}
+    if (cmd === undefined) return undeclaredResponse(bytes)
     if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
     const denial = this.#stream.identity?.denial(routes.get(cmd) ?? cmd)
     if (denial !== undefined) return { [cmd]: inRegionError(denial) }
@@ -168,7 +168,7 @@ class BatchStream implements MessageReceiver {
     let total = 0
     const over = this.#answers.findIndex(({ claim }) => (total += claim.bytes) > responseBytesMax)
     const answers = this.#answers.splice(0, over < 0 ? this.#answers.length : Math.max(1, over))
-    const bytes = responses.encode({ responses: answers.map(({ response }) => response), requestIds: answers.map(({ id }) => id) })
+    const bytes = encodeAnswers(answers)
     for (const { claim } of answers) claim.end()
     this.#running -= answers.length
     this.#isWriting = true

@@ -1,5 +1,9 @@
+import protobuf from 'protobufjs/light.js'
+import type { BatchCommandsResponse, BatchedResponse, UnsupportedResponse } from '../generated/tikvpb.js'
 import { CallError, decoded, Status } from '../grpc/call.js'
-import { WideReader } from '../grpc/proto-codec.js'
+import { codecOf, WideReader } from '../grpc/proto-codec.js'
+import type { Sent } from '../grpc/proto-codec.js'
+import { inRegionError } from './store-calls.js'
 
 /** Commands in one BatchCommands message. client-go sends at most `max-batch-size`, 128 by default. */
 export const messageCommandsMax = 65_536
@@ -10,8 +14,8 @@ export interface UnparsedCommand {
   readonly bytes: Uint8Array
 }
 
-/** Field number and wire type of BatchCommandsRequest's `requests`, and of `request_ids` packed and unpacked. */
-const tags = { request: 1 << 3 | 2, ids: 2 << 3 | 2, id: 2 << 3 }
+/** Field number and wire type of a message's `requests` or `responses`, and of `request_ids` packed and unpacked. */
+const tags = { request: 1 << 3 | 2, response: 1 << 3 | 2, ids: 2 << 3 | 2, id: 2 << 3 }
 
 /**
  * Splits a BatchCommandsRequest into its commands without parsing them. A message can be far larger than any command, and parsing
@@ -43,4 +47,36 @@ function split(message: Uint8Array): { readonly requests: readonly Uint8Array[];
     else for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax;) readId()
   }
   return { requests, ids }
+}
+
+/** Bytes are a BatchCommandsResponse that holds one response and no id. */
+export type CommandResponse = Sent<BatchedResponse> | Uint8Array
+
+const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
+const refusals = codecOf<UnsupportedResponse>('tikvpb.UnsupportedResponse')
+
+const isDeclared = (response: CommandResponse): response is Sent<BatchedResponse> => !(response instanceof Uint8Array)
+
+export function encodeAnswers(answers: readonly { readonly id: bigint; readonly response: CommandResponse }[]): Buffer {
+  const [all, requestIds] = [answers.map(({ response }) => response), answers.map(({ id }) => id)]
+  if (all.every(isDeclared)) return responses.encode({ responses: all, requestIds })
+  // Concatenated protobuf messages parse as one, with their repeated fields joined.
+  const parts = all.map(response => isDeclared(response) ? responses.encode({ responses: [response] }) : response)
+  return Buffer.concat([...parts, responses.encode({ requestIds })])
+}
+
+/**
+ * A final error for a command that is newer than our .proto. In kvproto a response has the field number of its request, and
+ * `region_error` is its first field. Bytes that hold no command get an empty response.
+ */
+export function undeclaredResponse(command: Uint8Array): CommandResponse {
+  let tag: number
+  try {
+    tag = new WideReader(command).uint32()
+  } catch {
+    return {}
+  }
+  if (tag >>> 3 === 0 || (tag & 7) !== 2) return {}
+  const refusal = refusals.encode(inRegionError(`command ${tag >>> 3} of BatchCommandsRequest is not supported: use an older client`))
+  return protobuf.Writer.create().uint32(tags.response).fork().uint32(tag).bytes(refusal).ldelim().finish()
 }
