@@ -1,4 +1,4 @@
-import { equalBytes, toHex } from '../common/bytes.js'
+import { equalBytes, fromHex, toHex } from '../common/bytes.js'
 import { ceilDecoded, decodeBytes, encodeBytes } from '../common/memcomparable.js'
 import { afterAllKeys, keyBytes } from '../pd/core/key-text.js'
 import type { RegionRecord } from '../pd/core/region-record.js'
@@ -12,12 +12,24 @@ const textLengthMax = 120
 const txnMode = 0x78
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
+type Spell = (bytes: Uint8Array) => string
+
 /** @param border  an engine key as pd/core/key-text.ts has it */
 export function borderLabel(border: string): KeyLabel {
   if (border === '' || border === afterAllKeys) return { hex: '', space: '', text: border === '' ? '-∞' : '∞' }
-  const bytes = keyBytes(border.substring(0, labelBytesMax))
-  const key = border.length > labelBytesMax ? ceilWireKey(bytes) : decodeBytes(bytes)?.plain
-  const { space, text } = key === undefined ? { space: '', text: escaped(bytes) } : decode(key)
+  return labelOf(keyBytes(border.substring(0, labelBytesMax)), border.length > labelBytesMax, escaped)
+}
+
+/** The same label with another spelling of binary keys. */
+export function respelled(label: KeyLabel, spell: Spell): KeyLabel {
+  const bytes = fromHex(label.hex)
+  if (!bytes?.length || !label.text.includes('\\')) return label
+  return labelOf(bytes, bytes.length === labelBytesMax, part => part.length === 0 ? '' : spell(part))
+}
+
+function labelOf(bytes: Uint8Array, isCut: boolean, spell: Spell): KeyLabel {
+  const key = isCut ? ceilWireKey(bytes) : decodeBytes(bytes)?.plain
+  const { space, text } = key === undefined ? { space: '', text: spell(bytes) } : decode(key, spell)
   return { hex: toHex(bytes), space, text: clipped(text, textLengthMax) }
 }
 
@@ -27,42 +39,42 @@ export const rangeLabel = ({ start, end }: RegionRecord): RangeLabel =>
 /** @param key  as it travels, with mode and keyspace */
 export const keyLabel = (key: Uint8Array): KeyLabel => borderLabel(String.fromCharCode(...encodeBytes(key.subarray(0, labelBytesMax))))
 
-function decode(key: Uint8Array): Omit<KeyLabel, 'hex'> {
+function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   const [mode, high = 0, middle = 0, low] = key
   // Without a keyspace, TiDB's keys are stored as they are (common/key-codec.ts).
-  const unprefixed = tableText(key) ?? metaText(key)
+  const unprefixed = tableText(key, spell) ?? metaText(key, spell)
   if (unprefixed !== undefined) return { space: 'TiDB', text: unprefixed }
-  if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: escaped(key) }
+  if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: spell(key) }
   const rest = key.subarray(wirePrefixBytes)
   // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/bare-keys.ts).
   const isBare = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
   const ofTxn = isBare ? decodeBytes(rest)?.plain ?? clippedTableKey(rest) : mode === txnMode ? rest : undefined
   const keyspace = isBare ? 0 : high << 16 | middle << 8 | low
-  const ofTable = ofTxn && (tableText(ofTxn) ?? metaText(ofTxn))
+  const ofTable = ofTxn && (tableText(ofTxn, spell) ?? metaText(ofTxn, spell))
   const kind = ofTable !== undefined ? 'TiDB' : ofTxn === undefined ? 'raw' : 'txn'
-  return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? escaped(ofTxn ?? rest) }
+  return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? spell(ofTxn ?? rest) }
 }
 
 /** A label holds only the beginning of a long key, which no longer decodes. */
 function clippedTableKey(encoded: Uint8Array): Uint8Array | undefined {
   const key = encoded.length > labelBytesMax / 2 ? ceilDecoded(encoded) : undefined
-  return key !== undefined && tableText(key) !== undefined ? key : undefined
+  return key !== undefined && tableText(key, escaped) !== undefined ? key : undefined
 }
 
 /** TiDB's schema and counters: `m`, a memcomparable name, then a type flag in 8 bytes and a field. */
-function metaText(key: Uint8Array): string | undefined {
+function metaText(key: Uint8Array, spell: Spell): string | undefined {
   const end = key.findIndex((byte, at) => at > 0 && at % 9 === 0 && byte !== 0xff) + 1
   const name = key[0] === 0x6d && end > 0 && key.length >= end + 8 ? decodeBytes(key.subarray(1, end))?.plain : undefined
   if (name === undefined) return undefined
   const field = key.subarray(end + 8)
-  return `meta ${escaped(name)} ${escaped(decodeBytes(field)?.plain ?? field)}`.trimEnd()
+  return `meta ${spell(name)} ${spell(decodeBytes(field)?.plain ?? field)}`.trimEnd()
 }
 
 /** TiDB: `t` ‖ table, then `_r` ‖ handle or `_i` ‖ index ‖ values. Numbers have 8 bytes, big-endian, with the sign flipped. */
-function tableText(key: Uint8Array): string | undefined {
+function tableText(key: Uint8Array, spell: Spell): string | undefined {
   if (key.length < 9 || key[0] !== 0x74 || key[1] !== 0x80) return undefined
   const numberAt = (at: number): bigint => new DataView(key.buffer, key.byteOffset).getBigUint64(at) - 2n ** 63n
-  const from = (at: number): string => at < key.length ? ` ${escaped(key.subarray(at))}` : ''
+  const from = (at: number): string => at < key.length ? ` ${spell(key.subarray(at))}` : ''
   const [table, marker] = [`table ${numberAt(1)}`, String.fromCharCode(...key.subarray(9, 11))]
   // A boundary just after a row ends in a zero byte. A clustered key with one integer column is as long, but starts with a type flag.
   const isIntHandle = key.length === 19 || (key.length === 20 && key[19] === 0 && key[11]! > 9)

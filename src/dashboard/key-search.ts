@@ -1,5 +1,5 @@
 /** From what an operator types to an engine key. It accepts the spellings that key-label.ts prints. */
-import { concatBytes, emptyBytes, utf8 } from '../common/bytes.js'
+import { concatBytes, emptyBytes, fromHex, utf8 } from '../common/bytes.js'
 import { invalid } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
 import { KeyCodec } from '../common/key-codec.js'
@@ -29,8 +29,10 @@ export function engineKeyOfQuery(kind: Exclude<KeyKind, 'region'>, query: URLSea
   }
 }
 
-/** `\xff` is a byte and `\u{202e}` a character. Any other backslash stands for itself. */
+/** `\xff` is a byte and `\u{202e}` a character. Any other backslash stands for itself. `x'6b00'` is the CLI's spelling of a key. */
 function bytesOf(text: string): Uint8Array {
+  const digits = /^x'((?:[0-9a-f]{2})*)'$/i.exec(text)?.[1]
+  if (digits !== undefined) return fromHex(digits)!
   return concatBytes(...text.split(/(\\x[0-9a-f]{2}|\\u\{(?:10|[0-9a-f])?[0-9a-f]{1,4}\})/i).map((part, at) => {
     if (at % 2 === 0) return utf8(part)
     const code = parseInt(part.replace(/^\\(x|u\{)/i, ''), 16)

@@ -1,8 +1,10 @@
-import type { Overview, StoreRow } from '../../dashboard/api.js'
+import type { KeyLabel, Overview, RangeLabel, StoreRow } from '../../dashboard/api.js'
 import {
   agoText, bytesText, clipped, countText, durationText, isSilent, labelText, leadersOf, movingText, plural, printable, rangeText,
   stagesText, troubledFirst, verdictOf, withNewerFields,
 } from '../../dashboard/format.js'
+import { respelled } from '../../dashboard/key-label.js'
+import { showKey } from '../bytes-text.js'
 import { tableLines } from '../output.js'
 
 const cellLengthMax = 64
@@ -16,6 +18,9 @@ interface Section {
   readonly rows: readonly Cells[]
 }
 
+const keyCell = (key: KeyLabel): string => labelText(respelled(key, showKey))
+const rangeCell = ({ start, end }: RangeLabel): string => rangeText({ start: respelled(start, showKey), end: respelled(end, showKey) })
+
 /** The last figures of a store that does not respond are not current, and are left out. */
 const storeCells = (one: StoreRow, leaders: number): Cells => isSilent(one) ? ['–', one.regions, '–', '–', '–', '–', '–', '–'] : [
   leaders, one.regions, countText(one.served?.ok), countText(one.served?.failed), one.slowScore || '–', bytesText(one.regionBytes),
@@ -27,14 +32,14 @@ const sectionsOf = (overview: Overview, { stores, hottest, slowest, lockWaits } 
   rows: troubledFirst(stores).map(one => [`store ${one.storeId}`, one.condition, ...storeCells(one, leadersOf(overview, one))]),
 }, {
   title: 'HOTTEST', head: ['on', 'reads/s', 'writes/s', 'keys'],
-  rows: hottest.map(one => [`region ${one.regionId}`, `store ${one.storeId}`, countText(one.reads), countText(one.writes), rangeText(one)]),
+  rows: hottest.map(one => [`region ${one.regionId}`, `store ${one.storeId}`, countText(one.reads), countText(one.writes), rangeCell(one)]),
 }, {
   title: 'SLOWEST', head: ['on', 'took', 'when', 'spent in', 'key'],
   rows: slowest.map(one => [one.kind, `store ${one.storeId}`, durationText(one.waterfall.totalMs), agoText(one.msAgo), stagesText(one),
-    one.key === null ? '' : labelText(one.key)]),
+    one.key === null ? '' : keyCell(one.key)]),
 }, {
   title: 'LOCK WAITS', head: ['waiting', 'longest', 'locked by'],
-  rows: lockWaits.map(one => [labelText(one.key), one.waiting, durationText(one.waitedMs), one.holder?.txn ?? '–']),
+  rows: lockWaits.map(one => [keyCell(one.key), one.waiting, durationText(one.waitedMs), one.holder?.txn ?? '–']),
 }]
 
 const clockText = (ms: number): string => new Date(ms).toTimeString().substring(0, 8)
