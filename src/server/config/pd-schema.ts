@@ -155,6 +155,10 @@ const stateFields: readonly Field[] = [
   },
 ]
 
+export const spaceRatioMistake = (low: number, high: number): string | undefined => low >= high ? undefined
+  : `schedule.low-space-ratio (${low}) is below schedule.high-space-ratio (${high}). Both are shares `
+    + 'of the disk in use, and space is low when more is used: raise the first or lower the second'
+
 const rules: readonly Rule[] = [
   reachableRule('advertise-client-urls'), reachableRule('advertise-peer-urls'),
   reachableRule('initial-cluster', values => initialMembers(values).flatMap(member => member.peerUrls)),
@@ -177,11 +181,7 @@ const rules: readonly Rule[] = [
   },
   {
     keys: ['schedule.low-space-ratio', 'schedule.high-space-ratio'], isForNewData: true,
-    check: values => {
-      const [low, high] = [values.number('schedule.low-space-ratio'), values.number('schedule.high-space-ratio')]
-      return low >= high ? undefined : `schedule.low-space-ratio (${low}) is below schedule.high-space-ratio (${high}). Both are shares `
-        + 'of the disk in use, and space is low when more is used: raise the first or lower the second'
-    },
+    check: values => spaceRatioMistake(values.number('schedule.low-space-ratio'), values.number('schedule.high-space-ratio')),
   },
   {
     keys: ['client-urls', 'advertise-client-urls'],

@@ -9,7 +9,7 @@ import { everything } from '../../../pd/core/schedule/scheduling-state.js'
 import type { Setting } from '../../../pd/core/schedule/tuning.js'
 import { quoted } from '../../../pd/core/schedule/scheduler-requests.js'
 import { parseField } from '../../config/fields.js'
-import { pdSchema } from '../../config/pd-schema.js'
+import { pdSchema, spaceRatioMistake } from '../../config/pd-schema.js'
 import { runtimeFields } from '../../config/runtime-keys.js'
 import type { RuntimeField } from '../../config/runtime-keys.js'
 import { karstVersion } from '../../version.js'
@@ -71,11 +71,15 @@ function settingOf(input: Input): readonly [string, Setting | null] {
 }
 
 /** The leader's configuration as it would be. @throws ApiError when that cannot work */
-function configWith({ node }: Call, changes: Settings): PdConfig {
+function configWith({ node, leader }: Call, changes: Settings): PdConfig {
   const settings = Object.entries({ ...node.state.scheduling.tuning.settings, ...changes }).filter(([, value]) => value !== null)
   const next = { ...node.config, ...Object.fromEntries(settings) }
   const mistakes = checkPdConfig(next)
   if (mistakes.length > 0) throw invalid(mistakes.join('; '))
+  // A cluster that already has such ratios can still change its other settings.
+  const isSame = next.lowSpaceRatio === leader.config.lowSpaceRatio && next.highSpaceRatio === leader.config.highSpaceRatio
+  const ratios = isSame ? undefined : spaceRatioMistake(next.lowSpaceRatio, next.highSpaceRatio)
+  if (ratios !== undefined) throw invalid(ratios)
   return next
 }
 
