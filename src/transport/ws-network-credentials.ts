@@ -54,6 +54,16 @@ export function commonNameOf(certificate: X509Certificate): string {
   return typeof name === 'string' ? name : ''
 }
 
+/** PEM as OpenSSL reads it, from text that was saved on Windows, concatenated with byte order marks, or indented in YAML. */
+function plainPem(bytes: Buffer): string {
+  const start = bytes.toString('hex', 0, 2)
+  const text = new TextDecoder(start === 'fffe' ? 'utf-16le' : start === 'feff' ? 'utf-16be' : 'utf-8').decode(bytes)
+  if (/^308[12]/.test(start) && !text.includes('-----BEGIN')) {
+    throw new Error('it is DER or PKCS #12, not PEM. Convert it with openssl x509, openssl pkey or openssl pkcs12')
+  }
+  return text.split(/\r\n|\r|\n/).map(line => line.trim().replace(/\s/g, ' ')).join('\n').replace(/----- ?-----/g, '-----\n-----')
+}
+
 /** A CA, a certificate and its key. Replaced files apply to new connections, once all three fit together. */
 export class TlsCredentials {
   readonly #options: TlsOptions
@@ -106,10 +116,10 @@ export class TlsCredentials {
       throw new TlsConfigError(`TLS needs a CA, a certificate and a key: set exactly one of tls.${part}Path and tls.${part}`)
     }
     return this.#attempt(part, 'cannot be read', () => {
-      if (path === undefined) return Buffer.from(text!).toString()
+      if (path === undefined) return plainPem(Buffer.from(text!))
       const found = statSync(path)
       if (!found.isFile() || found.size > fileBytesMax) throw new Error(`it must be a file of at most ${fileBytesMax} bytes`)
-      return readFileSync(path, 'utf8')
+      return plainPem(readFileSync(path))
     })
   }
 
@@ -132,7 +142,11 @@ export class TlsCredentials {
 
   #load(pem: Pem): LoadedTls {
     const [authorities, chain] = [this.#certificates('ca', pem), this.#certificates('cert', pem)]
-    const key = this.#attempt('key', 'is not an unencrypted PEM key', () => createPrivateKey(pem.key))
+    const key = this.#attempt('key', 'is not an unencrypted PEM key', () => {
+      if (!pem.key.includes('PRIVATE KEY-----')) throw new Error('it contains no PEM private key')
+      if (/BEGIN ENCRYPTED|,ENCRYPTED/.test(pem.key)) throw new Error('it has a passphrase. Remove that with openssl pkey')
+      return createPrivateKey(pem.key)
+    })
     const [own] = chain
     if (!own.checkPrivateKey(key)) throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
     if (expiryMsOf(own) < Date.now()) throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)

@@ -1,7 +1,7 @@
 /** Reads the file of `ctl placement set`, and turns the forms of pd-ctl and of `placement show --json` into those that PD takes. */
 import { isObject } from '../../common/json.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
-import { joinLines, nameOfFile, streamLines, textBytesMax } from '../../server/data/text-file.js'
+import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../server/data/text-file.js'
 import type { TextLine } from '../../server/data/text-file.js'
 import { CommandError, usageError } from '../output.js'
 
@@ -40,8 +40,9 @@ export async function readPlacement(path: string): Promise<unknown> {
   try {
     return JSON.parse(text)
   } catch (error) {
-    const reason = (error as Error).message.replace(/\s+/g, ' ')
-    throw new CommandError('InvalidArgument', `${nameOfFile(path)}:${brokenLine(lines)}: invalid JSON: ${reason}`)
+    const line = brokenLine(lines)
+    const reason = (error as Error).message.replace(/\s+/g, ' ') + pastedTextHint(lines[line - 1]?.text ?? '')
+    throw new CommandError('InvalidArgument', `${nameOfFile(path)}:${line}: invalid JSON: ${reason}`)
   }
 }
 

@@ -156,7 +156,9 @@ function parseLabels(raw: unknown): Parsed {
   }
   for (const [name, value] of pairs) {
     if (!labelPattern.test(name)) return mistake(`has the label name ${show(name)}; letters, digits and _ . / - are allowed`)
-    if (typeof value !== 'string' || !labelPattern.test(value)) return mistake(`has the invalid label value ${show(value)} for ${name}`)
+    if (typeof value !== 'string' || !labelPattern.test(value)) {
+      return mistake(`has the invalid label value ${show(value)} for ${name}; use ASCII letters and digits, with _ . / - inside`)
+    }
   }
   return { value: Object.fromEntries(pairs) as Record<string, string> }
 }

@@ -1,5 +1,6 @@
 import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
 import type { AST } from 'toml-eslint-parser'
+import { pastedTextHint } from '../data/text-file.js'
 import type { TextLine } from '../data/text-file.js'
 
 export interface Place {
@@ -37,7 +38,7 @@ export function readToml(text: string): TomlFile {
       const { lineNumber, column, message } = error as { lineNumber?: number; column?: number; message: string }
       if (lineNumber === undefined) throw error
       const at = Math.min(lineNumber, lines.length)
-      mistakes.push({ place: { line: at, column: (column ?? 0) + 1 }, text: message })
+      mistakes.push({ place: { line: at, column: (column ?? 0) + 1 }, text: message + pastedTextHint(lines[at - 1]!) })
       if (mistakes.length >= syntaxMistakesMax || lines[at - 1] === '') return { entries: [], mistakes }
       lines[at - 1] = ''
     }

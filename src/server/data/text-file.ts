@@ -28,6 +28,16 @@ const notUtf8 = 'is not valid UTF-8; the encoding is probably Windows-1252 or La
 /** `-` is standard input. */
 export const nameOfFile = (path: string): string => path === '-' ? 'standard input' : path
 
+/** An addition to a syntax error, for the characters that web pages and word processors put into pasted text. '': the line has none. */
+export function pastedTextHint(line: string): string {
+  const [found] = /[“”„‘’]|(?! )[\p{Zs}\p{Cf}]|^\s*```/u.exec(line) ?? []
+  if (found === undefined) return ''
+  if (found.endsWith('`')) return '. The line is a Markdown fence: remove it'
+  const code = `U+${found.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}`
+  return /\p{P}/u.test(found) ? `. The line has the typographic quote ${found} (${code}): use a plain "`
+    : `. The line has the invisible character ${code}: remove it, or use a plain space`
+}
+
 /** Splits bytes into lines. Reads UTF-8, and UTF-16 that starts with a byte order mark. Lines end with LF, CRLF or CR. */
 export class LineDecoder {
   readonly #name: string

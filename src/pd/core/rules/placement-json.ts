@@ -172,7 +172,7 @@ function ruleOf(value: Readonly<Record<string, unknown>>, group: string | undefi
     constraints: fields.list('label_constraints', constraintsMax).map(one => constraintOf(one, fields.where, mistakes)),
     locationLabels: fields.texts('location_labels', locationLabelsMax), isolationLevel: fields.text('isolation_level', labels, false),
   }
-  if (group !== undefined && rule.group !== group) fields.wrong(`it is listed in group ${group}, but its group_id is ${rule.group}`)
+  if (group && rule.group !== group) fields.wrong(`it is listed in group ${group}, but its group_id is ${rule.group}`)
   if (rule.end !== '' && rule.end <= rule.start) fields.wrong('end_key must be above start_key, or empty for no upper bound')
   if (rule.role === 'leader' && rule.count > 1) fields.wrong(`a region has one leader, not ${rule.count}: count must be 1`)
   if (fields.flag('is_witness')) fields.wrong('is_witness must be false: karst has no witness replicas')
