@@ -38,6 +38,9 @@ export interface LinkParts {
 
 export interface Page { readonly rows: readonly Row[]; readonly commitTs: readonly Ts[]; readonly bytes: number }
 
+/** `storeId` is that of the leader, or 0 if PD knows none. */
+export interface LedRegion { readonly endKey: Uint8Array; readonly storeId: number }
+
 const pageRows = 512
 /** A store that is silent for this long may be dead, so the request goes to another replica. */
 const attemptMs = 10_000
@@ -96,14 +99,14 @@ export class ClusterLink {
 
   async keyView(): Promise<string> { return viewOf('standard', await this.pd.getStores()) }
 
-  /** The start keys of all regions but the first. */
-  async boundaries(): Promise<Uint8Array[]> {
-    const keys: Uint8Array[] = []
+  /** All regions, in key order. */
+  async regions(): Promise<LedRegion[]> {
+    const regions: LedRegion[] = []
     for (let from: Uint8Array = new Uint8Array(); ;) {
-      const ends = (await this.pd.scanRegions(from, new Uint8Array(), 0)).map(({ region }) => region.endKey)
-      keys.push(...ends.filter(key => key.length > 0))
-      if (!ends.at(-1)?.length) return keys
-      from = ends.at(-1)!
+      const page = await this.pd.scanRegions(from, new Uint8Array(), 0)
+      regions.push(...page.map(({ region, leader }) => ({ endKey: region.endKey, storeId: leader?.storeId ?? 0 })))
+      if (!page.at(-1)?.region.endKey.length) return regions
+      from = page.at(-1)!.region.endKey
     }
   }
 

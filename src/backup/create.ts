@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 import { ignore } from '../common/assert.js'
-import { toHex } from '../common/bytes.js'
+import { compareBytes, toHex } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { PdRefusedError } from '../pd/api.js'
 import { backupFolders, chainOf, manifestPath, nameOf, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
-import type { ClusterLink } from './cluster-link.js'
+import type { ClusterLink, LedRegion } from './cluster-link.js'
 import { copyAll, copyChanges, copyRaw } from './copy-range.js'
 import { BackupError } from './errors.js'
 import { BackupFolder, dataName } from './format.js'
@@ -102,7 +102,7 @@ function undefinedIfDamaged(error: unknown): undefined {
 }
 
 async function newPlan(link: ClusterLink, ts: Ts, base: Backup | undefined): Promise<Plan> {
-  const boundaries = await link.boundaries()
+  const boundaries = (await link.regions()).map(({ endKey }) => endKey).filter(key => key.length > 0)
   const ranges = (['txn', 'raw'] as const).flatMap(kind => dataRanges[kind].flatMap(range => cutRange(range, boundaries))
     .map(({ start, end }) => ({ kind, start: toHex(start), end: toHex(end) })))
   const plan = { ts: String(ts), clusterId: String(link.pd.clusterId), ranges }
@@ -113,6 +113,7 @@ async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, o
   const tasks = new Tasks(options, plan.ranges.length)
   const copy = { link, folder, tasks, ts: tsOf(plan.ts) }
   const [finished, stored] = [await folder.storage.sizes(`${folder.name}/parts`), await folder.storage.sizes(`${folder.name}/data`)]
+  const regions = await link.regions()
   return await tasks.run(plan.ranges, async ({ kind, start, end }, index) => {
     const name = `${index}.json`
     const earlier = finished.has(name) ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged) : undefined
@@ -123,7 +124,17 @@ async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, o
     // An empty range is quicker to read again than to record.
     if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
     return part
-  })
+  }, ({ start }) => leaderAt(regions, Buffer.from(start, 'hex')))
+}
+
+function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
+  let [low, high] = [0, regions.length - 1]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (compareBytes(key, regions[middle]!.endKey) < 0) high = middle
+    else low = middle + 1
+  }
+  return regions[low]?.storeId ?? 0
 }
 
 /** The GC barriers of one location. A store refuses reads below the safe point, so losing one fails the backup and cannot falsify it. */

@@ -11,6 +11,19 @@ export interface WorkOptions {
 
 export interface Progress { readonly done: number; readonly total: number; readonly bytes: number }
 
+/** The items of one store. The next one is last. */
+interface Queue { readonly waiting: number[]; running: number }
+
+function queuesOf(stores: readonly number[]): Queue[] {
+  const queues = new Map([...new Set(stores)].map((store): [number, Queue] => [store, { waiting: [], running: 0 }]))
+  for (let index = stores.length - 1; index >= 0; index--) queues.get(stores[index]!)!.waiting.push(index)
+  return [...queues.values()]
+}
+
+/** Among equally busy stores the one with the most work left goes first, so that they finish together. */
+const idlest = (queues: readonly Queue[]): Queue | undefined => queues.filter(({ waiting }) => waiting.length > 0)
+  .sort((left, right) => left.running - right.running || right.waiting.length - left.waiting.length)[0]
+
 /** Runs tasks in parallel at a limited rate. The first failure stops the others at their next `pace`. */
 export class Tasks {
   readonly #options: WorkOptions
@@ -23,15 +36,22 @@ export class Tasks {
     this.#progress = { done: 0, total, bytes: 0 }
   }
 
-  /** Rejects only when no task is running any more. */
-  async run<Item, Value>(items: readonly Item[], task: (item: Item, index: number) => Promise<Value>): Promise<Value[]> {
+  /**
+   * Rejects only when no task is running any more.
+   * @param storeOf  the store that an item keeps busy. The next item is one of the store that has the fewest tasks.
+   */
+  async run<Item, Value>(
+    items: readonly Item[], task: (item: Item, index: number) => Promise<Value>, storeOf: (item: Item) => number = () => 0,
+  ): Promise<Value[]> {
     const values = new Array<Value>(items.length)
-    const queue = items.entries()
+    const queues = queuesOf(items.map(storeOf))
     await Promise.all(Array.from({ length: this.#options.concurrency }, async () => {
       try {
-        for (const [index, item] of queue) {
+        for (let queue; (queue = idlest(queues)) !== undefined; queue.running--) {
+          const index = queue.waiting.pop()!
+          queue.running++
           await this.pace(0)
-          values[index] = await task(item, index)
+          values[index] = await task(items[index]!, index)
           this.#progress.done++
           this.#options.onProgress?.(this.#progress)
         }
