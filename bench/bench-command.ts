@@ -1,7 +1,9 @@
+import { isAbsolute } from 'node:path'
 import type { Command } from 'commander'
 import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
+import { targets } from './targets/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
 interface Special {
@@ -14,6 +16,7 @@ interface Special {
 /** 128 + SIGINT, as shells have it. */
 const interrupted = 130
 const leaveMs = 5_000
+const usage = { exitCode: 2, code: 'karst.usage' }
 
 const specials: readonly Special[] = [
   { name: 'failover', about: 'time to the next write after the leader is killed',
@@ -72,6 +75,9 @@ const help = (): string => `
 Workloads (default: put get; txn selects all txn-* workloads, and commit all commit-* workloads):
 ${wordList()}
 
+targets [ROW...] prints each row's ratio beside its required figure. It runs 5 rounds of 2 s after a 5 s warm-up, on 50,000 keys.
+${targets.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
 Both karst and etcd sync each put on a majority before they acknowledge it.
 
@@ -85,6 +91,8 @@ Examples:
   karst bench put --vs tls --client typescript  compare mutual TLS with plaintext ws and the default transport
   karst bench put --pd 10.0.0.1:2379            use an existing cluster; writes go to --keyspace
   karst bench coprocessor --vs postgres         compare push-down queries with PostgreSQL (Debian: postgresql)
+  karst bench targets --vs ../290b2f5           all performance targets, in about ten minutes
+  karst bench targets go-put --pd 10.0.0.1:2379  compare with a running cluster, such as TiKV, through client-go
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
@@ -107,7 +115,8 @@ export function register(program: Command): void {
     .option('--client <list>', 'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC', parse.client, [])
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
     .option('--store-cpu <share>', 'hot-spot: limit each store to this fraction of a core', parse.storeCpu)
-    .option('--pd <addresses>', 'PD addresses of an existing cluster to measure', parse.address)
+    .option('--pd <addresses>', 'PD addresses of an existing cluster to measure; for client-go it may be TiKV', parse.address)
+    .option('--api <version>', 'TiKV API version that client-go uses with --pd; 2 uses the keyspace DEFAULT', parse.api, 1)
     .option('--keyspace <id>', 'keyspace for the benchmark\'s keys', parse.keyspace, 1_000)
     .option('--set <key=value>', 'store setting for the workloads\' temporary cluster; repeatable',
       (text, before: string[] = []) => [...before, text])
@@ -121,10 +130,8 @@ export function register(program: Command): void {
 }
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
-  const special = specials.find(one => one.name === names[0])
-  if (special && names.length > 1) command.error(`error: ${special.name} cannot be combined with other workloads`, { exitCode: 2, code: 'karst.usage' })
+  const special = names[0] === 'targets' ? targetsOf(names.slice(1), options, command) : specialOf(names, options, command)
   const chosen = special ? [] : workloadsOf(names, command)
-  if (options.pd && special) command.error(`error: ${special.name} starts its own cluster; remove --pd`, { exitCode: 2, code: 'karst.usage' })
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
     command.error('error: --vs postgres needs the workload coprocessor', { exitCode: 2, code: 'karst.usage' })
   }
@@ -151,6 +158,21 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   } finally {
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal)
   }
+}
+
+function specialOf(names: readonly string[], options: BenchOptions, command: Command): Special | undefined {
+  const special = specials.find(one => one.name === names[0])
+  if (special && names.length > 1) command.error(`error: ${special.name} cannot be combined with other workloads`, usage)
+  if (special && options.pd) command.error(`error: ${special.name} starts its own cluster; remove --pd`, usage)
+  return special
+}
+
+function targetsOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const unknown = names.find(name => !targets.some(row => row.name === name))
+  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${targets.map(row => row.name).join(' ')}`, usage)
+  if (options.vs !== undefined && !isAbsolute(options.vs)) command.error('error: targets takes only a checkout as --vs', usage)
+  const rows = targets.filter(row => names.length === 0 || names.includes(row.name))
+  return { name: 'targets', run: async (...of) => await (await import('./targets/run.js')).runTargets(rows, ...of) }
 }
 
 /** Never resolves. After Ctrl-C the work has some seconds to end by itself; then we leave, and our processes and data with us. */

@@ -24,6 +24,8 @@ export interface BenchOptions {
   readonly storeCpu?: number
   readonly client: readonly string[]
   readonly pd?: readonly string[]
+  /** TiKV's API version, for client-go on the cluster at `pd`. */
+  readonly api: number
   readonly keyspace: number
   /** `key=value` for the stores of the own cluster. */
   readonly set?: readonly string[]
@@ -85,6 +87,7 @@ export const parse = {
   seed: whole(1, 2 ** 31 - 1),
   regions: whole(1, 1_000_000),
   storeCpu: positive(1),
+  api: whole(1, 2),
   keyspace: whole(0, keyspaceMax),
   theta: (text: string): number => {
     const value = Number(text)

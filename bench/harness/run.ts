@@ -6,6 +6,7 @@ import { Comparison, secondsOf, type Plan } from './comparison.js'
 import { EtcdSystem } from '../systems/etcd-system.js'
 import { BenchError } from './figures.js'
 import { buildGoLoader } from '../systems/go-load.js'
+import { GrpcSystem } from '../systems/grpc-system.js'
 import { KarstSystem, type SystemOptions } from '../systems/karst-system.js'
 import { describe, machineFacts, type Machine } from './machine.js'
 import { programOf, type BenchOptions } from './options.js'
@@ -48,6 +49,9 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   if (options.vs === 'tls' && (options.pd !== undefined || wantsGo(options))) {
     throw new BenchError('--vs tls starts its own clusters and uses the TypeScript client; remove --pd and --client go')
   }
+  if (options.pd !== undefined && wantsGo(options) && options.client.length > 1) {
+    throw new BenchError('with --pd, --client go cannot be combined with other clients; run them separately')
+  }
   if (wantsGo(options)) await buildGoLoader(context.signal)
   const folder = resolve(options.dir)
   const machine = machineFacts(folder)
@@ -60,7 +64,8 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
     regions: options.regions, ...own, flags,
   }
   try {
-    systems.push(...options.vs === 'untimed' ? await startTimedAndUntimed(ours) : [await KarstSystem.start(ours)])
+    if (options.pd !== undefined && wantsGo(options)) systems.push(GrpcSystem.at(options.pd, options, 'karst'))
+    else systems.push(...options.vs === 'untimed' ? await startTimedAndUntimed(ours) : [await KarstSystem.start(ours)])
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
     else if (options.vs === 'tls') await addTlsSystems(systems, ours)
     else if (options.vs !== undefined && options.vs !== 'untimed') systems.push(await startOther(options.vs, folder, options, common))
@@ -108,7 +113,7 @@ async function measure(works: readonly Workload[], systems: readonly System[], o
   return comparison
 }
 
-async function preload(systems: readonly System[], settings: RunSettings): Promise<void> {
+export async function preload(systems: readonly System[], settings: RunSettings): Promise<void> {
   for (const system of systems) {
     const bar = new Progress(settings.records)
     bar.begin(`${system.name}: writing ${settings.records.toLocaleString('en')} records`, Infinity)

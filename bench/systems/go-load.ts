@@ -1,36 +1,70 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { BenchError } from '../harness/figures.js'
+import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { run, runLoader } from './native-load.js'
-import type { Driver } from '../harness/subject.js'
+import type { Cell, Driver, RunSettings } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
-import { isTxn } from '../workloads/workloads.js'
+import { isTxn, type CommitOptions } from '../workloads/workloads.js'
 
 /** It shares the module, and so the pinned versions, of the judge of the same client. */
 const moduleFolder = fileURLToPath(new URL('../../../test/compat/client-go/', import.meta.url))
 const program = fileURLToPath(new URL('../../native/go-load', import.meta.url))
 const buildSecondsMax = 1_200
 /** Drawn here, so that all clients run the same workloads. */
-const operationsDrawn = 30_000
+const operationsDrawn = 50_000
 
 /** Minutes from an empty cache, a second afterwards. */
 export async function buildGoLoader(signal: AbortSignal): Promise<void> {
-  if (!hasCommand('go')) throw new BenchError('--client go needs Go 1.23 or later: https://go.dev/dl')
+  if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.23 or later: https://go.dev/dl')
   await run('go', ['build', '-C', moduleFolder, '-o', program, './load'], buildSecondsMax, signal)
 }
 
-/** Transactions by the Go clients of others: TiKV's at karst's gRPC doors, etcd's own at etcd. */
+export interface GoOperation {
+  readonly does: string
+  readonly keys: readonly string[]
+  readonly commit?: CommitOptions
+}
+
+/** See `plan` in test/compat/client-go/load/main.go. */
+export interface GoPlan {
+  readonly system: 'karst' | 'etcd'
+  /** PD's addresses, comma-separated, or the URL of etcd's leader. */
+  readonly address: string
+  readonly seconds: number
+  readonly inFlight: number
+  readonly valueBytes: number
+  readonly operations: readonly GoOperation[]
+  readonly isRaw?: boolean
+  readonly isV1?: boolean
+  readonly isOnce?: boolean
+  readonly splitKeys?: readonly string[]
+}
+
+export async function runGo(plan: GoPlan, signal?: AbortSignal): Promise<LoadFigures> {
+  return await runLoader(program, folder => {
+    writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
+    return [join(folder, 'plan')]
+  }, plan.seconds, signal)
+}
+
+export const goRunsTxns = ({ work, rate }: Cell): boolean => isTxn(work) && work.name !== 'txn-row' && rate === 0
+
+export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
+  return Array.from({ length: operationsDrawn }, work.make(settings)).map(one => {
+    if (one.kind === 'txn') return one
+    if (one.kind === 'put' || one.kind === 'get') return { does: one.kind === 'put' ? 'write' : 'read', keys: [one.key] }
+    throw new BenchError(`the Go client has no operation ${one.kind}`)
+  })
+}
+
+/** Transactions by client-go on karst's gRPC ports, or by etcd's Go client on etcd. */
 export const goDriver = (system: 'karst' | 'etcd', address: () => Promise<string>): Driver => ({
   client: '1 process, Go', sharing: 'go',
-  skips: ({ work, rate }) => isTxn(work) && work.name !== 'txn-row' && rate === 0 ? undefined : 'Go runs only optimistic transactions in a closed loop',
-  run: async ({ work, inFlight }, settings) => {
+  skips: cell => goRunsTxns(cell) ? undefined : 'Go runs only optimistic transactions in a closed loop',
+  run: async (cell, settings) => {
     const { seconds, valueBytes, signal } = settings
-    const operations = Array.from({ length: operationsDrawn }, work.make(settings))
-    const plan = { system, address: await address(), seconds, inFlight, valueBytes, operations }
-    return await runLoader(program, folder => {
-      writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
-      return [join(folder, 'plan')]
-    }, seconds, signal)
+    const operations = drawOperations(cell, settings)
+    return await runGo({ system, address: await address(), seconds, inFlight: cell.inFlight, valueBytes, operations }, signal)
   },
 })

@@ -153,11 +153,12 @@ export class KarstCluster {
   }
 
   /** The stores lead the regions of these keys in turn. PD would wait half a minute after a split, and tolerates a difference. */
-  async dealLeaders(keys: readonly string[]): Promise<void> {
+  async dealLeaders(keys: readonly string[], mode: 'raw' | 'txn' = 'raw'): Promise<void> {
     const untilMs = performance.now() + spreadMsMax
     await inParallel(keys.length, 16, async at => {
+      const key = mode === 'raw' ? this.#engineKey(keys[at]!) : engineKeyOf(toTxnKey(this.keyspace, keys[at]!))
       for (; ; await pause(100)) {
-        const { address, storeId, context, voters } = await this.route(keys[at]!, keys[at]!)
+        const { address, storeId, context, voters } = await this.#routeOf(key, key)
         const toStoreId = voters[at % voters.length]!
         if (storeId === toStoreId) return
         if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)

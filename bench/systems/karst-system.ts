@@ -20,7 +20,6 @@ const auditKeys = 1_000
 
 /** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
 function withDoors(options: KarstOptions, pdServices: string): KarstOptions {
-  if (options.pd.length > 0) throw new BenchError('--client go starts its own cluster; remove --pd')
   const { flags = [], pdFlags = [] } = options
   return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdServices] }
 }

@@ -119,6 +119,19 @@ Pick<Workload, 'make' | 'mix'> {
   }
 }
 
+/** Reads and writes keys that are drawn independently, with async commit even if they share a region. */
+export const uniformTxn = (count: number): Workload => ({
+  name: `txn-uniform-${count}`, about: `transactions that read and write ${count} uniform keys`, mix: undefined,
+  make: ({ seed, records }) => {
+    const dice = new Dice(seed)
+    return () => {
+      const numbers = new Set<number>()
+      while (numbers.size < Math.min(count, records)) numbers.add(dice.below(records))
+      return { kind: 'txn', does: 'update', keys: [...numbers].map(keyOf), commit: { onePc: false } }
+    }
+  },
+})
+
 const txnWorkloads: readonly Workload[] = [
   { name: 'txn-2', about: 'transactions that read and write 2 adjacent keys', ...txns('update', neighbours(2)) },
   { name: 'txn-10', about: 'transactions that read and write 10 keys in 3 regions', ...txns('update', spread(10)) },

@@ -3,24 +3,76 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
+	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
+	pd "github.com/tikv/pd/client"
 	etcd "go.etcd.io/etcd/client/v3"
 )
 
 var errMissing = errors.New("a key is missing")
+
+func keysOf(texts []string) [][]byte {
+	keys := make([][]byte, len(texts))
+	for at, key := range texts {
+		keys[at] = []byte(key)
+	}
+	return keys
+}
+
+// PD may refuse to scatter, for example a region that it considers hot. The leaders then stay where they are.
+func splitAndScatter(client *tikv.KVStore, through pd.Client, texts []string) {
+	if len(texts) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	split, err := through.SplitRegions(ctx, keysOf(texts))
+	must(err)
+	if split.FinishedPercentage < 100 {
+		must(fmt.Errorf("PD made %d %% of the splits; check that all regions have a leader", split.FinishedPercentage))
+	}
+	if _, err = through.ScatterRegions(ctx, split.RegionsId); err != nil {
+		return
+	}
+	for _, id := range split.RegionsId {
+		must(client.WaitScatterRegionFinish(ctx, id, 0))
+	}
+}
 
 func openRaw(p plan) attempt {
 	options := []rawkv.ClientOpt{rawkv.WithAPIVersion(kvrpcpb.APIVersion_V2), rawkv.WithKeyspace("DEFAULT")}
 	if p.IsV1 {
 		options = nil
 	}
-	client, err := rawkv.NewClientWithOpts(context.Background(), []string{p.Address}, options...)
+	client, err := rawkv.NewClientWithOpts(context.Background(), strings.Split(p.Address, ","), options...)
 	must(err)
+	if len(p.SplitKeys) > 0 {
+		txns := txnClient(p)
+		through := client.GetPDClient()
+		// Under API V1, a region boundary that is not an encoded key breaks transactional clients.
+		if p.IsV1 {
+			through = txns.GetPDClient()
+		}
+		splitAndScatter(txns.KVStore, through, p.SplitKeys)
+	}
 	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
+		if op.Does == "delete" {
+			return true, client.BatchDelete(ctx, keysOf(op.Keys))
+		}
+		if op.Does == "write" && len(op.Keys) > 1 {
+			values := make([][]byte, len(op.Keys))
+			for at := range values {
+				values[at] = value()
+			}
+			return true, client.BatchPut(ctx, keysOf(op.Keys), values)
+		}
 		if op.Does == "write" {
 			return true, client.Put(ctx, []byte(op.Keys[0]), value())
 		}
@@ -32,13 +84,19 @@ func openRaw(p plan) attempt {
 	}
 }
 
-func openKarst(p plan) attempt {
+func txnClient(p plan) *txnkv.Client {
 	options := []txnkv.ClientOpt{txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace("DEFAULT")}
 	if p.IsV1 {
 		options = nil
 	}
-	client, err := txnkv.NewClient([]string{p.Address}, options...)
+	client, err := txnkv.NewClient(strings.Split(p.Address, ","), options...)
 	must(err)
+	return client
+}
+
+func openKarst(p plan) attempt {
+	client := txnClient(p)
+	splitAndScatter(client.KVStore, client.GetPDClient(), p.SplitKeys)
 	return func(ctx context.Context, op operation, value func() []byte) (bool, error) {
 		txn, err := client.Begin()
 		if err != nil {
@@ -46,15 +104,12 @@ func openKarst(p plan) attempt {
 		}
 		txn.SetEnableAsyncCommit(op.Commit.AsyncCommit == nil || *op.Commit.AsyncCommit)
 		txn.SetEnable1PC(op.Commit.OnePc == nil || *op.Commit.OnePc)
-		keys := make([][]byte, len(op.Keys))
-		for at, key := range op.Keys {
-			keys[at] = []byte(key)
-		}
+		keys := keysOf(op.Keys)
 		if op.Does == "point" {
 			_, err := txn.Get(ctx, keys[0])
 			return true, err
 		}
-		if op.Does != "write" {
+		if op.Does != "write" && op.Does != "delete" {
 			found, err := txn.BatchGet(ctx, keys)
 			if err == nil && len(found) < len(keys) {
 				err = errMissing
@@ -64,7 +119,11 @@ func openKarst(p plan) attempt {
 			}
 		}
 		for _, key := range keys {
-			must(txn.Set(key, value()))
+			if op.Does == "delete" {
+				must(txn.Delete(key))
+			} else {
+				must(txn.Set(key, value()))
+			}
 		}
 		if err = txn.Commit(ctx); tikverr.IsErrWriteConflict(err) {
 			return false, nil

@@ -32,6 +32,10 @@ type plan struct {
 	InFlight, ValueBytes       int
 	// IsRaw: each operation gets or puts its first key. IsV1: API V1 instead of the keyspace DEFAULT.
 	IsRaw, IsV1 bool
+	// IsOnce: run each operation once, however long that takes. It loads and removes the records.
+	IsOnce bool
+	// Regions are split at these keys, and scattered, before the first operation.
+	SplitKeys []string
 	// Taken in turn, and from the beginning again.
 	Operations []operation
 }
@@ -86,8 +90,12 @@ func measure(p plan, try attempt) (total account, latencies []byte) {
 		lanes.Add(1)
 		go func() {
 			defer lanes.Done()
-			for begun := time.Now(); begun.Sub(started).Seconds() < p.Seconds; begun = time.Now() {
-				err := carryOut(try, p.Operations[int(next.Add(1))%len(p.Operations)], value)
+			for begun := time.Now(); p.IsOnce || begun.Sub(started).Seconds() < p.Seconds; begun = time.Now() {
+				at := int(next.Add(1))
+				if p.IsOnce && at >= len(p.Operations) {
+					return
+				}
+				err := carryOut(try, p.Operations[at%len(p.Operations)], value)
 				took := time.Since(begun)
 				guard.Lock()
 				if err == nil {
