@@ -227,7 +227,9 @@ class RemotePdClient implements PdClient {
     return (await this.#call('AskSplit', { region, count })).ids
   }
 
-  async reportSplit(regions: readonly Region[]): Promise<void> { await this.#call('ReportSplit', { regions }) }
+  async reportSplit(regions: readonly Region[], isAutomatic = false): Promise<void> {
+    await this.#call('ReportSplit', { regions, isAutomatic })
+  }
 
   async getRegion(key: Uint8Array): Promise<Responses['GetRegion']['route']> {
     return routeOf(await this.#call('GetRegion', { key: copyBytes(key) }))

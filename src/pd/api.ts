@@ -72,7 +72,7 @@ export interface PdClient {
   /** Fetches the operators for the regions that the calling store leads. */
   pollOperators(): Promise<Responses['PollOperators']>
   askSplit(region: Region, count: number): Promise<readonly SplitIds[]>
-  reportSplit(regions: readonly Region[]): Promise<void>
+  reportSplit(regions: readonly Region[], isAutomatic?: boolean): Promise<void>
   /** The region that contains the engine key `key`. */
   getRegion(key: Uint8Array): Promise<RegionRoute | undefined>
   /** The region that contains the greatest key below `key`, for reverse scans. */

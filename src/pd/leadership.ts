@@ -341,10 +341,10 @@ export class Leadership {
   // —— regions and stores
 
   /** Nobody has reported yet; the leader is most likely where the old region's was. */
-  reportSplit(regions: readonly Region[]): void {
+  reportSplit(regions: readonly Region[], isAutomatic = false): void {
     const nowMs = this.#nowMs
     this.merger.onSplit(regions)
-    this.coordinator.onSplit(regions)
+    this.coordinator.onSplit(regions, isAutomatic)
     let leaderStore: StoreId | undefined
     for (const region of regions) leaderStore ??= this.tree.byId(region.regionId)?.leader?.storeId
     for (const region of regions) {

@@ -239,8 +239,8 @@ export class PdServer {
         if (refusal !== undefined) respond(err(refusal))
         else leadership.askSplit(region, count, result => { respond(result.ok ? ok({ ids: result.value }) : result) })
       }),
-      ReportSplit: this.#asLeader<'ReportSplit'>((leadership, { regions }, respond) => {
-        leadership.reportSplit(regions)
+      ReportSplit: this.#asLeader<'ReportSplit'>((leadership, { regions, isAutomatic }, respond) => {
+        leadership.reportSplit(regions, isAutomatic)
         respond(ok(empty))
       }),
       GetRegion: this.#asLeader<'GetRegion'>((leadership, { key }, respond) => {

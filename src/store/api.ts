@@ -303,7 +303,7 @@ export type BeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolea
 export interface StorePd {
   allocIds(count: number, done: (first: number | undefined) => void): void
   askSplit(region: Region, count: number, done: (ids: readonly SplitIds[] | undefined) => void): void
-  reportSplit(regions: readonly Region[]): void
+  reportSplit(regions: readonly Region[], isAutomatic: boolean): void
   /**
    * @param led  summarizes the regions that this store leads, once all have been reported; called when the last of `beats` is sent
    * @param done  `isKnown` is whether the summary matches PD's state; undefined if none was compared

@@ -292,7 +292,8 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Upk
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
   PollOperators: Empty
   AskSplit: { readonly region: Region; readonly count: number }
-  ReportSplit: { readonly regions: readonly Region[] }
+  /** isAutomatic: the store split the region because of its size or load, not on request. */
+  ReportSplit: { readonly regions: readonly Region[]; readonly isAutomatic?: boolean }
   GetRegion: { readonly key: Uint8Array }
   GetPreviousRegion: { readonly key: Uint8Array }
   GetRegionById: { readonly regionId: RegionId }

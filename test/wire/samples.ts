@@ -156,7 +156,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
       pendingProgress: 0, unknownOperator: false, requestsPerSecond: 0 }],
       led: undefined }, { beats: [], led: { storeId: storeId(7), count: 3, digest: 2 ** 32 - 1 } }],
   AskSplit: [{ region, count: 2 }],
-  ReportSplit: [{ regions: [region, wholeRegion] }],
+  ReportSplit: [{ regions: [region, wholeRegion], isAutomatic: true }],
   GetRegion: [{ key }],
   GetPreviousRegion: [{ key }],
   GetRegionById: [{ regionId: regionId(3) }],

@@ -24,6 +24,7 @@ import type { Cluster, Scheduler } from '../core/schedule/round.js'
 import { Scatterer } from '../core/schedule/scatterer.js'
 import { createScheduler, needsAllRegions } from '../core/schedule/schedulers.js'
 import type { SchedulerEntry, SchedulingChange } from '../core/schedule/scheduling-state.js'
+import { SplitQueue } from '../core/schedule/split-queue.js'
 import { StoreConditions } from '../core/schedule/store-conditions.js'
 import { StoreProgresses } from '../core/schedule/store-progress.js'
 import { isTuning } from '../core/schedule/tuning.js'
@@ -90,7 +91,7 @@ export class Coordinator {
     this.cluster = {
       config, random: env.random, tree, liveness, operators, limits, priority, settings, takeId, isLed, labels, heat: new HotRegions(tree),
       conditions: new StoreConditions(settings, config.slowRecoveryMs), cooldowns: new Cooldowns(config.cooldownMs),
-      joiningOn: store => checker.learners.on(store), isPreparing: store => this.progress.isPreparing(store),
+      splits: new SplitQueue(), joiningOn: store => checker.learners.on(store), isPreparing: store => this.progress.isPreparing(store),
       reportedWeight: store => this.#reportedWeights.get(store) ?? tree.byStore.weightOn(store),
       mergePlan: (source, target) => this.#mergePlan(source, target), start: (plan, reason) => { checker.addScheduled(plan, reason) },
     }
@@ -229,7 +230,8 @@ export class Coordinator {
     if (isSame || this.nowMs - firstAtMs >= tellAllMs) this.#toldAll.add(store)
   }
 
-  onSplit(regions: readonly Region[]): void {
+  onSplit(regions: readonly Region[], isAutomatic: boolean): void {
+    if (isAutomatic) this.cluster.splits.add(regions.map(region => region.regionId), this.nowMs)
     for (const { regionId } of regions) this.cluster.cooldowns.changed(regionId, 'split', this.nowMs)
   }
 

@@ -105,8 +105,8 @@ export class StorePdAdapter implements StorePd {
     this.#ask('AskSplit', this.#pd.askSplit(region, count), done)
   }
 
-  reportSplit(regions: readonly Region[]): void {
-    this.#ask('ReportSplit', this.#pd.reportSplit(regions), () => {})
+  reportSplit(regions: readonly Region[], isAutomatic: boolean): void {
+    this.#ask('ReportSplit', this.#pd.reportSplit(regions, isAutomatic), () => {})
   }
 
   getRegionById(regionId: RegionId, done: (region: Region | undefined) => void): void {

@@ -92,7 +92,7 @@ export const cases = {
       const last = model.regions.at(-1)!
       for (let left = Math.min(1_000, model.regions.length / 2); left > 0; left--) {
         model.groups.change(last, { bytes: 2 * regionBytes })
-        model.groups.split(last, last.start + 1)
+        model.groups.split(last, last.start + 1, true)
         model.run(500)
       }
       return () => isBalanced(model)

@@ -32,9 +32,9 @@ export class ModelGroups {
   snapshotBytesPerSecond = 100 << 20
   readonly #time: Scheduler
   readonly #takeId: () => number
-  readonly #onSplit: (regions: readonly ModelRegion[]) => void
+  readonly #onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void
 
-  constructor(time: Scheduler, takeId: () => number, onSplit: (regions: readonly ModelRegion[]) => void) {
+  constructor(time: Scheduler, takeId: () => number, onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void) {
     this.#time = time
     this.#takeId = takeId
     this.#onSplit = onSplit
@@ -86,13 +86,13 @@ export class ModelGroups {
   }
 
   /** Size and load are halved; the old id stays on the right. @returns the left half */
-  split(region: ModelRegion, at = Math.floor((region.start + region.end) / 2)): ModelRegion {
+  split(region: ModelRegion, at = Math.floor((region.start + region.end) / 2), isAutomatic = false): ModelRegion {
     const left = this.create(region.start, at, region.peers.map(peer => peer.storeId), 0)
     const half = { bytes: Math.round(region.bytes / 2), reads: region.reads / 2, writes: region.writes / 2, version: region.version + 1 }
     const peers = left.peers.map((peer, index) => ({ ...peer, role: region.peers[index]!.role }))
     this.change(left, { ...half, peers, leader: peers.find(peer => peer.storeId === region.leader?.storeId) })
     this.change(region, { ...half, start: at })
-    this.#onSplit([left, region])
+    this.#onSplit([left, region], isAutomatic)
     return left
   }
 

@@ -30,7 +30,9 @@ export class PdModel {
     this.random = new SimRandom(seed, 'pd-model')
     this.time = new Scheduler(this.random.fork('time'))
     this.pd = new ModelPd(this.time, this.random.fork('pd'), { ...defaultPdConfig, ...config })
-    this.groups = new ModelGroups(this.time, () => this.#takeId(), regions => { this.pd.leadership.reportSplit(regions.map(shapeOf)) })
+    this.groups = new ModelGroups(this.time, () => this.#takeId(), (regions, isAutomatic) => {
+      this.pd.leadership.reportSplit(regions.map(shapeOf), isAutomatic)
+    })
     this.#tick()
   }
 

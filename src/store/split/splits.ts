@@ -34,7 +34,7 @@ export class Splits {
   }
 
   /** @param asked  no keys: in about two halves, by what the engine knows of its files */
-  split(context: RequestContext, asked: readonly Uint8Array[], done: SplitDone): void {
+  split(context: RequestContext, asked: readonly Uint8Array[], done: SplitDone, isAutomatic = false): void {
     const start = asked[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
     const found = leaderFor(this.#shared, context, { start, end: emptyBytes, single: true })
     if (!found.ok) return done(found)
@@ -44,18 +44,22 @@ export class Splits {
     if (keys.length === 0) return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
     const mistake = splitMistake(region, keys) ?? this.#boundaryMistake(keys)
     if (mistake !== undefined) return done(err(mistake))
+    const report: SplitDone = result => {
+      if (result.ok) this.#shared.deps.pd.reportSplit(result.value, isAutomatic)
+      done(result)
+    }
     this.#shared.deps.pd.askSplit(region, keys.length, ids => {
       this.#shared.guarded(() => {
         if (ids?.length !== keys.length) done(err(noIds))
         else if (ids.some(({ regionId }) => this.#isUsed(regionId))) done(err(usedId))
-        else this.#shared.observers.before('split', peer, () => { this.#proposeSplit(peer, region, keys, ids, done) })
+        else this.#shared.observers.before('split', peer, () => { this.#proposeSplit(peer, region, keys, ids, report) })
       })
     })
   }
 
   /** For this store's own parts: nothing is cut if the region is no longer as they saw it. */
   splitSeen({ peerId }: Peer, { regionId, epoch }: Region, keys: readonly Uint8Array[], done: SplitDone): void {
-    this.split({ regionId, epoch, peerId, timeoutMs: 0 }, keys, done)
+    this.split({ regionId, epoch, peerId, timeoutMs: 0 }, keys, done, true)
   }
 
   /** A split into an id that exists could never be applied, and would stop every replica of the region. */
@@ -89,7 +93,6 @@ export class Splits {
       if (applied.kind !== 'split') {
         return done(err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, asked.epoch.version)))
       }
-      this.#shared.deps.pd.reportSplit(applied.regions)
       done(ok(applied.regions))
     })
     if (isProposed) this.#shared.observers.reshaping(peer)

@@ -1459,6 +1459,7 @@ export function readAskSplitResponse(r: BodyReader, t: number): Responses['AskSp
 export function writeReportSplitRequest(w: FrameWriter, v: Requests['ReportSplit']): number {
   const t = w.table(layouts.reportSplitRequestLayout)
   blocks.writeRegions(w, t + 4, v.regions)
+  w.setU8(t + 8, v.isAutomatic ? 1 : 0)
   return t
 }
 
@@ -1466,6 +1467,7 @@ export function readReportSplitRequest(r: BodyReader, t: number): Requests['Repo
   const vt = r.vtable(t)
   return {
     regions: blocks.readRegions(r, r.target(t, vt, 4))!,
+    isAutomatic: r.fieldU8(t, vt, 6) !== 0,
   }
 }
 

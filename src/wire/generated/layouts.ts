@@ -920,9 +920,10 @@ export const askSplitResponseLayout: Layout = {
 }
 
 export const reportSplitRequestLayout: Layout = {
-  name: 'ReportSplitRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  name: 'ReportSplitRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
     { path: 'regions', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isAutomatic', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -2821,8 +2821,13 @@ regionsArray():Uint8Array|null {
   return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
 }
 
+isAutomatic():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
 static startReportSplitRequest(builder:flatbuffers.Builder) {
-  builder.startObject(1);
+  builder.startObject(2);
 }
 
 static addRegions(builder:flatbuffers.Builder, regionsOffset:flatbuffers.Offset) {
@@ -2841,15 +2846,20 @@ static startRegionsVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(1, numElems, 1);
 }
 
+static addIsAutomatic(builder:flatbuffers.Builder, isAutomatic:boolean) {
+  builder.addFieldInt8(1, +isAutomatic, +false);
+}
+
 static endReportSplitRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // regions
   return offset;
 }
 
-static createReportSplitRequest(builder:flatbuffers.Builder, regionsOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createReportSplitRequest(builder:flatbuffers.Builder, regionsOffset:flatbuffers.Offset, isAutomatic:boolean):flatbuffers.Offset {
   ReportSplitRequest.startReportSplitRequest(builder);
   ReportSplitRequest.addRegions(builder, regionsOffset);
+  ReportSplitRequest.addIsAutomatic(builder, isAutomatic);
   return ReportSplitRequest.endReportSplitRequest(builder);
 }
 

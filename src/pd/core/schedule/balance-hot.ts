@@ -20,6 +20,8 @@ const relievedRatio = 1.05
 const guardedRatio = 1.15
 const candidatesMax = 64
 
+export const isLoaded = (store: StoreSums): boolean => store.requests > loadMin.requests || store.writtenBytes > loadMin.writtenBytes
+
 const storesOf = (round: Round, load: Load): readonly StoreSums[] => load === 'requests' ? round.leading : round.serving
 
 function loadOf(round: Round, region: RegionRecord, load: Load): number {

@@ -1,13 +1,15 @@
 /** balance-leader and balance-region. */
 import type { RegionRecord } from '../region-record.js'
 import { weightOf } from '../store-regions.js'
-import { heatGuard } from './balance-hot.js'
+import { heatGuard, isLoaded } from './balance-hot.js'
 import { spaceAfter } from './filters.js'
 import { Leveller } from './leveller.js'
 import type { Measure } from './leveller.js'
 import { moveReplica, transferLeader } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import { isInRange } from './scatter-range.js'
+import { spreadParts } from './split-spread.js'
+import type { SpreadPolicy } from './split-spread.js'
 import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 import type { StoreWeights } from './tuning.js'
@@ -28,17 +30,21 @@ function exceedsTolerance({ cluster }: Round, high: number, low: number, unit: n
   return high - low > (isLevelling ? Math.max(unit, endShare * high) : Math.max(cluster.config.tolerantRegions * unit, beginShare * high))
 }
 
-function regionRefusal({ cluster, ranges, nowMs }: Round, region: RegionRecord): string | undefined {
+function rangeRefusal({ ranges }: Round, region: RegionRecord): string | undefined {
   const range = ranges.find(one => isInRange(region, one))
+  return range && `it is handled by ${range.name}`
+}
+
+function splitRefusal({ cluster, nowMs }: Round, region: RegionRecord): string | undefined {
   const share = cluster.tree.size > fewRegionsMax ? splitShares.ofMany : splitShares.ofFew
-  return range === undefined ? cluster.cooldowns.refusal(region.regionId, 'split', nowMs, share) : `it is handled by ${range.name}`
+  return cluster.cooldowns.refusal(region.regionId, 'split', nowMs, share)
 }
 
 const weightsOf = ({ cluster }: Round, { storeId }: StoreSums): StoreWeights => cluster.settings().tuning.weightsOf(storeId)
 const weightText = (weight: number): string => weight === 1 ? '' : ` at weight ${weight}`
 const leaderScore = (round: Round, store: StoreSums, added = 0): number => (store.leaders + added) / weightsOf(round, store).leader
 
-export const balanceLeader = (): Scheduler => new Leveller(transferLeader, (round): Measure => ({
+const leaderMeasure = (round: Round): Measure => ({
   name: 'leaders',
   stores: round.leading,
   score: (store, added) => leaderScore(round, store, added),
@@ -51,10 +57,34 @@ export const balanceLeader = (): Scheduler => new Leveller(transferLeader, (roun
     const leadersOf = (region: RegionRecord): number => round.leaderOf(region)?.leaders ?? 0
     return [...followed, ...round.sample(from, 'led', sampleSize)].sort((left, right) => leadersOf(right) - leadersOf(left))
   },
-  regionRefusal: region => regionRefusal(round, region),
+  // Once clients use the new regions, nobody is still placing them.
+  regionRefusal: (region, from) => rangeRefusal(round, region) ?? (isLoaded(from) ? undefined : splitRefusal(round, region)),
   refusal: heatGuard(round, 'requests'),
   text: store => `${store.leaders} leaders${weightText(weightsOf(round, store).leader)}`,
-}))
+})
+
+function spreadPolicy(round: Round): SpreadPolicy {
+  const { cluster: { labels, cooldowns, config }, nowMs } = round
+  const heatRefusal = heatGuard(round, 'requests')
+  return {
+    score: (store, added) => leaderScore(round, store, added),
+    regionRefusal: region => labels.scheduleRefusal(region) ?? rangeRefusal(round, region)
+      ?? cooldowns.refusal(region.regionId, 'failure', nowMs),
+    refusal: (region, from, to) => leaderScore(round, to, 1) - leaderScore(round, from) > config.tolerantRegions
+      ? `store ${to.storeId} has too many leaders` : to.requests > from.requests ? heatRefusal(region, to, from) : undefined,
+  }
+}
+
+export function balanceLeader(): Scheduler {
+  const leveller = new Leveller(transferLeader, leaderMeasure)
+  return {
+    run(round, decisions) {
+      round.cluster.splits.drain(round.nowMs, parts => spreadParts(round, decisions, spreadPolicy(round), parts))
+      return leveller.run(round, decisions)
+    },
+    explain: (round, region) => leveller.explain(round, region),
+  }
+}
 
 /** 1 up to high-space-ratio, then ever more steeply: disks of any size fill alike at first, and reach the low-space line together. */
 function spaceFactor(round: Round, store: StoreSums, added: number): number {
@@ -80,7 +110,7 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
       exceedsTolerance(round, score(from, 0), score(to, 0), regionWeight * factorOf(to) / weightsOf(round, to).region, isLevelling),
     // Followers first: no client notices their move.
     candidates: from => [...round.sample(from, 'followed', sampleSize), ...round.sample(from, 'led', sampleSize)],
-    regionRefusal: region => regionRefusal(round, region),
+    regionRefusal: region => rangeRefusal(round, region) ?? splitRefusal(round, region),
     // One region changes the score of a filling disk by much: what it has just given away must not come back.
     refusal: (region, to, from) => factorOf(from) === 1 && spaceFactor(round, to, weightOf(region)) > 1 && 2 * score(to, 0) > score(from, 0)
       ? `store ${to.storeId} would be beyond high-space-ratio` : heatRefusal(region, to, from),

@@ -15,6 +15,7 @@ import type { Cooldowns } from './cooldowns.js'
 import type { Decisions } from './decisions.js'
 import type { HotRegions } from './hot-regions.js'
 import type { SchedulerEntry, SchedulingState } from './scheduling-state.js'
+import type { SplitQueue } from './split-queue.js'
 import type { StoreConditions } from './store-conditions.js'
 import type { StoreLimits } from './store-limits.js'
 import { addInfluence, influenceOf, sumsOf } from './store-sums.js'
@@ -31,6 +32,7 @@ export interface Cluster {
   readonly labels: RegionLabels
   readonly conditions: StoreConditions
   readonly cooldowns: Cooldowns
+  readonly splits: SplitQueue
   readonly limits: StoreLimits
   readonly priority: RepairPriority
   readonly settings: () => SchedulingState

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { waitFor } from '../../../../src/verify/waiting.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
 import type { Check } from '../main.js'
+import { createRandomTable } from '../random-rows.js'
 
 const tableMebibytes = 160
 /** TiDB keeps versions for at least 10 minutes and collects every 10 minutes. */
@@ -21,9 +22,8 @@ export const check: Check = {
     const ownKeys = ['m', 't', 'other', Buffer.from('7480000000000000705f72', 'hex')]
     for (const key of ownKeys) await client.raw.put(key, 'raw')
     await client.transact(async transaction => { for (const key of ownKeys) await transaction.put(key, 'transactional') })
-    await sql.query('create table dropped (id int primary key auto_increment, v mediumblob); create table kept (id int); insert into kept values (1)')
-    const values = Array.from({ length: 64 }, () => `(concat(${Array.from({ length: 32 }, () => 'random_bytes(1024)').join()}))`).join()
-    for (let written = 0; written < tableMebibytes; written += 2) await sql.query(`insert into dropped (v) values ${values}`)
+    await createRandomTable(sql, 'dropped', tableMebibytes)
+    await sql.query('create table kept (id int); insert into kept values (1)')
     const sizes = (): number[] => testbed.cluster!.stores.map(store => Math.round(tableFileMebibytes(store.dataDir)))
     const before = sizes()
     assert.ok(before.every(size => size > tableMebibytes / 2), `the table is not on disk: ${before.join(', ')} MiB`)

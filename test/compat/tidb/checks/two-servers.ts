@@ -5,6 +5,7 @@ import { killAndRestart, pdLeader } from '../faults.js'
 import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
+import { createRandomTable, rowsPerMebibyte } from '../random-rows.js'
 
 async function shareDdlAndCommits(one: Sql, other: Sql, table: string): Promise<void> {
   await one.query(`create table ${table} (id int primary key)`)
@@ -25,15 +26,17 @@ async function blockAndWake(one: Sql, other: Sql, table: string): Promise<void> 
 
 /** Writes 420 MiB, which is more than a region holds by default. */
 async function growAndSpread(sql: Sql): Promise<void> {
-  await sql.query('create table growing (id int primary key auto_increment, v mediumblob)')
-  const values = Array.from({ length: 64 }, () => `(concat(${Array.from({ length: 32 }, () => 'random_bytes(1024)').join()}))`).join()
-  for (let mebibytes = 0; mebibytes < 420; mebibytes += 2) await sql.query(`insert into growing (v) values ${values}`)
+  const startedMs = performance.now()
+  await createRandomTable(sql, 'growing', 420)
+  const loadedMs = performance.now()
   const regions = await waitFor('regions of the table with leaders on two stores', 3 * patienceMs, async () => {
     const all = await rows(sql, 'show table growing regions')
     return new Set(all.map(row => row[4])).size > 1 ? all : undefined
   }, 1_000)
+  const [loadSeconds, spreadSeconds] = [loadedMs - startedMs, performance.now() - loadedMs].map(ms => Math.round(ms / 1_000))
+  console.log(`# the load took ${loadSeconds} s, and the leaders were spread ${spreadSeconds} s later`)
   console.log(`# the table has ${regions.length} regions, led by stores ${regions.map(row => row[4]).join(', ')}`)
-  assert.deepEqual(await rows(sql, 'select count(*), sum(length(v)) from growing'), [[String(420 * 32), String(420 << 20)]])
+  assert.deepEqual(await rows(sql, 'select count(*), sum(length(v)) from growing'), [[String(420 * rowsPerMebibyte), String(420 << 20)]])
 }
 
 export const check: Check = {
