@@ -1,11 +1,13 @@
 /** PD's folder is gone: it is made anew from what the stores know. */
 import { cpSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import t from 'tap'
+import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'
+import { EtcdClient } from '../gateway/etcd/etcd-client.js'
 import { readyMsMax, startProcesses } from './kit.js'
 import type { Running } from './kit.js'
 
@@ -24,7 +26,11 @@ async function split({ connection, cluster }: Running, key: string): Promise<voi
 }
 
 t.test('everything is served again, no id or timestamp comes twice, and what is left of the old PD is obeyed by nobody', async t => {
-  const running = await startProcesses(t)
+  const grpcAddress = `127.0.0.1:${(await loopbackPorts([0]))[0]}`
+  const running = await startProcesses(t, { pdFlags: ['--grpc-addr', grpcAddress] })
+  const etcd = new EtcdClient(grpcAddress)
+  t.teardown(() => { etcd.close() })
+  await waitFor('an etcd put', readyMsMax, () => etcd.put('key', 'kept').catch(() => undefined))
   const { cluster, connection, folder } = running
   const { pd, stores } = cluster
   const recover = (dataDir: string, ...more: string[]): Promise<Run> => karst(['ctl', 'recover-pd', '--stores', stores[1]!.address,
@@ -71,6 +77,7 @@ t.test('everything is served again, no id or timestamp comes twice, and what is 
   t.equal(connection.pd.clusterId, before.clusterId)
   for (let i = 0; i < 200; i++) t.equal(Buffer.from(await raw.get(`key/${i}`) ?? []).toString(), `value ${i}`)
   t.ok(await connection.pd.tso(1) > before.ts)
+  t.equal(await waitFor('the etcd key', readyMsMax, () => etcd.get('key').catch(() => undefined)), 'kept')
   await split(running, 'key/7')
   const fresh = (await idsOf(running)).filter(id => !before.ids.includes(id))
   t.ok(fresh.length >= 4 && Math.min(...fresh) > Math.max(...before.ids), `new ids: ${fresh.join()}`)

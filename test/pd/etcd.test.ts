@@ -2,11 +2,13 @@
 import t from 'tap'
 import { ByteReader, ByteWriter } from '../../src/common/byte-codec.js'
 import { utf8 } from '../../src/common/bytes.js'
+import { limits } from '../../src/common/limits.js'
 import { compareOf, deleteOp, etcdLimits, putKey, putOp, rangeOp, readKeys } from '../../src/pd/api.js'
 import type { EtcdMember, RequestOp, TxnRequest } from '../../src/pd/api.js'
 import { EtcdState } from '../../src/pd/core/etcd/etcd-state.js'
 import { checkTxn } from '../../src/pd/core/etcd/request-checks.js'
 import { proposalLimits } from '../../src/pd/etcd/proposals.js'
+import { rounds } from '../long.js'
 import { play, refusalOf } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 
@@ -68,22 +70,22 @@ t.test('no acknowledged write is lost or applied twice while leaders are cut off
 }))
 
 const smallLog = { compactEntries: 20, compactKeepEntries: 2 }
-t.test('a full store travels in a snapshot, and survives a restart of all', t => play(t, { members: 3, stores: 1, pd: smallLog }, async cluster => {
+t.test('a store larger than a frame travels in a snapshot, and survives restarts', t => play(t, { members: 3, stores: 1, pd: smallLog }, async cluster => {
   await enabled(cluster)
   const [behind, etcd] = [cluster.followers[0]!, memberOf(cluster, cluster.leader)]
   cluster.kill(behind)
   await etcd.propose({ kind: 'grant', id: -5n, ttlSeconds: 600 })
   const put = (at: number, bytes: number) => putKey(etcd, { key: utf8(`k${at}`), value: new Uint8Array(bytes).fill(at), lease: -5n })
-  for (let at = 0; at < 11; at++) await put(at % 8, 1_000_000)
-  t.equal(await refusalOf(put(8, 1_000_000)), 'etcdserver: mvcc: database space exceeded')
-  for (let at = 0; at < 50; at++) await put(9, 1)
+  const keys = rounds(15, 67)
+  for (let at = 0; at < keys + 3; at++) await put(at % keys, 1_000_000)
+  for (let at = 0; at < 50; at++) await put(keys, 1)
   const digest = (state: EtcdMember['state']): Buffer => {
     const writer = new ByteWriter('varint')
     ;(state as EtcdState).write(writer)
     return Buffer.from(writer.finish())
   }
   const before = digest(etcd.state)
-  t.ok(before.length > 10_000_000, 'live data and history are both near their limits')
+  t.ok(before.length > limits.frameBytesMax, 'with a history near its limit')
   const isRestored = async (name: string): Promise<boolean> => {
     await cluster.until('a linearizable read', async () => await refusalOf(memberOf(cluster, name).sync()) === '')
     return digest(memberOf(cluster, name).state).equals(before)
@@ -132,6 +134,22 @@ t.test('a transaction may delete all keys and put one again', async t => {
   t.equal(checkTxn(again), undefined)
   state.txn(again)
   t.match(state.history.get('k'), { createRevision: 3n, version: 1n })
+})
+
+t.test('a full store refuses what makes it grow', async t => {
+  const noSpace = { error: { message: 'etcdserver: mvcc: database space exceeded' } }
+  const [large, many] = [new EtcdState(), new EtcdState()]
+  const value = new Uint8Array(1_000_000)
+  const put = (state: EtcdState, at: number, bytes = 0) => state.txn(txn(putOp({ key: Uint8Array.of(at), value: value.subarray(0, bytes) })))
+  for (let at = 0; at < 67; at++) put(large, at, value.length)
+  t.match([put(large, 67, value.length), put(large, 0, value.length), large.history.liveKeys], [noSpace, { ok: true }, 67])
+
+  const keys = Array.from({ length: etcdLimits.liveKeysMax - 1 }, (_, at) =>
+    ({ key: Uint8Array.of(at >> 16, at >> 8, at), value: value.subarray(0, 0), revision: 1n }))
+  many.apply({ kind: 'import', keys, revision: 1n, isLast: true })
+  t.match([put(many, 200), put(many, 201), put(many, 200)], [{ ok: true }, noSpace, { ok: true }])
+  many.txn(txn(deleteOp({ key: Uint8Array.of(200) })))
+  t.match(put(many, 201), { ok: true })
 })
 
 t.test('limits', async t => {

@@ -1,11 +1,12 @@
 /** A rolling upgrade as gRPC clients of `--grpc-addr` see it: etcd keys under load, and data in the keyspace of the V1 view. */
 import assert from 'node:assert/strict'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
 import { OpenDoor } from '../gateway/open-endpoint.js'
-import { Node, Nodes } from './nodes.js'
+import { Node, Nodes, runCli } from './nodes.js'
 import { currentRoot } from './releases.js'
 
 const reservedKey = bytes('x\xff\xff\xfeold')
@@ -54,6 +55,33 @@ async function readReserved(pdAddress: string, isNew: boolean): Promise<string> 
   }
 }
 
+/** That release limited neither the total size of its etcd keys, nor lost them with PD. @param nodes  three members and a store */
+async function fillAndRecover(nodes: readonly Node[], clients: readonly EtcdClient[], keys: Map<string, string>, home: string): Promise<void> {
+  const [members, [first, , behind, store]] = [nodes.slice(0, 3), nodes as readonly [Node, Node, Node, Node]]
+  const checkKeys = async (client: EtcdClient): Promise<void> => {
+    for (const [key, value] of keys) assert.ok(await retried(`a read of ${key}`, () => client.get(key)) === value, key)
+  }
+  await behind.stop()
+  for (let at = 0; at < 1_000; at++) {
+    const [key, value] = [`large/${at}`, `${at}`.padEnd(64 << 10, '.')]
+    await retried(`a put of ${key}`, () => clients[0]!.put(key, value))
+    keys.set(key, value)
+  }
+  await behind.start(currentRoot)
+  await checkKeys(clients[2]!)
+  console.log('gRPC: a member that was down caught up with 62 MiB of etcd keys')
+
+  await Promise.all(members.map(member => member.stop('SIGKILL')))
+  for (const { name } of members) rmSync(join(home, name), { recursive: true })
+  const stores = store.args[store.args.indexOf('--addr') + 1]!
+  const recovered = await runCli(currentRoot, home,
+    ['ctl', 'recover-pd', '--yes', '--stores', stores, ...first.args.slice(1), '--data-dir', join(home, first.name)])
+  assert.equal(recovered.code, 0, recovered.err)
+  await Promise.all(members.map(member => member.start(currentRoot)))
+  await checkKeys(clients[1]!)
+  console.log(`gRPC: all ${keys.size} etcd keys survived the loss of PD`)
+}
+
 export async function upgradeGateway(previous: string, home: string): Promise<void> {
   mkdirSync(home)
   const planned = await Nodes.plan(home, { pd: 3, stores: 1 })
@@ -84,6 +112,7 @@ export async function upgradeGateway(previous: string, home: string): Promise<vo
     console.log(`gRPC: all ${load.acknowledged.size} etcd keys are imported, and no read was stale`)
     assert.equal(await retried('the store', () => readReserved(addresses[0]!, false)), 'kept kept')
     console.log('gRPC: keyspace 16777214 still has its data')
+    await fillAndRecover(nodes, clients, load.acknowledged, home)
   } finally {
     for (const client of clients) client.close()
     await Promise.all(nodes.map(node => node.stop('SIGKILL')))

@@ -1,4 +1,3 @@
-import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { EtcdError, etcdFailures } from '../../pd/api.js'
 import type { EtcdMember, PdClient } from '../../pd/api.js'
@@ -15,6 +14,8 @@ export interface EtcdOptions {
   /** This member's replica. */
   readonly etcd: EtcdMember
   readonly kept: MetadataStore
+  /** For `--grpc-addr`: a Put that an earlier release served is also written to the stores (store-copies.ts). */
+  readonly savesCopies: boolean
 }
 
 /** A new cluster enables the store with its first store heartbeat. Calls that arrive before wait this long for it. */
@@ -56,11 +57,7 @@ export class EtcdAccess {
 
   async #import(): Promise<void> {
     const reason = await importLegacyKeys(this.#options)
-    if (reason === undefined) {
-      // Otherwise a PD that is rebuilt from the stores would import outdated values.
-      this.#options.kept.deleteEtcd().catch((error: unknown) => { ignore(error, 'nothing reads these keys any more') })
-      return
-    }
+    if (reason === undefined) return
     this.env.log('error', 'etcd.import-refused', { reason })
     this.#refused = { reason, untilMs: this.env.clock.monotonicMs() + importRetryMs }
   }

@@ -11,6 +11,7 @@ import { kvCalls } from './kv-calls.js'
 import { leaseCalls, leaseStreams } from './lease-calls.js'
 import { metaStorageCalls, metaStorageStreams } from './meta-storage.js'
 import { resourceGroupCalls, resourceGroupStreams } from './resource-groups.js'
+import { keepCopiesCurrent } from './store-copies.js'
 import { watchStreams } from './watch-stream.js'
 
 export interface EtcdServicesOptions extends EtcdOptions {
@@ -23,6 +24,7 @@ const etcdVersion = '3.5.0'
 
 /** Adds etcd's services, and those of PD that keep their data in the etcd store. */
 export function addEtcdServices(server: GrpcServer, access: EtcdAccess, options: EtcdServicesOptions): void {
+  keepCopiesCurrent(options)
   server.add<KVService>('etcdserverpb.KV', kvCalls(access, options), {})
   server.add<LeaseService>('etcdserverpb.Lease', leaseCalls(access), leaseStreams(access))
   server.add<WatchService>('etcdserverpb.Watch', {}, watchStreams(access))

@@ -3,11 +3,12 @@ import { deleteKeys, putKey, readKeys, sizeOf } from '../../pd/api.js'
 import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/api.js'
 import type { KVService, RangeRequest, TxnRequest } from '../generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
-import type { UnaryCalls } from '../grpc/call.js'
+import type { Caller, UnaryCalls } from '../grpc/call.js'
 import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
 import { etcdCallError } from './etcd-access.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
 import { isLegacyPut, isLegacyRange, legacyPut, legacyRange, revisionBytes } from './legacy-keys.js'
+import { saveCopy } from './store-copies.js'
 
 const safePointKey = utf8(savedSafePointKey)
 const txnResponseBytesMax = 64 << 20
@@ -21,15 +22,20 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
   const range = (request: RangeRequest): Promise<RangeResponse> => readKeys(etcd, request, request.serializable)
 
   return {
-    Range: async request => {
-      if (!isLegacyRange(request)) return headed(await access.serve(range)(request))
+    Range: async (request, caller) => {
+      if (!isLegacyRange(request)) return headed(claimed(await access.serve(range)(request), caller))
       const response = await beforeImport(access, () => legacyRange(options, request), () => range(request)).catch(failed)
       return headed(equalBytes(request.key, safePointKey) ? await withSafePoint(options, request, response).catch(failed) : response)
     },
     Put: async request => {
       const put = () => putKey(etcd, request)
       if (!isLegacyPut(request)) return headed(await access.serve(put)())
-      return headed(await beforeImport(access, () => legacyPut(options, request), put).catch(failed))
+      const putAndCopy = async () => {
+        const response = await put()
+        if (options.savesCopies) await saveCopy(options, request.key, response.header.revision)
+        return response
+      }
+      return headed(await beforeImport(access, () => legacyPut(options, request), putAndCopy).catch(failed))
     },
     DeleteRange: access.serve(async request => headed(await deleteKeys(etcd, request))),
     Txn: access.serve(async request => {
@@ -57,6 +63,13 @@ export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): P
   const legacy = async () => (await kept.getEtcd(safePointKey))?.subarray(revisionBytes)
   const current = async () => (await readKeys(access.etcd, { key: safePointKey })).kvs[0]?.value
   return beforeImport(access, legacy, current).then(safePointIn, (error: unknown) => { throw etcdCallError(error) })
+}
+
+/** Many reads of a large range at once would otherwise all be encoded. @throws CallError */
+export function claimed(response: RangeResponse, { claim }: Caller): RangeResponse {
+  const bytes = bytesOf(response.kvs)
+  if (claim?.reach(bytes) !== false) return response
+  throw new CallError(Status.RESOURCE_EXHAUSTED, `there is no memory for a response of ${bytes} bytes now: retry, or set a limit`)
 }
 
 function isSerializable({ success, failure }: TxnRequest): boolean {

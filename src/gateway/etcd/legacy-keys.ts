@@ -6,7 +6,7 @@ import { copyBytes } from '../../common/bytes.js'
 import { readU64, writeU64 } from '../../common/ts-codec.js'
 import { etcdLimits, sizeOf } from '../../pd/api.js'
 import type { EtcdMember, ImportedKey, PdClient, PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../pd/api.js'
-import { metadataKeyspace } from '../pd/metadata-store.js'
+import { etcdKeyBytesMax, metadataKeyspace } from '../pd/metadata-store.js'
 import type { MetadataStore } from '../pd/metadata-store.js'
 
 interface Legacy { readonly pd: PdClient; readonly kept: MetadataStore }
@@ -20,7 +20,8 @@ export const isLegacyRange = (request: RangeRequest): boolean =>
   && [request.minModRevision, request.maxModRevision, request.minCreateRevision, request.maxCreateRevision].every(bound => bound === 0n)
 
 export const isLegacyPut = ({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): boolean =>
-  key.length > 0 && value.length <= valueBytesMax && lease === 0n && !prevKv && !ignoreValue && !ignoreLease
+  key.length > 0 && key.length <= etcdKeyBytesMax && value.length <= valueBytesMax
+  && lease === 0n && !prevKv && !ignoreValue && !ignoreLease
 
 export async function legacyRange({ pd, kept }: Legacy, { key, keysOnly, countOnly }: RangeRequest): Promise<RangeResponse> {
   const stored = await kept.getEtcd(key)
@@ -31,12 +32,16 @@ export async function legacyRange({ pd, kept }: Legacy, { key, keysOnly, countOn
   return { header, kvs: countOnly ? [] : [kv], more: false, count: 1n }
 }
 
-export async function legacyPut({ pd, kept }: Legacy, { key, value }: PutRequest): Promise<PutResponse> {
-  const revision = await pd.tso(1)
+export function storedValue(revision: bigint, value: Uint8Array): Uint8Array {
   const stored = new Uint8Array(revisionBytes + value.length)
   writeU64(stored, 0, revision)
   stored.set(value, revisionBytes)
-  await kept.putEtcd(copyBytes(key), stored)
+  return stored
+}
+
+export async function legacyPut({ pd, kept }: Legacy, { key, value }: PutRequest): Promise<PutResponse> {
+  const revision = await pd.tso(1)
+  await kept.putEtcd(copyBytes(key), storedValue(revision, value))
   return { header: { revision }, prevKv: undefined }
 }
 
@@ -48,14 +53,15 @@ export async function importLegacyKeys({ pd, kept, etcd }: Legacy & { readonly e
   await etcd.sync()
   if (etcd.state.isImported) return undefined
   const chunks: ImportedKey[][] = [[]]
-  let bytes = 0
+  let [bytes, count] = [0, 0]
   for await (const { key, value: stored } of kept.scanEtcd()) {
     if (stored.length < revisionBytes) continue
     const imported = { key, value: copyBytes(stored.subarray(revisionBytes)), revision: readU64(stored, 0) }
     bytes += sizeOf(imported)
-    if (bytes > etcdLimits.liveBytesMax) {
-      return `the etcd keys of an earlier release exceed the etcd store's ${etcdLimits.liveBytesMax} bytes, so only Range and Put of `
-        + `single keys are served. Delete those not needed: they are the raw keys under "etcd/" in keyspace ${metadataKeyspace}`
+    if (bytes > etcdLimits.liveBytesMax || ++count > etcdLimits.liveKeysMax) {
+      return `the etcd keys of an earlier release exceed the etcd store's ${etcdLimits.liveBytesMax} bytes or ${etcdLimits.liveKeysMax} `
+        + 'keys, so only Range and Put of single keys are served. '
+        + `Delete those not needed: they are the raw keys under "etcd/" in keyspace ${metadataKeyspace}`
     }
     if (bytes > chunks.length * chunkBytes) chunks.push([])
     chunks.at(-1)!.push(imported)

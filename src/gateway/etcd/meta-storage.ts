@@ -6,6 +6,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { checkCluster } from '../pd/pd-calls.js'
 import type { EtcdAccess } from './etcd-access.js'
 import { EventCursor, streamEvents } from './event-cursor.js'
+import { claimed } from './kv-calls.js'
 
 /** @throws CallError if the client means another cluster */
 function headerFor(access: EtcdAccess, request: Pick<GetRequest, 'header'>): (revision?: bigint) => Sent<ResponseHeader> {
@@ -15,9 +16,9 @@ function headerFor(access: EtcdAccess, request: Pick<GetRequest, 'header'>): (re
 }
 
 export const metaStorageCalls = (access: EtcdAccess): UnaryCalls<MetaStorageService> => ({
-  Get: access.serve(async request => {
+  Get: access.serve(async (request, caller) => {
     const [header, { key, rangeEnd, limit, revision }] = [headerFor(access, request), request]
-    const response = await readKeys(access.etcd, { key, rangeEnd, limit, revision })
+    const response = claimed(await readKeys(access.etcd, { key, rangeEnd, limit, revision }), caller)
     return { ...response, header: header(response.header.revision) }
   }),
   Put: access.serve(async request => {

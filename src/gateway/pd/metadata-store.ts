@@ -1,5 +1,6 @@
 import type { RawClient } from '../../client/raw-client.js'
 import { copyBytes } from '../../common/bytes.js'
+import { limits } from '../../common/limits.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 
 /**
@@ -10,6 +11,7 @@ export const metadataKeyspace = keyspaceMax
 /** Released clusters store this name. */
 const memberUrlPrefix = 'doors/'
 const etcdPrefix = 'etcd/'
+export const etcdKeyBytesMax = limits.keyBytesMax - etcdPrefix.length
 const externalTsKey = 'external-ts'
 /** Every key of this store starts with one of these. */
 export const metadataPrefixes = [memberUrlPrefix, etcdPrefix, externalTsKey] as const
@@ -45,7 +47,7 @@ export class MetadataStore {
     }
   }
 
-  // —— etcd keys of earlier releases (etcd/legacy-keys.ts)
+  // —— etcd keys of earlier releases, and their copies (etcd/legacy-keys.ts, etcd/store-copies.ts)
 
   getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> { return this.#raw.get(etcdKey(key)) }
   async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> { await this.#raw.put(etcdKey(key), value) }
@@ -56,7 +58,11 @@ export class MetadataStore {
     }
   }
 
-  async deleteEtcd(): Promise<void> { await this.#raw.deleteRange({ prefix: etcdPrefix }) }
+  /** @param value  undefined deletes @returns false: the key did not have the value `expected` */
+  async swapEtcd(key: Uint8Array, expected: Uint8Array | undefined, value: Uint8Array | undefined): Promise<boolean> {
+    if (value !== undefined) return (await this.#raw.compareAndSwap(etcdKey(key), expected, value)).swapped
+    return expected === undefined || (await this.#raw.compareAndDelete(etcdKey(key), expected)).swapped
+  }
 }
 
 function etcdKey(key: Uint8Array): Uint8Array {

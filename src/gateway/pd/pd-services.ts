@@ -54,7 +54,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
   const { env, client: { pd, raw }, port = 'extra' } = options
   const kept = new MetadataStore(raw)
   const api = new PortKeys(pd, port)
-  const etcdOptions = { env, pd, kept, etcd: options.etcd }
+  const etcdOptions = { env, pd, kept, etcd: options.etcd, savesCopies: port === 'extra' }
   const access = new EtcdAccess(etcdOptions)
   const server = new GrpcServer(env)
   server.add<PDService>('pdpb.PD', {

@@ -18,6 +18,7 @@ import type { RaftEnvelope } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
 import type { StateRecord } from './raft-storage.js'
+import { SnapshotAssembly, SnapshotSender } from './snapshot-pieces.js'
 
 /** What the group replicates. All calls come from within the group's turn. */
 export interface Machine {
@@ -57,8 +58,6 @@ export interface RaftGroupStatus {
 
 const noEpoch = { confVer: 0, version: 0 }
 const mebibyte = 1 << 20
-/** A snapshot counts as lost after this many ticks, and as many again for each MiB of it. */
-const snapshotTicksMax = 10
 /** The log is also cut after this many bytes of entries: etcd's may be large. */
 const compactBytes = 32 * mebibyte
 /** A leader whose log has made no durable progress for so long hands over to a member whose log has; later it serves nobody. */
@@ -85,13 +84,15 @@ export class RaftGroup {
   #appliedTerm: Term = term(0)
   #savedIndex: LogIndex = logIndex(0)
   #unsavedBytes = 0
+  /** The size of the last state record. */
+  #savedBytes = 0
   #timer: Timer | undefined
   #isScheduled = false
   #isStopped = false
   /** A raft snapshot is being written: the state in memory is older than the log. */
   #isRestoring = false
-  /** Links lose messages without a word: ticks until a snapshot counts as lost, by member. */
-  readonly #snapshotTicks = new Map<PeerId, number>()
+  readonly #outgoing = new SnapshotSender(piece => this.#post(piece), to => { this.#node.reportSnapshot(to, false) })
+  readonly #incoming = new SnapshotAssembly()
   #seen = { leader: peerId(0), term: term(0), isReady: false }
   /** When a leader was heard last, or this member held the lease. */
   #heardAtMs: number | undefined
@@ -224,7 +225,8 @@ export class RaftGroup {
       this.#armTick()
       this.#guarded(() => {
         this.#retryCampaign(this.#driver.tick())
-        this.#forgetLostSnapshots()
+        this.#outgoing.onTick(this.#node.term)
+        this.#deps.links.flush()
         this.#watchDisk()
         if (this.isLeader) this.#confirmLease()
         this.#deps.onTick()
@@ -248,18 +250,6 @@ export class RaftGroup {
     }
     if (role !== 'preCandidate' || (electionElapsed > 0 && !isNew)) return
     this.#node.setRandomizedElectionTicks(electionElapsed + 3 + this.#env.random.below(4))
-  }
-
-  /** A follower that got its snapshot has answered by now and this says nothing new; otherwise we send another. */
-  #forgetLostSnapshots(): void {
-    for (const [id, ticks] of this.#snapshotTicks) {
-      if (ticks > 1) {
-        this.#snapshotTicks.set(id, ticks - 1)
-        continue
-      }
-      this.#snapshotTicks.delete(id)
-      this.#node.reportSnapshot(id, false)
-    }
   }
 
   /** Heartbeats need no disk, so nobody else would ever campaign. Where all disks are as slow, the leader stays. */
@@ -290,7 +280,8 @@ export class RaftGroup {
     if (this.#isStopped || envelope.regionId !== pdRegionId || envelope.to.peerId !== this.#node.id) return
     if (envelope.message.from !== envelope.from.peerId) return
     this.#guarded(() => {
-      const mistake = this.#node.receive(envelope.message)
+      const message = this.#incoming.receive(envelope.message)
+      const mistake = message && this.#node.receive(message)
       if (mistake !== undefined) return this.#refuse(envelope, mistake)
       this.#answeredAtMs.set(envelope.message.from, this.#driver.now())
       if (envelope.message.from === this.#node.lead) this.#heardAtMs = this.#env.clock.monotonicMs()
@@ -306,6 +297,8 @@ export class RaftGroup {
     if (this.#isStopped) return
     this.#guarded(() => {
       this.#answeredAtMs.delete(memberId)
+      this.#incoming.onLinkDown(memberId)
+      this.#outgoing.end(peerId(memberId))
       this.#node.reportUnreachable(peerId(memberId))
       if (memberId === this.#node.lead) this.#campaignSoon(3)
     })
@@ -382,10 +375,12 @@ export class RaftGroup {
   #send(message: Message): void {
     // A proposal is forwarded once. A second hop would carry another member's id, and the receiver would close the link over it.
     if (message.from !== this.#node.id) return
-    if (message.type === MessageType.Snapshot) {
-      this.#snapshotTicks.set(message.to, snapshotTicksMax * (1 + Math.floor((message.snapshot?.data.length ?? 0) / mebibyte)))
-    }
-    this.#deps.links.send(storeId(message.to), {
+    if (message.type === MessageType.Snapshot) this.#outgoing.start(message)
+    else this.#post(message)
+  }
+
+  #post(message: Message): boolean {
+    return this.#deps.links.send(storeId(message.to), {
       regionId: pdRegionId, epoch: noEpoch, from: memberRef(this.#deps.memberId), to: memberRef(message.to), message,
       startKey: emptyBytes, endKey: emptyBytes, isTombstone: false,
     })
@@ -467,10 +462,13 @@ export class RaftGroup {
   /** The HardState whose commit covers #applied was appended before, so the record can never be ahead of it. */
   #cutLog(): void {
     const { raftLog, config } = this.#deps
-    if (this.#isRestoring || (this.#applied - this.#savedIndex < config.compactEntries && this.#unsavedBytes < compactBytes)) return
+    // A large state is saved less often.
+    const entriesMax = config.compactEntries * (1 + Math.floor(this.#savedBytes / (4 * mebibyte)))
+    if (this.#isRestoring || (this.#applied - this.#savedIndex < entriesMax && this.#unsavedBytes < compactBytes)) return
+    const [batch, record] = [raftLog.batch(), this.#record()]
     this.#unsavedBytes = 0
-    const batch = raftLog.batch()
-    writeStateAndCut(batch, this.#record(), this.#storage, config.compactKeepEntries)
+    this.#savedBytes = record.data.length
+    writeStateAndCut(batch, record, this.#storage, config.compactKeepEntries)
     this.#savedIndex = this.#applied
     raftLog.append(batch, false, () => {})
   }

@@ -45,7 +45,7 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord {
 
 const noHardState: HardState = { term: term(0), vote: peerId(0), commit: logIndex(0) }
 
-/** RaftStorage over a RaftLog. The state machine is asked for a snapshot when one is needed: it is small. */
+/** RaftStorage over a RaftLog. The state machine is asked for a snapshot when one is needed. */
 export class PdRaftStorage implements RaftStorage {
   readonly #log: RaftLog
   readonly #members: readonly NodeId[]

@@ -1,11 +1,14 @@
 /** The import of the keys that release 290b2f5 kept in the stores. `npm run upgrade` does the same with that release's processes. */
 import t from 'tap'
 import type { KarstClient } from '../../../src/client/client.js'
+import { readU64 } from '../../../src/common/ts-codec.js'
 import { EtcdAccess } from '../../../src/gateway/etcd/etcd-access.js'
 import { kvCalls } from '../../../src/gateway/etcd/kv-calls.js'
-import { legacyPut } from '../../../src/gateway/etcd/legacy-keys.js'
+import { legacyPut, revisionBytes, storedValue } from '../../../src/gateway/etcd/legacy-keys.js'
+import { keepCopiesCurrent } from '../../../src/gateway/etcd/store-copies.js'
 import type { PutRequest, RangeRequest } from '../../../src/gateway/generated/etcdserverpb.js'
 import { metadataKeyspace, MetadataStore } from '../../../src/gateway/pd/metadata-store.js'
+import { deleteKeys, etcdLimits, putKey } from '../../../src/pd/api.js'
 import type { EtcdMember } from '../../../src/pd/api.js'
 import { connectFrom } from '../../../src/sim/cluster/connect-from.js'
 import { play } from '../../pd/cluster-kit.js'
@@ -27,11 +30,11 @@ function gatewayOf(cluster: Cluster, name: string, change: Partial<EtcdMember> =
       return typeof value === 'function' ? value.bind(target) as unknown : value
     },
   })
-  const options = { env: cluster.env, pd: client.pd, kept: new MetadataStore(client.raw), etcd }
+  const options = { env: cluster.env, pd: client.pd, kept: new MetadataStore(client.raw), etcd, savesCopies: true }
   const calls = kvCalls(new EtcdAccess(options), options)
   const range = (request: Partial<RangeRequest>) => calls.Range(withDefaults<RangeRequest>('etcdserverpb.RangeRequest', request), caller)
   return {
-    client, range, replica, put: (key: string, value: string) => calls.Put(putOf(key, value), caller),
+    client, range, replica, options, put: (key: string, value: string) => calls.Put(putOf(key, value), caller),
     get: async (key: string) => text((await range({ key: bytes(key) })).kvs?.[0]?.value),
     putAsRelease: async (key: string, value: string) => (await legacyPut(options, putOf(key, value))).header.revision,
     oldKeys: async () => (await client.raw.scan({ prefix: 'etcd/' }).toArray()).length,
@@ -40,7 +43,7 @@ function gatewayOf(cluster: Cluster, name: string, change: Partial<EtcdMember> =
 
 const enabled = (cluster: Cluster) => cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
 
-t.test('the old keys stay until all are imported, also if an import is interrupted', t => play(t, { members: 2, stores: 1 }, async cluster => {
+t.test('all old keys are imported, also if an import is interrupted', t => play(t, { members: 2, stores: 1 }, async cluster => {
   await enabled(cluster)
   let chunks = 0
   const interrupted = gatewayOf(cluster, 'pd-1', {
@@ -61,7 +64,7 @@ t.test('the old keys stay until all are imported, also if an import is interrupt
   const found = new Map(kvs.map(kv => [text(kv.key), [text(kv.value), kv.modRevision]]))
   t.same([...written].filter(([key, one]) => found.get(key)?.join() !== one.join()).map(([key]) => key), [])
   t.equal(found.size, written.size + 2)
-  await cluster.until('the old keys are deleted', async () => await first.oldKeys() === 0)
+  t.equal(await first.oldKeys(), written.size + 2, 'the old keys remain as copies')
 }))
 
 t.test('a put on a member that does not know of the import yet is not lost', t => play(t, { members: 2, stores: 1 }, async cluster => {
@@ -83,18 +86,43 @@ t.test('a put on a member that does not know of the import yet is not lost', t =
 t.test('keys that exceed the store stay where they are, and are served as before', t => play(t, { members: 1, stores: 1 }, async cluster => {
   await enabled(cluster)
   const gateway = gatewayOf(cluster, 'pd-1')
-  const keys = Array.from({ length: 130 }, (_, at) => `k${at}`)
-  await Promise.all(keys.map(key => gateway.putAsRelease(key, key.padEnd(large))))
-  const missing = async (some: readonly string[]): Promise<string[]> => {
-    const values = await Promise.all(some.map(gateway.get))
-    return some.filter((key, at) => values[at] !== key.padEnd(large))
+  await gateway.putAsRelease('k', 'old')
+  // Writing 64 MiB to simulated stores takes seconds, so only the import's scan sees the excess.
+  const { kept } = gateway.options
+  const scan = kept.scanEtcd.bind(kept)
+  kept.scanEtcd = async function * () {
+    yield * scan()
+    yield { key: bytes('huge'), value: new Uint8Array(etcdLimits.liveBytesMax) }
   }
-  await t.rejects(gateway.range(prefixed('k')), /exceed the etcd store's 8388608 bytes.*raw keys under "etcd\/"/)
+  await t.rejects(gateway.range(prefixed('k')), /exceed the etcd store's 67108864 bytes.*raw keys under "etcd\/"/)
   await gateway.put('later', 'written')
-  t.same([await missing(keys), await gateway.oldKeys(), gateway.replica.state.history.liveBytes], [[], 131, 0])
+  t.same([await gateway.get('k'), await gateway.oldKeys(), gateway.replica.state.history.liveBytes], ['old', 2, 0])
 
-  for (const key of keys.splice(0, 5)) await gateway.client.raw.delete(`etcd/${key}`)
+  kept.scanEtcd = scan
   await cluster.sleep(61_000)
-  t.equal((await gateway.range({ ...prefixed('k'), countOnly: true })).count, 125n, 'they are imported once they fit')
-  t.same([await missing(keys), await gateway.get('later')], [[], 'written'])
+  t.equal((await gateway.range({ ...prefixed('k'), countOnly: true })).count, 1n, 'they are imported once they fit')
+  t.same([await gateway.get('k'), await gateway.get('later')], ['old', 'written'])
+}))
+
+t.test('the stores have a copy of each acknowledged put, and later changes follow', t => play(t, { members: 2, stores: 1 }, async cluster => {
+  await enabled(cluster)
+  const gateways = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')] as const
+  const [{ options, replica, get, put }] = gateways
+  const copyOf = async (key: string) => (await options.kept.getEtcd(bytes(key)))?.subarray(revisionBytes)
+  await Promise.all(Array.from({ length: 20 }, async (_, at) => {
+    const { header } = await gateways[at % 2]!.put('contended', String(at))
+    t.ok(readU64((await options.kept.getEtcd(bytes('contended')))!, 0) >= header!.revision!)
+  }))
+  t.equal(text(await copyOf('contended')), await get('contended'))
+  await put('k'.repeat(9_000), 'a key that the stores cannot hold has no copy')
+
+  for (const key of ['changed', 'deleted', 'leased']) await put(key, 'old')
+  keepCopiesCurrent(options)
+  await replica.propose({ kind: 'grant', id: 1n, ttlSeconds: 600 })
+  await putKey(replica, { key: bytes('changed'), value: bytes('new') })
+  await putKey(replica, { key: bytes('leased'), lease: 1n })
+  await deleteKeys(replica, { key: bytes('deleted') })
+  await options.kept.putEtcd(bytes('newer'), storedValue(1n << 62n, bytes('kept')))
+  await cluster.sleep(61_000)
+  t.same(await Promise.all(['changed', 'deleted', 'leased', 'newer'].map(copyOf)), [bytes('new'), undefined, undefined, bytes('kept')])
 }))

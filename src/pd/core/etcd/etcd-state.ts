@@ -26,6 +26,7 @@ interface Plan {
   readonly outcomes: Map<TxnRequest, boolean>
   keysVisited: number
   growthBytes: number
+  newKeys: number
 }
 
 /** etcd's key-value store and leases, as part of PD's replicated state. It has no clock: the leader proposes each expiry. */
@@ -61,10 +62,11 @@ export class EtcdState {
 
   /** Applies all of a transaction or nothing. One without writes changes nothing, and need not go through the log. */
   txn(txn: TxnRequest): EtcdResult {
-    const plan: Plan = { outcomes: new Map(), keysVisited: 0, growthBytes: 0 }
+    const plan: Plan = { outcomes: new Map(), keysVisited: 0, growthBytes: 0, newKeys: 0 }
     const failure = this.#plan(txn, plan)
     if (failure !== undefined) return err(failure)
     if (plan.growthBytes > 0 && this.history.liveBytes + plan.growthBytes > etcdLimits.liveBytesMax) return err(etcdFailures.noSpace)
+    if (plan.newKeys > 0 && this.history.liveKeys + plan.newKeys > etcdLimits.liveKeysMax) return err(etcdFailures.noSpace)
     const before = this.history.revision
     const response = this.#run(txn, plan, before + 1n)
     if (this.history.revision > before) this.history.trim()
@@ -89,6 +91,7 @@ export class EtcdState {
     const known = this.history.get(keyText(put.key))
     if (known === undefined && (put.ignoreValue || put.ignoreLease)) return etcdFailures.keyNotFound
     if (put.lease !== 0n && !this.#leases.has(put.lease)) return etcdFailures.leaseNotFound
+    if (known === undefined) plan.newKeys++
     if (!put.ignoreValue) plan.growthBytes += sizeOf(put) - sizeOf(known)
     return undefined
   }

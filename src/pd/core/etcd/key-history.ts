@@ -46,6 +46,7 @@ export class KeyHistory {
   #revision = 1n
   #compactRevision = 0n
   #liveBytes = 0
+  #liveKeys = 0
   #historyBytes = 0
   readonly #latest = new Map<string, Version>()
   /** Sorted. A deleted key stays until its deletion is compacted. */
@@ -57,6 +58,7 @@ export class KeyHistory {
   /** The oldest revision that can be read or watched. */
   get compactRevision(): bigint { return this.#compactRevision }
   get liveBytes(): number { return this.#liveBytes }
+  get liveKeys(): number { return this.#liveKeys }
   get historyBytes(): number { return this.#historyBytes }
 
   get(name: string): KeyValue | undefined { return liveOf(this.#latest.get(name)) }
@@ -105,6 +107,7 @@ export class KeyHistory {
     const version = { name: previous?.name ?? name, kv, previous }
     this.#latest.set(name, version)
     this.#liveBytes += sizeOf(liveOf(version)) - sizeOf(liveOf(previous))
+    this.#liveKeys += Number(kv.version !== 0n) - Number(liveOf(previous) !== undefined)
     return version
   }
 

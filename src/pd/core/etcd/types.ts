@@ -1,9 +1,10 @@
 /** Requests and results of the etcd store. Field names and enum values are those of etcd's v3 API, so the gateway passes them through. */
 
-/** The whole store travels in one Raft snapshot frame, which is what bounds its size. Sizes are in bytes. */
+/** PD encodes the whole store at once to save or send it, which is what bounds its size. Sizes are in bytes. */
 export const etcdLimits = {
   /** Current keys and values, with `versionOverheadBytes` for each key. */
-  liveBytesMax: 8 << 20,
+  liveBytesMax: 64 << 20,
+  liveKeysMax: 1 << 18,
   /** Superseded versions and events. The oldest revisions are compacted to stay below it. */
   historyBytesMax: 3 << 20,
   versionOverheadBytes: 64,

@@ -1,0 +1,53 @@
+/**
+ * Earlier releases kept the keys that were put through `--grpc-addr` in the stores, where they survived the loss of PD. Such keys still
+ * have a copy there, in the same format, which a rebuilt PD imports (legacy-keys.ts).
+ */
+import { equalBytes } from '../../common/bytes.js'
+import { readU64 } from '../../common/ts-codec.js'
+import { spanOf } from '../../pd/api.js'
+import type { EtcdOptions } from './etcd-access.js'
+import { revisionBytes, storedValue } from './legacy-keys.js'
+
+const sweepIntervalMs = 60_000
+
+const revisionOf = (stored?: Uint8Array): bigint => stored === undefined || stored.length < revisionBytes ? 0n : readU64(stored, 0)
+
+/** The copy that a key should have, by this member's replica. A leased key has none. */
+function wantedCopy({ etcd }: EtcdOptions, key: Uint8Array): Uint8Array | undefined {
+  const kv = etcd.state.history.get(spanOf({ key, rangeEnd: new Uint8Array() }).start)
+  return kv?.lease === 0n ? storedValue(kv.modRevision, kv.value) : undefined
+}
+
+/** Resolves once the copy is at least as new as `revision`, which this member has applied. */
+export async function saveCopy(options: EtcdOptions, key: Uint8Array, revision: bigint): Promise<void> {
+  for (;;) {
+    const stored = await options.kept.getEtcd(key)
+    // The replica must be at least as new as the copy that it replaces.
+    if (revisionOf(stored) > options.etcd.state.history.revision) await options.etcd.sync()
+    if (revisionOf(stored) >= revision && revisionOf(stored) <= options.etcd.state.history.revision) return
+    if (await options.kept.swapEtcd(key, stored, wantedCopy(options, key))) return
+  }
+}
+
+/** Other calls also change and delete keys that have a copy. Those changes reach the copies within a minute, until the member stops. */
+export function keepCopiesCurrent(options: EtcdOptions): void {
+  const { env, etcd } = options
+  let [sweptRevision, dueAtMs] = [0n, env.clock.monotonicMs() + sweepIntervalMs]
+  etcd.subscribe(() => {
+    const { isImported, history: { revision } } = etcd.state
+    if (!isImported || etcd.isClosed || revision === sweptRevision || env.clock.monotonicMs() < dueAtMs) return
+    dueAtMs = Infinity
+    void sweep(options).then(() => { sweptRevision = revision }, (error: unknown) => {
+      if (!etcd.isClosed) env.log('warn', 'etcd.copies-not-updated', { reason: String(error) })
+    }).finally(() => { dueAtMs = env.clock.monotonicMs() + sweepIntervalMs })
+  })
+}
+
+async function sweep(options: EtcdOptions): Promise<void> {
+  for await (const { key, value: stored } of options.kept.scanEtcd()) {
+    // A copy that is newer than this replica is left alone.
+    if (revisionOf(stored) > options.etcd.state.history.revision) continue
+    const wanted = wantedCopy(options, key)
+    if (wanted === undefined || !equalBytes(wanted, stored)) await options.kept.swapEtcd(key, stored, wanted)
+  }
+}
