@@ -29,6 +29,7 @@ import type { LeaderLocks, Unsaved } from './leader-locks.js'
 import { OverloadQueue } from './overload-queue.js'
 import { RangeDeletes } from './range-deletes.js'
 import { readPacked } from './read/records.js'
+import { RepeatedDeletes } from './repeated-deletes.js'
 import { TermWrite } from './term-write.js'
 import type { Decided, WriteEnds } from './term-write.js'
 
@@ -83,6 +84,7 @@ export class Scheduler {
   readonly #writer = new BatchWriter()
   readonly #slab = new ByteSlab()
   readonly #patience: OverloadQueue
+  readonly #repeats = new RepeatedDeletes()
   readonly #deletes = new RangeDeletes()
   #running = 0
   #isSaving = false
@@ -239,11 +241,13 @@ export class Scheduler {
       const range = { start, end: endWithin(end, region), single: false }
       if (range.end.length > 0 && compareBytes(start, range.end) >= 0) return done(ok({}))
       const isShared = isInSharedSpace(start)
-      for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write]) this.#writer.deleteRange(cf, start, range.end)
       const free = this.#deletes.begin(region.regionId)
       locks.forgetWithin(region.regionId, range)
+      const ended = isShared ? done : this.#repeats.share(viewed.value, range, done)
+      if (ended === undefined) return free()
+      for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write]) this.#writer.deleteRange(cf, start, range.end)
       const write = { context, term, modifies: [], records: this.#writer.finish(), range, isRelief: true }
-      if (!isShared) return this.#propose(write, { free, done })
+      if (!isShared) return this.#propose(write, { free, done: ended })
       let unblock: (() => void) | undefined = this.#deletes.begin(region.regionId)
       const finish: WriteEnds['done'] = result => {
         unblock?.()

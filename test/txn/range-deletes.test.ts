@@ -4,6 +4,7 @@ import { emptyBytes } from '../../src/common/bytes.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
+import { regionId } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
 import type { EngineReader } from '../../src/engine/api.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
@@ -43,6 +44,25 @@ t.test('all versions, locks and long values go, of replicated locks and of those
   t.equal(namesOf(stores), 'a b d')
   stores.must('KvDeleteRange', { start: range.start, end: emptyBytes })
   t.equal(namesOf(stores), 'a')
+  t.end()
+})
+
+t.test('the same delete from several stores is one entry, and is repeated only after a write', t => {
+  const stores = new TxnStores()
+  const entries = (): number => Math.max(...stores.cluster.machines.map(({ log }) => log!.region(regionId(1))!.lastIndex))
+  commit(stores, 'b')
+  const before = entries()
+  stores.stallLogs(true)
+  const together = [1, 2, 3].map(() => stores.ask('KvDeleteRange', range))
+  stores.cluster.world.runFor(10)
+  t.same(together.map(({ result }) => result), [undefined, undefined, undefined])
+  stores.stallLogs(false)
+  for (const one of together) stores.answerOf(one)
+  stores.must('KvDeleteRange', range)
+  t.same([entries() - before, namesOf(stores), together.map(({ result }) => result?.ok)], [1, '', [true, true, true]])
+  commit(stores, 'b')
+  stores.must('KvDeleteRange', range)
+  t.equal(namesOf(stores), '')
   t.end()
 })
 

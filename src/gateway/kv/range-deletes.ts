@@ -23,7 +23,7 @@ export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Del
   }),
   /**
    * A store of TiKV destroys what it has itself, so clients ask every one. Here the replicas of a region stay alike: whichever store is
-   * asked deletes everywhere, and the others find nothing left.
+   * asked deletes everywhere, and each region's leader writes one entry for the requests of all stores.
    */
   UnsafeDestroyRange: answered(inText, async ({ startKey, endKey }) => {
     if (startKey.length === 0 || endKey.length === 0) refuse('both bounds are needed')

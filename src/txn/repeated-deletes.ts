@@ -1,0 +1,46 @@
+import { toHex } from '../common/bytes.js'
+import type { KeyRange } from '../common/key-range.js'
+import { ok } from '../common/result.js'
+import type { RegionView } from '../store/api.js'
+import type { WriteEnds } from './term-write.js'
+
+type Done = WriteEnds['done']
+
+interface Delete {
+  /** The region's applied index before the delete was proposed. */
+  readonly afterIndex: number
+  /** undefined: it has been applied. */
+  waiters: Done[] | undefined
+}
+
+const deletesMax = 1_024
+
+/**
+ * TiKV's clients send UnsafeDestroyRange to every store, and here each of them deletes in all regions. A region's leader writes one Raft
+ * entry for all those requests.
+ */
+export class RepeatedDeletes {
+  /** Oldest first. */
+  readonly #deletes = new Map<string, Delete>()
+
+  /**
+   * A request shares a delete that is not applied yet, because every acknowledged write precedes that in the log. It needs none if the
+   * same delete is the only entry that has been applied since it was proposed.
+   * @returns what to call with the result of a new delete; undefined: none is needed
+   */
+  share({ region, term, visibleIndex }: RegionView, { start, end }: KeyRange, done: Done): Done | undefined {
+    const name = [region.regionId, term, toHex(start), toHex(end)].join()
+    const known = this.#deletes.get(name)
+    if (known?.waiters !== undefined) return void known.waiters.push(done)
+    if (known?.afterIndex === visibleIndex - 1) return void done(ok({}))
+    const waiters = [done]
+    const own: Delete = { afterIndex: visibleIndex, waiters }
+    this.#deletes.delete(name)
+    if (this.#deletes.set(name, own).size > deletesMax) this.#deletes.delete(this.#deletes.keys().next().value!)
+    return result => {
+      own.waiters = undefined
+      if (!result.ok && this.#deletes.get(name) === own) this.#deletes.delete(name)
+      for (const waiter of waiters) waiter(result)
+    }
+  }
+}
