@@ -11,6 +11,13 @@ const owner = 'verify-watch'
 const textOf = ({ key, value, commitTs }: Change): string =>
   `${commitTs} ${fromUtf8(key)}${value === undefined ? ' deleted' : `=${fromUtf8(value)}`}`
 
+type State = ReadonlyMap<string, string>
+
+async function stateAt({ client }: Connection, prefix: string, ts: bigint): Promise<State> {
+  const rows = await client.snapshot(ts).scan({ prefix }, { timeoutMs: patienceMs }).toArray()
+  return new Map(rows.map(({ key, value }) => [fromUtf8(key), fromUtf8(value)]))
+}
+
 /** Collects what a watch tells, until it is stopped. */
 class Collected {
   readonly changes: Change[] = []
@@ -60,8 +67,11 @@ export class WatchCheck {
   readonly #prefix: string
   readonly #from: bigint
   readonly #live: Collected
+  /** The keys at `#from`. A run need not change them all. */
+  readonly #initial: State
 
-  private constructor(connection: Connection, prefix: string, from: bigint) {
+  private constructor(connection: Connection, prefix: string, from: bigint, initial: State) {
+    this.#initial = initial
     this.#connection = connection
     this.#prefix = prefix
     this.#from = from
@@ -69,7 +79,8 @@ export class WatchCheck {
   }
 
   static async start(connection: Connection, prefix: string): Promise<WatchCheck> {
-    return new WatchCheck(connection, prefix, await connection.pd.tso(1))
+    const from = await connection.pd.tso(1)
+    return new WatchCheck(connection, prefix, from, await stateAt(connection, prefix, from))
   }
 
   /** As they come. */
@@ -120,18 +131,15 @@ export class WatchCheck {
   }
 
   async #compareState(endTs: bigint): Promise<readonly string[]> {
-    const state = new Map<string, string>()
+    const state = new Map(this.#initial)
     for (const { key, value, commitTs } of this.#live.changes) {
       if (commitTs > endTs) break
       if (value === undefined) state.delete(fromUtf8(key))
       else state.set(fromUtf8(key), fromUtf8(value))
     }
-    const rows = await this.#connection.client.snapshot(endTs).scan({ prefix: this.#prefix }, { timeoutMs: patienceMs }).toArray()
-    const wrong = rows.find(({ key, value }) => state.get(fromUtf8(key)) !== fromUtf8(value))
-    if (wrong !== undefined) {
-      const name = fromUtf8(wrong.key)
-      return [`all changes of ${name} lead to ${state.get(name)}, and a snapshot has ${fromUtf8(wrong.value)}`]
-    }
+    const rows = [...await stateAt(this.#connection, this.#prefix, endTs)]
+    const [name, value] = rows.find(([key, stored]) => state.get(key) !== stored) ?? []
+    if (name !== undefined) return [`all changes of ${name} lead to ${state.get(name)}, and a snapshot has ${value}`]
     return rows.length === state.size ? [] : [`all changes lead to ${state.size} keys, and a snapshot has ${rows.length}`]
   }
 }

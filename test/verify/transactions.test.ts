@@ -29,6 +29,12 @@ for (const workload of ['append', 'bank', 'skew'] as const) {
   })
 }
 
+t.test('a short run that leaves most accounts unchanged', async t => {
+  const run = await runTxnCheck({ ...common, workload: 'bank', keys: 200, seed: 10, seconds: 0.2, clients: 1, okPerSecondMin: 0 })
+  t.same(run.reasons.filter(reason => /changes/.test(reason)), [])
+  t.ok(run.versionsWatched < 200)
+})
+
 t.test('timestamps', async t => {
   const run = await runTimestampsCheck({ ...common, keys: 0, seed: 9 })
   t.same([run.verdict, run.reasons], ['passed', []])
