@@ -54,6 +54,12 @@ t.test('the standard ports of two stores', async t => {
   t.match(warnings, { length: 1, 0: { level: 'warn', port: taken, address: addresses[1] } }, 'else a free port, with a warning')
   t.same((await pd.call('GetAllStores', {})).stores.map(({ address }) => address).sort(), addresses.toSorted())
 
+  const page = async (address: string, path: string): Promise<unknown> => await (await fetch(`http://${address}${path}`)).json()
+  t.match(await page(cluster.stores[0]!.statusAddress, '/config'), {
+    coprocessor: { 'region-split-size': '256MiB', 'region-split-keys': 2_560_000 }, 'coprocessor.region-split-size': '256MiB',
+  }, 'TiDB finds the split size where TiKV has it')
+  t.match(await page(cluster.pdAddresses[0]!, '/status'), { sockets: { library: /^ws$/, fallback: false } }, 'a lone PD uses only ws')
+
   const key = Buffer.from('key')
   const { context, leaderAt } = await waitFor('a write', patienceMs, async () => {
     const { region, leader: peer } = await pd.call('GetRegion', { regionKey: key })

@@ -40,9 +40,15 @@ export function storePages(face: StoreFace, metrics: NodeMetrics): StatusPages {
     status: () => storeStatus(face),
     ready: () => storeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
-    config: face.config,
+    config: () => withSplitSettings(face.config() as Record<string, unknown>),
     page: ({ method, path, query }) => method === 'GET' ? storePage(face, path, query) : undefined,
   }
+}
+
+/** TiDB and BR read these two settings from a section, as TiKV nests them. */
+function withSplitSettings(flat: Readonly<Record<string, unknown>>): unknown {
+  const coprocessor = Object.fromEntries(['region-split-size', 'region-split-keys'].map(name => [name, flat[`coprocessor.${name}`]]))
+  return { ...flat, coprocessor }
 }
 
 function storeStatus(face: StoreFace): Record<string, unknown> {

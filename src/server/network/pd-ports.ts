@@ -17,6 +17,7 @@ import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { StatusServer } from '../http/status-http.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
 import type { NodeTls } from './node-tls.js'
+import { OpenSet } from './open-set.js'
 import type { LogSink } from '../process/logging.js'
 
 const starting = 'HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\nPD is starting\n'
@@ -43,10 +44,9 @@ export class PdPorts implements Pick<Network, 'listen'> {
   readonly #tls: NodeTls | undefined
   readonly #slots = new ConnectionSlots()
   readonly #webSockets = new Set<WsListener>()
-  readonly #opened: { close(): void }[] = []
+  readonly #opened = new OpenSet()
   #serving: { readonly status: StatusServer; readonly grpc: LazyGrpc } | undefined
   #connection: Connection | undefined
-  #isClosed = false
   /** The advertised `--grpc-addr`; '': none. */
   extraAddress = ''
   extraUrls: MemberUrls | undefined
@@ -77,7 +77,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
       },
     })
     this.#webSockets.add(ws)
-    return this.#keep({
+    return this.#opened.keep({
       address: listener.address, close: () => {
         ws.close()
         listener.close()
@@ -90,7 +90,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     const { name, node, status, clientAddresses: [nearAddress = ''], grpcAddress } = member
     this.#serving = { status, grpc: this.#grpc('standard', member) }
     if (grpcAddress === '') return
-    const listener = this.#keep(await listenOrExplain(grpcAddress, '--grpc-addr', {
+    const listener = this.#opened.keep(await listenOrExplain(grpcAddress, '--grpc-addr', {
       slots: this.#slots, grpc: this.#grpc('extra', member).accept, http: socket => { status.accept(socket, grpcAddress, 'extra') },
       tls: this.#tls?.acceptor,
     }))
@@ -105,12 +105,13 @@ export class PdPorts implements Pick<Network, 'listen'> {
   /** The gateway is a client of the PD leader. Under TLS it has the node's role, so the gRPC server checks the caller's role first. */
   #connect({ name, clientAddresses: pdAddresses }: ServingMember): Connection {
     const tls = this.#tls?.credentials
-    return this.#connection ??= this.#keep(openConnection({ name, log: this.#log, pdAddresses, keyspace: metadataKeyspace, tls }))
+    const options = { name, log: this.#log, pdAddresses, keyspace: metadataKeyspace, tls }
+    return this.#connection ??= this.#opened.keep(openConnection(options))
   }
 
   #grpc(port: Port, member: ServingMember): LazyGrpc {
     const { name, node, clientAddresses } = member
-    return this.#keep(new LazyGrpc(this.#env, async () => {
+    return this.#opened.keep(new LazyGrpc(this.#env, async () => {
       const { pdServices } = await import('../../gateway/pd/pd-services.js')
       const { client, channel } = this.#connect(member)
       return pdServices({
@@ -128,16 +129,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     return sum
   }
 
-  #keep<T extends { close(): void }>(opened: T): T {
-    if (this.#isClosed) opened.close()
-    else this.#opened.push(opened)
-    return opened
-  }
-
-  close(): void {
-    this.#isClosed = true
-    for (const opened of this.#opened.splice(0)) opened.close()
-  }
+  close(): void { this.#opened.close() }
 }
 
 function refuseHttp(socket: Socket): void { socket.resume().end(starting, () => { socket.destroy() }) }

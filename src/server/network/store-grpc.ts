@@ -20,6 +20,7 @@ import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
 import type { NodeTls } from './node-tls.js'
+import { OpenSet } from './open-set.js'
 import type { LogSink } from '../process/logging.js'
 
 /** No client waits longer. */
@@ -48,9 +49,8 @@ export interface StoreGrpcHost {
 export class StoreGrpc {
   readonly #host: StoreGrpcHost
   readonly #slots = new ConnectionSlots()
-  readonly #opened: { close(): void }[] = []
+  readonly #opened = new OpenSet()
   #connection: Connection | undefined
-  #isClosed = false
   /** As advertised; '': there is no such listener. */
   readonly addresses: Record<Port, string> = { standard: '', extra: '' }
 
@@ -72,7 +72,7 @@ export class StoreGrpc {
   async openExtra(): Promise<void> {
     const { settings: { grpcAddress }, address } = this.#host
     if (grpcAddress === '') return
-    const listener = this.#keep(await listenOrExplain(grpcAddress, '--grpc-addr', this.#protocols('extra')))
+    const listener = this.#opened.keep(await listenOrExplain(grpcAddress, '--grpc-addr', this.#protocols('extra')))
     this.addresses.extra = reachableAddress(listener.address, address)
   }
 
@@ -86,7 +86,7 @@ export class StoreGrpc {
     if (!standardGrpc.isEnabled || this.addresses.standard !== '') return
     const protocols = this.#protocols('standard')
     const isDefault = standardGrpc.address === ''
-    const listener = this.#keep(isDefault ? await this.#listenByDefault(protocols, stores)
+    const listener = this.#opened.keep(isDefault ? await this.#listenByDefault(protocols, stores)
       : await listenOrExplain(standardGrpc.address, '--standard-grpc-addr', protocols))
     const own = isDefault ? `${hostOf(address)}:${portOf(listener.address)}` : reachableAddress(listener.address, address)
     this.addresses.standard = advertised(standardGrpc.advertiseAddress, own)
@@ -111,7 +111,7 @@ export class StoreGrpc {
 
   #protocols(port: Port): Protocols {
     const { env, handlers, storeId, clusterId, tls } = this.#host
-    const server = this.#keep(new LazyGrpc(env, async () => {
+    const server = this.#opened.keep(new LazyGrpc(env, async () => {
       const { storeServices } = await import('../../gateway/kv/store-services.js')
       const bareKeys = bareKeysOf(this.view(port))
       const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
@@ -125,7 +125,7 @@ export class StoreGrpc {
       const storeAddresses = async (): Promise<readonly string[]> =>
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
       return storeServices({
-        coprocessor: this.#host.coprocessor, uploads: this.#keep(new Uploads(env, scratchDisk(this.#host.folder))),
+        coprocessor: this.#host.coprocessor, uploads: this.#opened.keep(new Uploads(env, scratchDisk(this.#host.folder))),
         env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
       })
@@ -137,17 +137,8 @@ export class StoreGrpc {
 
   #connect(): Connection {
     const { name, log, tls, settings: { pdAddresses } } = this.#host
-    return this.#connection ??= this.#keep(openConnection({ name, log, pdAddresses, tls: tls?.credentials }))
+    return this.#connection ??= this.#opened.keep(openConnection({ name, log, pdAddresses, tls: tls?.credentials }))
   }
 
-  #keep<T extends { close(): void }>(opened: T): T {
-    if (this.#isClosed) opened.close()
-    else this.#opened.push(opened)
-    return opened
-  }
-
-  close(): void {
-    this.#isClosed = true
-    for (const opened of this.#opened.splice(0)) opened.close()
-  }
+  close(): void { this.#opened.close() }
 }

@@ -105,7 +105,13 @@ export class PdProcess implements PdFace {
 
   get memberId(): number { return this.#assembly.memberId }
   get name(): string { return this.#options.settings.name }
-  get sockets(): SocketLibraryStatus { return socketLibraryStatus(this.#options.settings.connections.sockets) }
+  /** Of the peer port, which a lone member does not open. */
+  get sockets(): SocketLibraryStatus {
+    const { join, connections } = this.#options.settings
+    const hasPeerPort = join.length > 0 || membersOf(this.#options.settings).length > 1
+    if (!hasPeerPort) return { library: 'ws', fallback: false, reason: 'PD\'s client port always uses ws, and no peer port is open' }
+    return socketLibraryStatus(connections.sockets)
+  }
   get state(): NodeState { return this.#state }
   /** Latencies by kind of request, `Tso` among them. */
   get timings(): PdAssembly['timings'] { return this.#assembly.timings }
