@@ -37,22 +37,23 @@ export async function withProgress(title, work) {
  * @param {string} command
  * @param {readonly string[]} args
  * @param {string} cwd
- * @returns {Promise<void>}
+ * @param {(text: string) => void} [onOutput]
+ * @returns {Promise<string>} its standard output and standard error
  */
-export function run(what, command, args, cwd) {
+export function run(what, command, args, cwd, onOutput = () => {}) {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name) || inheritedSetting.test(name)))
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
     const stop = () => { child.kill() }
     process.on('exit', stop)
     let output = ''
-    for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', text => { output += text })
+    for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', text => { output += text }).on('data', onOutput)
     /** @param {string} reason */
     const fail = reason => { reject(new SetupError(`${what} failed: ${command} ${args.join(' ')} (${reason})\n${output}`.trimEnd())) }
     child.on('error', error => { fail(error.message) })
     child.on('close', (code, signal) => {
       process.off('exit', stop)
-      if (code === 0) resolve()
+      if (code === 0) resolve(output)
       else fail(signal ?? `exit ${code}`)
     })
   })

@@ -1,14 +1,12 @@
 // @ts-check
 // Builds TiDB's programs, which packaging/tidb/go.mod pins as Go tool dependencies, and caches them.
-import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { findCached, writableCache } from './cache.mjs'
 import { hashOf } from './files.mjs'
 import { packageRoot } from './package-root.mjs'
 import { SetupError } from './setup-error.mjs'
-import { say, withProgress } from './steps.mjs'
+import { run, say, withProgress } from './steps.mjs'
 import { hasCommand } from './system-packages.mjs'
 
 const moduleFolder = join(packageRoot, 'packaging/tidb')
@@ -16,8 +14,8 @@ const tidb = 'github.com/pingcap/tidb'
 const packages = { 'tidb-server': `${tidb}/cmd/tidb-server`, dumpling: `${tidb}/dumpling/cmd/dumpling` }
 /** The pinned commit is a few days younger than the branch of this release, and speaks its protocol. */
 const release = 'v8.5.0'
+const staleMark = '<stale>'
 const progressMs = 10_000
-const outputLinesMax = 40
 
 /** The abbreviated hash of the pinned TiDB commit. */
 export const tidbCommit = () => /pingcap\/tidb v\S+-(\w+)/.exec(readFileSync(join(moduleFolder, 'go.mod'), 'utf8'))?.[1] ?? ''
@@ -38,8 +36,10 @@ export async function installTidb(program = 'tidb-server') {
   const unfinished = `${path}.${process.pid}.tmp`
   say(`${program} is built once from source, which takes about 10 CPU minutes and 4 GB in Go's caches`)
   try {
-    await withProgress(`downloading the Go modules of ${program}`, () => go(['list', '-deps', '-tags=codes', packages[program]], () => {}))
-    await compile(program, unfinished)
+    const title = `downloading the Go modules of ${program}`
+    const list = ['list', '-deps', '-tags=codes', '-f', `{{if .Stale}}${staleMark}{{end}}`, packages[program]]
+    const listed = await withProgress(title, () => run(title, 'go', list, moduleFolder))
+    await compile(program, unfinished, listed.split(staleMark).length - 1)
     renameSync(unfinished, path)
   } finally {
     rmSync(unfinished, { force: true })
@@ -47,10 +47,8 @@ export async function installTidb(program = 'tidb-server') {
   return path
 }
 
-/** @param {keyof typeof packages} program @param {string} output */
-async function compile(program, output) {
-  const stale = spawnSync('go', ['list', '-deps', '-tags=codes', '-f', '{{if .Stale}}.{{end}}', packages[program]],
-    { cwd: moduleFolder, encoding: 'utf8' }).stdout.split('.').length - 1
+/** @param {keyof typeof packages} program @param {string} output @param {number} stale  how many packages have to be compiled */
+async function compile(program, output, stale) {
   const versions = {
     'pkg/parser/mysql.TiDBReleaseVersion': release, 'pkg/util/versioninfo.TiDBGitHash': tidbCommit(),
     'pkg/util/versioninfo.TiDBEdition': 'Community',
@@ -59,34 +57,11 @@ async function compile(program, output) {
   let compiled = 0
   const ticker = setInterval(() => { say(`compiling ${program}: ${Math.min(compiled, stale)} of ${stale} packages`) }, progressMs)
   try {
-    await go(['build', '-v', '-buildvcs=false', '-tags=codes', '-ldflags', linkerFlags, '-o', output, packages[program]], () => { compiled++ })
+    const build = ['build', '-v', '-buildvcs=false', '-tags=codes', '-ldflags', linkerFlags, '-o', output, packages[program]]
+    // With -v, Go prints a line for each package.
+    await run(`compiling ${program}`, 'go', build, moduleFolder, text => { compiled += text.split('\n').length - 1 })
   } finally {
     clearInterval(ticker)
   }
   say(`${program} is built`)
-}
-
-/**
- * @param {readonly string[]} args
- * @param {() => void} onLine  called for each line on standard error, where `go build -v` names the packages
- * @returns {Promise<void>}
- */
-function go(args, onLine) {
-  return new Promise((resolve, reject) => {
-    const child = spawn('go', args, { cwd: moduleFolder, stdio: ['ignore', 'ignore', 'pipe'] })
-    const stop = () => { child.kill() }
-    process.on('exit', stop)
-    /** @type {string[]} */
-    const lines = []
-    createInterface({ input: child.stderr }).on('line', line => {
-      if (lines.push(line) > outputLinesMax) lines.shift()
-      onLine()
-    })
-    child.on('error', error => { reject(new SetupError(`go cannot be started: ${error.message}`)) })
-    child.on('close', (code, signal) => {
-      process.off('exit', stop)
-      if (code === 0) resolve()
-      else reject(new SetupError(`go ${args[0]} failed in ${moduleFolder} (${signal ?? `exit ${code}`}):\n${lines.join('\n')}`))
-    })
-  })
 }
