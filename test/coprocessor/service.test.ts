@@ -57,6 +57,12 @@ async function paged(fields: Sent<Request>, whole: KeyRange, onLock?: (response:
   }
 }
 
+void t.test('the reads of IMPORT INTO are refused, and those of other internal work are not', async t => {
+  const from = (source: string): Promise<Response> => send({ context: { ...context, requestSource: Buffer.from(source) } })
+  t.match((await from('leader_internal_ImportInto')).otherError, /does not support IMPORT INTO/)
+  t.equal((await from('internal_ddl')).otherError, '')
+})
+
 void t.test('a satisfied limit ends the task although paging is on (62)', async t => {
   const response = await send({ data: numbersPlan({ step: 'limit', limit: 1, partitionBy: [] }), pagingSize: 1n, ranges: [spanOf(1, 0, 4)] })
   t.same([numbersOf(response), response.range], [[0], undefined])

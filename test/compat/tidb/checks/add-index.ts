@@ -12,8 +12,13 @@ import type { Check } from '../main.js'
 
 async function checkOtherTools(sql: Sql, folder: string): Promise<void> {
   writeFileSync(join(folder, 'rows.csv'), '1,2\n3,4\n')
-  await sql.query(`create table imported (id int primary key, n int, key (n)); import into imported from '${join(folder, 'rows.csv')}'`)
-  assert.equal(await scalar(sql, 'select sum(n) from imported use index (n)'), '6')
+  await sql.query('create table imported (id int primary key, n int, key (n))')
+  for (const source of [`'${join(folder, 'rows.csv')}'`, 'select 1, 2']) {
+    for (const option of ['', 'with disable_precheck']) {
+      await assert.rejects(sql.query({ sql: `import into imported from ${source} ${option}`, timeout: 30_000 }), /does not support IMPORT INTO/)
+    }
+  }
+  assert.equal(await scalar(sql, 'select count(*) from imported'), '0')
   await sleep(3_000)
   const now = await scalar(sql, 'select now(3) - interval 1 second')
   await assert.rejects(sql.query({ sql: `flashback cluster to timestamp '${now}'`, timeout: 30_000 }), /does not support FLASHBACK/)
@@ -22,7 +27,7 @@ async function checkOtherTools(sql: Sql, folder: string): Promise<void> {
 }
 
 export const check: Check = {
-  about: 'ADD INDEX under writes and a store kill [--rows 64000]; IMPORT INTO, and the refusal of BR and flashback',
+  about: 'ADD INDEX under writes and a store kill [--rows 64000]; the refusal of IMPORT INTO, BR and flashback',
   run: args => Testbed.run(async testbed => {
     const count = Number(parseArgs({ args, options: { rows: { type: 'string' } } }).values.rows ?? 64_000)
     const tidb = await testbed.startTidb()
