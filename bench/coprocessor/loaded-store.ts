@@ -1,5 +1,7 @@
+import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { layoutOf, prefixEnd } from '../../src/client/table/keys.js'
 import type { Layout } from '../../src/client/table/keys.js'
 import { checkDefinition, register } from '../../src/client/table/catalog.js'
@@ -13,13 +15,12 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { BenchOptions } from '../harness/options.js'
-import { inParallel, temporaryFolder } from '../harness/processes.js'
-import { Progress } from '../harness/progress.js'
+import { temporaryFolder } from '../harness/processes.js'
 import { KarstCluster } from '../systems/karst-cluster.js'
-import { definition, saleOf } from './data.js'
+import { definition } from './data.js'
 import type { Sale } from './data.js'
+import { loadSales } from './load.js'
 
-const rowsPerTxn = 2_000
 export const patient = { timeoutMs: 600_000 } as const
 
 /** The CPU time of a process's live threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for one query. */
@@ -53,7 +54,9 @@ export class LoadedStore {
       cluster = await KarstCluster.open({ pd: [processes.pd.address], folder, keyspace: options.keyspace })
       const schema = await cluster.connection.client.transact(txn => register(txn, checkDefinition(definition)), patient)
       const store = new LoadedStore(processes, cluster, layoutOf(schema))
-      await store.#load(options.rows, signal)
+      await loadSales({ pd: cluster.pd, keyspace: cluster.keyspace, layout: store.layout, rows: options.rows, signal })
+      // As PostgreSQL's table is vacuumed, so that no background work runs beside the queries.
+      await promisify(execFile)(process.execPath, [processes.program, 'ctl', 'compact', '--all', '--pd', processes.pd.address], { signal })
       return await run(store)
     } finally {
       // Its data is deleted with the folder.
@@ -64,16 +67,6 @@ export class LoadedStore {
   }
 
   get pid(): number { return this.processes.stores[0]!.child!.pid! }
-
-  async #load(rows: number, signal: AbortSignal): Promise<void> {
-    const bar = new Progress(rows)
-    bar.begin(`writing ${rows.toLocaleString('en')} rows`, Infinity)
-    await inParallel(Math.ceil(rows / rowsPerTxn), 2, async at => {
-      const sales = Array.from({ length: Math.min(rowsPerTxn, rows - at * rowsPerTxn) }, (_, row) => saleOf(at * rowsPerTxn + row))
-      await this.cluster.connection.client.transact(txn => this.sales.insert(txn, sales), { ...patient, signal })
-      bar.end(sales.length)
-    }).finally(() => { bar.close() })
-  }
 
   /** Filter + sum without push-down: the client scans the rows, and decodes two columns. */
   async sumInClient(quantityBelow: number): Promise<number> {

@@ -28,7 +28,7 @@ interface Write { readonly key: Uint8Array; readonly value: Uint8Array | undefin
 interface Claim { readonly key: Uint8Array; readonly order: KeyOrder; readonly row: StoredRow }
 
 /** TiDB's value of an index entry. */
-const present = Uint8Array.of(0x30)
+export const present = Uint8Array.of(0x30)
 
 export class RowWrites {
   readonly #writes: Write[] = []

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createReadStream, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { goTpcFolder } from '../go-tpc.js'
 import { connectSql, rows, Testbed } from '../kit.js'
 import type { Row, Sql } from '../kit.js'
@@ -43,16 +43,19 @@ export const check: Check = {
     const queries = [...readFileSync(join(source, 'query.go'), 'utf8').matchAll(/^\s+(q\d+) = `([^`]+)`/gm)]
     assert.equal(queries.length, 22)
     await generateRows(testbed.folder, scale)
+    await testbed.startCluster({ stores: 1 })
     const [karst, reference] = [await connectSql(await testbed.startTidb()), await connectSql(await testbed.startUnistore())]
     for (const sql of [karst, reference]) await load(sql, testbed.folder, readFileSync(join(source, 'ddl.go'), 'utf8'))
+    const different: string[] = []
     let rowsSeen = 0
     for (const [, name, query = ''] of queries) {
       const startedMs = performance.now()
       const own = await answer(karst, query)
       console.log(`# ${name}: ${own.length} rows in ${Math.round(performance.now() - startedMs)} ms`)
-      assert.deepEqual(own, await answer(reference, query), name)
+      if (!isDeepStrictEqual(own, await answer(reference, query))) different.push(name!)
       rowsSeen += own.length
     }
+    assert.deepEqual(different, [], 'queries whose answers differ')
     assert.ok(rowsSeen > queries.length, 'the tables are empty')
     for (const sql of [karst, reference]) await sql.end()
   }),
