@@ -33,7 +33,7 @@ function isBalanced(stores: readonly StoreStatus[]): boolean {
 }
 
 /** Until so many stores are balanced. @returns the time left that PD told half way, beside what it took */
-async function untilBalanced(cluster: MovingCluster, count: number): Promise<string> {
+export async function untilBalanced(cluster: MovingCluster, count: number): Promise<string> {
   const seen = { told: '', atMs: 0, lastMs: 0 }
   await cluster.until('the stores are balanced', stores => {
     const progress = stores.find(store => store.progress !== undefined)?.progress

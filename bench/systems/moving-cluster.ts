@@ -8,10 +8,11 @@ import type { StoreStatus } from '../../src/wire/schedule-messages.js'
 import { BenchError, figuresOf } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
-import { pause, temporaryFolder } from '../harness/processes.js'
+import { inParallel, pause, temporaryFolder } from '../harness/processes.js'
 import { asTable, markdownTable } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
 import { keyOf } from '../workloads/workloads.js'
+import { untilReady } from './karst-cluster.js'
 
 const waitMsMax = 3_600_000
 const fillBatchBytes = 256 << 10
@@ -27,6 +28,8 @@ export interface MovingPlan {
   /** The load: which record is next, and how many of the requests write. */
   readonly nextRecord: () => number
   readonly writeShare: number
+  /** The story calls `fill` itself. */
+  readonly startsEmpty?: boolean
 }
 
 /** Three stores with data, a fourth that may be started, and a load that is measured phase by phase while PD moves regions. */
@@ -52,9 +55,10 @@ export class MovingCluster {
     try {
       for (const member of processes.members) processes.launch(member)
       for (const node of processes.stores.slice(0, 3)) processes.launch(node, node.index === 0 ? plan.firstStore?.(folder) : undefined)
+      await untilReady(processes.pd)
       const cluster = new MovingCluster(processes, connection, plan, options, context)
       await cluster.until('three stores have the region', stores => stores.filter(store => store.regions > 0).length === 3)
-      await cluster.fill(0)
+      if (plan.startsEmpty !== true) await cluster.fill(0)
       const lines = (await story(cluster)).join('\n')
       context.print(`${asTable(heads, cluster.#rows)}\n${lines}\n${machine}`)
       if (options.markdown) context.print(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, cluster.#rows)}\n\n${lines}\n`)
@@ -71,14 +75,19 @@ export class MovingCluster {
     return this.#noise.subarray(from, from + this.options.valueBytes)
   }
 
-  /** Writes all records from this one on. */
-  async fill(from: number): Promise<void> {
+  /** Writes all records from this one on, in ascending order. @returns the latency of the slowest batch, in ms */
+  async fill(from: number, inFlight = 1): Promise<number> {
     const { records, valueBytes } = this.options
     const batch = Math.min(1_000, Math.ceil(fillBatchBytes / valueBytes))
-    for (let first = from; first < records && !this.context.signal.aborted; first += batch) {
+    let slowestMs = 0
+    await inParallel(Math.ceil((records - from) / batch), inFlight, async index => {
+      if (this.context.signal.aborted) return
+      const [first, startMs] = [from + index * batch, performance.now()]
       const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => ({ key: keyOf(first + at), value: this.#valueOf(first + at) }))
       await this.connection.client.raw.batchPut(pairs, { timeoutMs: 60_000, retryUndetermined: true })
-    }
+      slowestMs = Math.max(slowestMs, performance.now() - startMs)
+    })
+    return slowestMs
   }
 
   /** Reads all data, and compares each row with what was written. @returns that in words @throws BenchError */
