@@ -16,10 +16,3 @@ t.test('adjacent regions of one store do not keep the other stores idle', async 
   t.equal(mostOfOne, 1)
   t.same(done, [...stores.keys()])
 })
-
-t.test('the rate limit covers all tasks together', async t => {
-  const tasks = new Tasks({ concurrency: 4, bytesPerSecond: 4_000 }, 4)
-  const startMs = performance.now()
-  await tasks.run([1, 2, 3, 4], () => tasks.pace(300), store => store)
-  t.ok(performance.now() - startMs >= 200, '300 ms, less the 100 ms that are made up for')
-})

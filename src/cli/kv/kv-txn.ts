@@ -165,7 +165,8 @@ class TxnSession {
     const takes = (least: number, most = least): void => {
       if (words.length >= least && words.length <= most) return
       const count = most === Infinity ? `${least} or more` : most > least ? `at most ${most}` : least
-      throw usageError(`${word} takes ${count} arguments, not ${words.length}; run "help" for the syntax`)
+      const hint = words.length > most ? '. Text with spaces needs double quotes, and a comment needs its own line' : ''
+      throw usageError(`${word} takes ${count} arguments, not ${words.length}; run "help" for the syntax${hint}`)
     }
     const name = word.toLowerCase()
     switch (name) {
