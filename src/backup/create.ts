@@ -37,6 +37,8 @@ const fullAdvice = 'Take a full backup'
 export async function createBackup(link: ClusterLink, storage: BackupStorage, options: CreateOptions): Promise<Created> {
   const now = await link.pd.tso(1)
   const clusterId = String(link.pd.clusterId)
+  // The etcd keys are read last. Without the role for that, fail before any work or GC barrier.
+  await link.callPd('PdExport', {})
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
   const barrier = new Barrier(link, storage)
   try {
