@@ -9,7 +9,7 @@ import type { ClusterLink, LedRegion } from './cluster-link.js'
 import { copyAll, copyChanges, copyRaw } from './copy-range.js'
 import { BackupError } from './errors.js'
 import { BackupFolder, dataName } from './format.js'
-import type { Manifest, Part, Plan } from './format.js'
+import type { DataFile, Manifest, Part, Plan } from './format.js'
 import { sameDigest, sumDigests } from './key-digest.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -56,11 +56,10 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
       await barrier.dropAndThrow(new BackupError('BaseUnusable', `keys were destroyed or ingested outside transactions since backup ${
         base.folder.name}, for example when GC removed a dropped table. ${fullAdvice}`))
     }
-    const etcdRows = (await link.callPd('PdExport', {})).rows.unpack()
     const manifest: Manifest = {
       ts: plan.ts, clusterId, ...(plan.base && { base: plan.base }), karstVersion: options.karstVersion, keyView: await link.keyView(),
       placement: await link.pd.getPlacement(), digest: sumDigests(parts.map(part => part.digest)),
-      files: [...parts.flatMap(part => part.files), ...etcdRows.length === 0 ? [] : [await folder.writeData('etcd', etcdRows)]],
+      files: [...parts.flatMap(part => part.files), ...await copyEtcdKeys(link, folder)],
     }
     const [problem] = await folder.checkSizes(manifest.files)
     if (problem !== undefined) throw problem
@@ -184,5 +183,15 @@ class Barrier {
   async dropAndThrow(error: unknown): Promise<never> {
     await this.drop()
     throw error
+  }
+}
+
+async function copyEtcdKeys(link: ClusterLink, folder: BackupFolder): Promise<DataFile[]> {
+  const files: DataFile[] = []
+  for (let after: Uint8Array = new Uint8Array(); ;) {
+    const rows = (await link.callPd('PdExport', { after })).rows.unpack()
+    if (rows.length === 0) return files
+    files.push(await folder.writeData('etcd', rows))
+    after = rows.at(-1)!.key
   }
 }

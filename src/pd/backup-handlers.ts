@@ -6,6 +6,7 @@ import { err, ok } from '../common/result.js'
 import { PackedRows } from '../common/rows.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { RpcName } from '../wire/messages.js'
+import type { KeyValue } from './core/etcd/types.js'
 import { EtcdError } from './etcd/etcd-error.js'
 import { putKey, readKeys } from './etcd/operations.js'
 import type { Leadership } from './leadership.js'
@@ -17,7 +18,8 @@ type OfLeader<N extends RpcName> = (leadership: Leadership, ...rest: Parameters<
 const advanceMsMax = 24 * 3_600_000
 /** TiDB rebuilds these when it starts: its servers, owners, schema version and GC safe point. */
 const runtimePrefixes = /^\/(tidb|topology)\//
-const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }
+/** A page ends with the key that takes it past this size. A restore puts its keys one after the other, within one request's timeout. */
+const page = { bytes: 4 << 20, keys: 512 } as const
 
 function errorOf(error: unknown): ServerError {
   const reason = (error as Error).message
@@ -25,9 +27,15 @@ function errorOf(error: unknown): ServerError {
   return isBrief ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : { kind: 'OtherFailure', reason }
 }
 
-export const pdExport = (node: MemberNode): OfLeader<'PdExport'> => (_leadership, _request, respond) => {
-  readKeys(node.etcd, allKeys).then(({ kvs }) => {
-    const kept = kvs.filter(({ key, lease }) => lease === 0n && !runtimePrefixes.test(textKey(key.subarray(0, 10))))
+export const pdExport = (node: MemberNode): OfLeader<'PdExport'> => (_leadership, { after }, respond) => {
+  readKeys(node.etcd, { key: Uint8Array.from([...after, 0]), rangeEnd: Uint8Array.of(0) }).then(({ kvs }) => {
+    const kept: KeyValue[] = []
+    let bytes = 0
+    for (const kv of kvs) {
+      if (kv.lease !== 0n || runtimePrefixes.test(textKey(kv.key.subarray(0, 10)))) continue
+      bytes += kv.key.length + kv.value.length
+      if (kept.push(kv) === page.keys || bytes >= page.bytes) break
+    }
     respond(ok({ rows: PackedRows.of(kept) }))
   }, (error: unknown) => { respond(err(errorOf(error))) })
 }

@@ -11,8 +11,8 @@ export interface BulkRequests {
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
   /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
   RawExport: { readonly context: RequestContext; readonly start: Uint8Array; readonly end: Uint8Array }
-  /** The keys of PD's etcd store that a backup keeps. */
-  PdExport: { readonly kind?: undefined }
+  /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
+  PdExport: { readonly after: Uint8Array }
   /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
   PdIngest: { readonly afterTs: Ts; readonly rows: PackedRows }
 }

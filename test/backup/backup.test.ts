@@ -52,6 +52,8 @@ function abortAfter(count: number): Pick<CreateOptions, 'signal' | 'onProgress' 
   return { concurrency: 1, signal: controller.signal, onProgress: ({ done }) => { if (done >= count) controller.abort() } }
 }
 
+/** They fill a page of the export. */
+const largeEtcdKeys = ['large/1', 'large/2', 'large/3', 'large/4']
 const name = (index: number): string => `key${String(index).padStart(4, '0')}`
 await client.transact(txn => { for (let index = 0; index < 1_200; index++) txn.put(name(index), `value ${index}`) })
 for (let index = 0; index < 3; index++) await client.transact(txn => { txn.put(`large${index}`, Buffer.alloc(3 << 20, index)) })
@@ -70,6 +72,7 @@ await onCluster(source, async link => {
   const afterTs = await link.pd.tso(1) + (3_600_000n << 18n) as Ts
   await link.callPd('PdIngest', { afterTs, rows })
   await waitFor('the new time', patienceMs, async () => await link.pd.tso(1) > afterTs || undefined)
+  await link.callPd('PdIngest', { afterTs, rows: PackedRows.of(largeEtcdKeys.map(text => ({ key: utf8(text), value: new Uint8Array(1 << 20) }))) })
   await link.pd.setPlacement(JSON.stringify({ group_id: 'app', id: 'one', start_key: '', end_key: '', role: 'voter', count: 1 }))
 })
 
@@ -94,8 +97,9 @@ await t.test('a full backup restores every kind of data at its timestamp', async
   t.ok(await restored.pd.tso(1) > BigInt(created.ts!))
   t.ok(await restored.raw.getTtl('expiring') as number > 4_000)
   t.match(await restored.pd.getPlacement(), /"group_id":"app"/)
-  t.same((await onCluster(target, link => link.callPd('PdExport', {}))).rows.unpack().map(({ key }) => fromUtf8(key)),
-    ['resource_group/settings/batch'])
+  const pageAfter = async (key: string): Promise<string[]> =>
+    (await onCluster(target, link => link.callPd('PdExport', { after: utf8(key) }))).rows.unpack().map(row => fromUtf8(row.key))
+  t.same([await pageAfter(''), await pageAfter(largeEtcdKeys.at(-1)!)], [largeEtcdKeys, ['resource_group/settings/batch']])
   await t.rejects(restore(at('main')), { code: 'TargetNotEmpty' })
 })
 

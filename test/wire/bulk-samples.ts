@@ -11,7 +11,7 @@ export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRe
   KvIngest: [{ context, commitTs: ts(1n << 60n), rows, deletes: [key] }],
   RawIngest: [{ context, rows }],
   RawExport: [{ context, start: key, end: emptyBytes }],
-  PdExport: [{}],
+  PdExport: [{ after: Uint8Array.of(1) }],
   PdIngest: [{ afterTs: ts(1n << 60n), rows }],
 }
 

@@ -449,6 +449,79 @@ static deserialize(buffer: Uint8Array):RawExportResponse {
 }
 }
 
+export class PdExportRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):PdExportRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsPdExportRequest(bb:flatbuffers.ByteBuffer, obj?:PdExportRequest):PdExportRequest {
+  return (obj || new PdExportRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsPdExportRequest(bb:flatbuffers.ByteBuffer, obj?:PdExportRequest):PdExportRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new PdExportRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+after(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+afterLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+afterArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
+static startPdExportRequest(builder:flatbuffers.Builder) {
+  builder.startObject(1);
+}
+
+static addAfter(builder:flatbuffers.Builder, afterOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, afterOffset, 0);
+}
+
+static createAfterVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startAfterVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
+static endPdExportRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createPdExportRequest(builder:flatbuffers.Builder, afterOffset:flatbuffers.Offset):flatbuffers.Offset {
+  PdExportRequest.startPdExportRequest(builder);
+  PdExportRequest.addAfter(builder, afterOffset);
+  return PdExportRequest.endPdExportRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):PdExportRequest {
+  return PdExportRequest.getRootAsPdExportRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class PdExportResponse {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;

@@ -111,6 +111,19 @@ export function readRawExportResponse(r: BodyReader, t: number): Responses['RawE
   }
 }
 
+export function writePdExportRequest(w: FrameWriter, v: Requests['PdExport']): number {
+  const t = w.table(layouts.pdExportRequestLayout)
+  w.bytes(t + 4, v.after)
+  return t
+}
+
+export function readPdExportRequest(r: BodyReader, t: number): Requests['PdExport'] {
+  const vt = r.vtable(t)
+  return {
+    after: r.bytes(t, vt, 4),
+  }
+}
+
 export function writePdExportResponse(w: FrameWriter, v: Responses['PdExport']): number {
   const t = w.table(layouts.pdExportResponseLayout)
   w.absent(t, 4)
@@ -4495,8 +4508,8 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
   },
   PdExport: {
     name: 'PdExport', kind: 54,
-    requestLayout: layouts.emptyLayout, responseLayout: layouts.pdExportResponseLayout,
-    writeRequest: writeEmpty, readRequest: readEmpty,
+    requestLayout: layouts.pdExportRequestLayout, responseLayout: layouts.pdExportResponseLayout,
+    writeRequest: writePdExportRequest, readRequest: readPdExportRequest,
     writeResponse: writePdExportResponse, readResponse: readPdExportResponse,
   },
   PdIngest: {

@@ -273,6 +273,13 @@ export const rawExportResponseLayout: Layout = {
   ],
 }
 
+export const pdExportRequestLayout: Layout = {
+  name: 'PdExportRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'after', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const pdExportResponseLayout: Layout = {
   name: 'PdExportResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
