@@ -41,6 +41,8 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./scenarios/unauthenticated.js')).runUnauthenticated(...of) },
   { name: 'rebalance', about: 'add and remove a store under YCSB-B; the data size is --records times --value-bytes',
     run: async (...of) => await (await import('./scenarios/scheduling.js')).runRebalance(...of) },
+  { name: 'scale', about: 'load 10 GiB with a small cache and few open files, add and remove a store under load, and restart',
+    run: async (...of) => await (await import('./scenarios/scale.js')).runScale(...of) },
   { name: 'shrink', about: 'delete and rewrite 90% of the data under a checked load, so that regions merge and split',
     run: async (...of) => await (await import('./scenarios/shrink.js')).runShrink(...of) },
   { name: 'rolling', about: 'rolling restart of the stores and three PD members under load',

@@ -6,7 +6,11 @@ import type { RequestContext } from './context.js'
 /** Bulk reads and writes for index builds, backup and restore. Rows have wire keys, and ranges have engine keys. */
 export interface BulkRequests {
   /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
-  KvIngest: { readonly context: RequestContext; readonly commitTs: Ts; readonly rows: PackedRows; readonly deletes: readonly Uint8Array[] }
+  KvIngest: {
+    readonly context: RequestContext; readonly commitTs: Ts; readonly rows: PackedRows; readonly deletes: readonly Uint8Array[]
+    /** The rows are ascending, and no client uses their range, so the store takes no latches and reads nothing. */
+    readonly isRangeUnused?: boolean
+  }
   /** Writes rows as RawExport returns them. */
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
   /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */

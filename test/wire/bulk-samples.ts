@@ -8,7 +8,7 @@ const key = utf8('x\0\0\0key')
 const rows = PackedRows.of([{ key, value: utf8('value') }])
 
 export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRequests[N][] } = {
-  KvIngest: [{ context, commitTs: ts(1n << 60n), rows, deletes: [key] }],
+  KvIngest: [{ context, commitTs: ts(1n << 60n), rows, deletes: [key], isRangeUnused: true }],
   RawIngest: [{ context, rows }],
   RawExport: [{ context, start: key, end: emptyBytes }],
   PdExport: [{ after: Uint8Array.of(1) }],

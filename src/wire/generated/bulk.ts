@@ -62,8 +62,13 @@ deletesArray():Uint8Array|null {
   return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
 }
 
+isRangeUnused():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
 static startKvIngestRequest(builder:flatbuffers.Builder) {
-  builder.startObject(4);
+  builder.startObject(5);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -106,6 +111,10 @@ static startDeletesVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(1, numElems, 1);
 }
 
+static addIsRangeUnused(builder:flatbuffers.Builder, isRangeUnused:boolean) {
+  builder.addFieldInt8(4, +isRangeUnused, +false);
+}
+
 static endKvIngestRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
@@ -114,12 +123,13 @@ static endKvIngestRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createKvIngestRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, commitTs:bigint, rowsOffset:flatbuffers.Offset, deletesOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createKvIngestRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, commitTs:bigint, rowsOffset:flatbuffers.Offset, deletesOffset:flatbuffers.Offset, isRangeUnused:boolean):flatbuffers.Offset {
   KvIngestRequest.startKvIngestRequest(builder);
   KvIngestRequest.addContext(builder, contextOffset);
   KvIngestRequest.addCommitTs(builder, commitTs);
   KvIngestRequest.addRows(builder, rowsOffset);
   KvIngestRequest.addDeletes(builder, deletesOffset);
+  KvIngestRequest.addIsRangeUnused(builder, isRangeUnused);
   return KvIngestRequest.endKvIngestRequest(builder);
 }
 

@@ -49,6 +49,7 @@ export function writeKvIngestRequest(w: FrameWriter, v: Requests['KvIngest']): n
   w.setBig(t + 4, v.commitTs)
   blocks.writeRows(w, t + 16, v.rows)
   blocks.writeKeys(w, t + 20, v.deletes)
+  w.setU8(t + 24, v.isRangeUnused ? 1 : 0)
   return t
 }
 
@@ -59,6 +60,7 @@ export function readKvIngestRequest(r: BodyReader, t: number): Requests['KvInges
     commitTs: r.fieldBig(t, vt, 6) as never,
     rows: blocks.readRows(r, r.target(t, vt, 8))!,
     deletes: blocks.readKeys(r, r.target(t, vt, 10))!,
+    isRangeUnused: r.fieldU8(t, vt, 12) !== 0,
   }
 }
 

@@ -238,12 +238,13 @@ export const peerRefStruct: StructLayout = {
 }
 
 export const kvIngestRequestLayout: Layout = {
-  name: 'KvIngestRequest', isResponse: false, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  name: 'KvIngestRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 4, 16, 20, 24],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'commitTs', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rows', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'deletes', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isRangeUnused', slot: 12, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
