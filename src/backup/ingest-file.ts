@@ -62,7 +62,7 @@ export async function ingestFile({ link, tasks, commitTs }: Ingest, kind: FileKi
     if (kind === 'raw') await link.call('RawIngest', 'idempotentWrite', key, (context, route) => ({ context, rows: batch(route) }))
     else {
       const { value: { errors: [error] } } = await link.call('KvIngest', 'idempotentWrite', key, (context, route) => kind === 'put'
-        ? { context, commitTs, rows: batch(route), deletes: [] }
+        ? { context, commitTs, rows: batch(route), deletes: [], isRangeUnused: true }
         : { context, commitTs, rows: noRows, deletes: batch(route).unpack().map(row => row.key) })
       const reason = error?.kind === 'Abort' ? error.detail : error?.kind
       if (reason !== undefined) throw new BackupError('TargetMismatch', `a store refused the backup's rows: ${reason}`)

@@ -31,6 +31,9 @@ export function checkKeys(keys: readonly Uint8Array[]): RequestError | undefined
 /** The first byte of a transactional key: TiDB's `m` and `t`, or `x` before a keyspace. */
 const txnModes: readonly unknown[] = [0x6d, 0x74, 0x78]
 
+export const isIngestKey = (length: number, firstByte: unknown): boolean =>
+  length > 0 && length <= keyBytesMax && txnModes.includes(firstByte)
+
 export const checkIngestKeys = (keys: readonly Uint8Array[]): RequestError | undefined => checkKeys(keys)
   ?? (keys.every(key => txnModes.includes(key[0])) ? undefined : { kind: 'InvalidArgument', reason: 'a key must start with x, m or t' })
 

@@ -28,6 +28,7 @@ import { prewrite } from './actions/prewrite.js'
 import { resolveLock, resolvedLocks } from './actions/resolve-lock.js'
 import { txnHeartBeat } from './actions/txn-heart-beat.js'
 import type { RangeReads } from './api.js'
+import { boundsOf, ingestDirectly } from './direct-ingest.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
@@ -300,15 +301,28 @@ class TxnService {
     })
   }
 
-  ingest({ context, commitTs, rows: puts, deletes }: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
+  ingest(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
+    const { context, commitTs, rows: puts, deletes } = request
     if (puts.length + deletes.length === 0) {
       return this.#store.read(context, wholeRegion, viewed => { respond(viewed.ok ? noErrors : viewed) })
     }
+    if (request.isRangeUnused === true && deletes.length === 0) return this.#ingestDirectly(request, respond, rpc)
     const rows = [...puts.unpack(), ...deletes.map(key => ({ key, value: undefined }))]
     const keys = rows.map(({ key }) => key)
     const refusal = checkIngestKeys(keys) ?? (this.hub.isWatched(context.regionId, keys) ? watchedRange : undefined)
     if (refusal !== undefined) return respond(err(refusal))
     this.plain(ingest, { context, commitTs, rows }, keys, respond, rpc)
+  }
+
+  #ingestDirectly(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
+    const bounds = boundsOf(request.rows)
+    if ('kind' in bounds) return respond(err(bounds))
+    if (this.hub.isWatched(request.context.regionId, bounds)) return respond(err(watchedRange))
+    this.inTime(request.commitTs, respond, () => {
+      // The usual path reports a timestamp that PD has not issued.
+      if (this.#concurrency.isAhead(request.commitTs)) return this.ingest({ ...request, isRangeUnused: false }, respond, rpc)
+      ingestDirectly(this.#store, request, bounds, written => { respond(written.ok ? noErrors : written) })
+    })
   }
 
   deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>): void {
