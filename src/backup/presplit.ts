@@ -36,8 +36,7 @@ export function splitKeys(files: readonly DataFile[], stores: number): Uint8Arra
 }
 
 /** Stores split and PD balances by themselves too, so a failure here only slows the restore. @returns a warning */
-export async function presplit(link: ClusterLink, files: readonly DataFile[]): Promise<string | undefined> {
-  const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
+export async function presplit(link: ClusterLink, stores: number, files: readonly DataFile[]): Promise<string | undefined> {
   const created = new Set<RegionId>()
   try {
     for (let keys = splitKeys(files, stores); keys.length > 0;) {

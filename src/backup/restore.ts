@@ -36,6 +36,7 @@ export interface Restored {
 
 interface Step extends Backup { readonly files: readonly DataFile[] }
 
+const usualReplicas = 3
 const noRows = PackedRows.of([])
 
 /** Restores a backup, or finishes its interrupted restore. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
@@ -54,11 +55,13 @@ export async function restoreBackup(link: ClusterLink, storage: BackupStorage, o
   const files = steps.flatMap(step => step.files)
   const checkpoint = new Checkpoint(link, manifest)
   const { firstTs, isResumed } = await begin(link, checkpoint, steps)
-  const splitWarning = await presplit(link, [...steps[0]!.files, ...steps.slice(1).flatMap(step => step.files.filter(isRaw))])
+  const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
+  const splitWarning = await presplit(link, stores, [...steps[0]!.files, ...steps.slice(1).flatMap(step => step.files.filter(isRaw))])
   const tasks = new Tasks(options, files.length)
+  const lanes = Math.max(1, Math.min(options.concurrency, Math.ceil(stores / usualReplicas)))
   for (const [stepIndex, step] of steps.entries()) {
     const ingest = { link, tasks, commitTs: firstTs + BigInt(stepIndex) as Ts }
-    await tasks.run(interleaved(step.files, options.concurrency), async file => {
+    await tasks.run(interleaved(step.files, lanes), async file => {
       const mark = `${stepIndex}/${file.kind}/${file.sha256}`
       if (isResumed && await checkpoint.has(mark)) return
       await ingestFile(ingest, file.kind, await step.folder.readData(file))
@@ -75,7 +78,10 @@ export async function restoreBackup(link: ClusterLink, storage: BackupStorage, o
 
 const isRaw = ({ kind }: DataFile): boolean => kind === 'raw'
 
-/** Orders files so that those which are ingested at the same time lie far apart, in different regions. */
+/**
+ * Orders files as `lanes` ascending runs that advance together, in different regions. Use no more lanes than it takes to reach all stores:
+ * a store that receives several runs gets overlapping table files, which it has to compact again and again.
+ */
 function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
   const laneLength = Math.ceil(files.length / lanes)
   return [...files.entries()].sort(([left], [right]) => left % laneLength - right % laneLength).map(([, file]) => file)
