@@ -1,9 +1,9 @@
 import { createServer } from 'node:http'
 import type { IncomingMessage } from 'node:http'
+import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { WebSocketServer } from 'ws'
-import type { RawData, WebSocket } from 'ws'
+import type { RawData, WebSocket, WebSocketServer } from 'ws'
 import type { Connection, ConnectionHandler, Env, Listener } from '../common/env.js'
 import { identityOf } from '../common/roles.js'
 import { AcceptedSocket } from './accepted-socket.js'
@@ -18,6 +18,9 @@ import { isLocalUpgrade } from './loopback.js'
 import type { TlsAcceptor } from './ws-network-tls.js'
 import { messageToClient } from './ws-message.js'
 
+/** Loaded on first use: a store on uWebSockets.js never needs it. */
+const library = () => createRequire(import.meta.url)('ws') as { readonly WebSocketServer: typeof WebSocketServer }
+
 /** Whoever does not answer our close is cut off after this. */
 const closeMsMax = 500
 const upgradeHeaderBytesMax = 8 << 10
@@ -25,7 +28,7 @@ const beatMs = 1_000
 /** After half of the time that it may be silent, a connection is pinged. */
 const pingMs = transportLimits.silentMsMax / 2
 
-const upgrader = (maxPayload: number): WebSocketServer => new WebSocketServer({
+const upgrader = (maxPayload: number): WebSocketServer => new (library().WebSocketServer)({
   noServer: true, clientTracking: false, perMessageDeflate: false, skipUTF8Validation: true, autoPong: false, maxPayload,
 })
 

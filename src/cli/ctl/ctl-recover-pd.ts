@@ -5,8 +5,6 @@ import { shellWord } from '../../common/shell.js'
 import type { Rebuild } from '../../pd/core/rebuild.js'
 import type { PdSettings } from '../../server/config/pd-schema.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
-import { membersOf } from '../../server/pd/pd-member.js'
-import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } from '../../server/pd/pd-rebuild.js'
 import type { Surveyed } from '../../server/pd/pd-rebuild.js'
 import type { LogStorage } from '../../server/data/storage.js'
 import { addressesOption } from '../arguments.js'
@@ -52,6 +50,9 @@ export function addRecoverPd(ctl: Command): void {
 }
 
 async function recover(settings: PdSettings, tls: TlsSettings | undefined, options: RecoverOptions): Promise<void> {
+  // Loaded here because they bring all of PD, which no other ctl command needs.
+  const { membersOf } = await import('../../server/pd/pd-member.js')
+  const { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } = await import('../../server/pd/pd-rebuild.js')
   const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
   const look = async (generation: number): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
     const found = await surveyStores(options.stores, open, generation)

@@ -1,4 +1,5 @@
-import { pino } from 'pino'
+import { createRequire } from 'node:module'
+import type * as pinoLibrary from 'pino'
 import type { LogFields, LogLevel } from '../../common/env.js'
 import { openLogOutput } from './log-output.js'
 import type { LogOutput } from './log-output.js'
@@ -38,6 +39,7 @@ export function createLog(options: LogOptions): NodeLog {
 
 /** @throws StartupError when the file cannot be opened */
 function openSink({ level, format, file }: LogOptions): { readonly lines: LogOutput; readonly sink: LogSink } {
+  const { pino } = createRequire(import.meta.url)('pino') as typeof pinoLibrary
   const lines = openLogOutput(file)
   const write = (line: string): void => { lines.write(format === 'json' ? line : textOf(line)) }
   const logger = pino({
@@ -78,6 +80,12 @@ function plain(fields: LogFields | undefined): Record<string, string | number | 
   return result
 }
 
-/** For programs whose output is their answer: only warnings and errors of the machinery, as text. */
-export const quietLog = (): LogSink => createLog({ level: 'error', format: 'text', file: '' })
+/** For commands whose output is their result: only internal errors, as text. The log library is loaded with the first one. */
+export function quietLog(): LogSink {
+  let log: LogSink | undefined
+  return (node, level, event, fields) => {
+    if (level === 'error') (log ??= createLog({ level, format: 'text', file: '' }))(node, level, event, fields)
+  }
+}
+
 export const noLog: LogSink = () => {}
