@@ -18,6 +18,9 @@ const fileMsMax = 1_200_000
 const words = process.argv.slice(2).filter(text => !text.startsWith('--'))
 const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
 
+// Node parses these certificates at every start, for 80 ms. The tests start thousands of processes, and connect only to loopback.
+const inherited = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
     const path = join(folder, entry.name)
@@ -56,7 +59,7 @@ function runFile(group) {
     const started = performance.now()
     const temporary = mkdtempSync(join(tmpdir(), 'karst-test-'))
     const child = spawn(process.execPath, ['--enable-source-maps', '--max-semi-space-size=32', '--min-semi-space-size=16', ...program, ...flags],
-      { cwd: root, env: { ...process.env, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
+      { cwd: root, env: { ...inherited, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
     const take = chunk => { if (output.length < 4e6) output += chunk }
     child.stdout.on('data', chunk => { take(chunk); parser.write(chunk) })
