@@ -78,6 +78,9 @@ export const storeLimits = {
   conditionalSectionsMax: 1024,
   /** Committed bytes handed out to apply and not done yet, per region. */
   applyingBytesMax: 8 << 20,
+  /** A follower of a busy region lets this much wait before it applies it (apply-deferral.ts). Below `replicaLagEntriesMax`. */
+  deferredApplyEntriesMax: 32,
+  deferredApplyBytesMax: 64 << 10,
   /** Entries applied in one turn, over all regions; the rest waits for the next. */
   applyTurnBytes: 2 << 20,
   /** After so long a turn applies no further conditional entries. */

@@ -118,7 +118,7 @@ class Store implements StoreApi {
     this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
     const reader = new ContainedReader(deps.env, shared.engine)
     this.#source = { reader, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
-    this.#replicaReads = new ReplicaReads(shared, this.#loads, (peer, context) => this.#view(peer, context))
+    this.#replicaReads = new ReplicaReads(shared, this.#turn, this.#loads, (peer, context) => this.#view(peer, context))
     shared.onReadFailed = this.#source.failed
     shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
     this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })

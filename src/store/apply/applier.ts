@@ -8,7 +8,7 @@ import { BatchOp, Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'
 import { EntryType } from '../../raft/types.js'
-import type { Entry } from '../../raft/types.js'
+import type { Entry, Message } from '../../raft/types.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeV2 } from '../../raft/raw-node.js'
 import { ApplyOp } from '../api.js'
@@ -39,6 +39,15 @@ export interface ReplicaState {
 /** A state whose data the engine has up to there. */
 export const visibleState = (region: Region, index: LogIndex, term: Term, merge = noMerges): ReplicaState =>
   ({ region, merge, appliedIndex: index, appliedTerm: term, visibleIndex: index, visibleTerm: term })
+
+/** Entries that raft handed out together. */
+export interface ApplyWork {
+  readonly entries: readonly Entry[]
+  readonly responses: readonly Message[]
+  readonly bytes: number
+  /** The next one. */
+  at: number
+}
 
 /** What became of one entry, for the proposer and for the store. */
 export type Applied =

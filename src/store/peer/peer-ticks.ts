@@ -33,6 +33,7 @@ export class PeerTicks {
   #look(peer: Peer, now: number): void {
     const { shared: { counters, elections, timetable }, turn, hibernation, quarantine, beats } = this.#ports
     counters.regionTicks++
+    peer.deferral.end()
     if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
     if (peer.isLeader) hibernation.look(peer, now)
     if (peer.isStuck) quarantine.treat(peer)

@@ -14,7 +14,8 @@ import { MessageType } from '../../raft/types.js'
 import type { Entry, HardState, Message, NodeId, RaftSnapshot } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { StoreConfig, TtlClock } from '../api.js'
-import type { ReplicaState } from '../apply/applier.js'
+import type { ApplyWork, ReplicaState } from '../apply/applier.js'
+import { ApplyDeferral } from '../apply/apply-deferral.js'
 import { AwaitingReads } from '../read/awaiting-reads.js'
 import { storeLimits } from '../config.js'
 import { endsEpoch } from '../apply/entry.js'
@@ -42,15 +43,6 @@ export interface PeerStart {
   readonly guardVotes: boolean
 }
 
-/** Entries that raft handed out together. */
-export interface ApplyWork {
-  readonly entries: readonly Entry[]
-  readonly responses: readonly Message[]
-  readonly bytes: number
-  /** The next one. */
-  at: number
-}
-
 export interface PeerContext {
   readonly env: Env
   readonly log: RaftLog
@@ -70,6 +62,7 @@ export class Peer {
   readonly driver: Driver
   readonly node: RawNode
   readonly pending: PendingProposals
+  readonly deferral: ApplyDeferral
   readonly awaiting = new AwaitingReads()
   state: ReplicaState | undefined
   /** Committed entries that raft handed out and the applier has not got yet. */
@@ -175,6 +168,7 @@ export class Peer {
       leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes,
     })
     this.node = this.driver.node
+    this.deferral = new ApplyDeferral(this.node)
   }
 
   get region(): Region | undefined { return this.state?.region }
@@ -440,6 +434,7 @@ export class Peer {
     const { from, message } = envelope
     const mistake = this.node.receive(this.#isAmnesic(message) ? { ...message, commit: logIndex(0) } : message)
     if (mistake !== undefined) return mistake
+    this.deferral.onMessage(message, !this.awaiting.isEmpty)
     if (message.type === MessageType.HeartbeatResponse) this.#hearHealth(from.peerId, message.reject)
     if (this.region?.peers.some(peer => peer.peerId === from.peerId) === true) this.heardFrom.set(from.peerId, now)
     else this.#meet(from)

@@ -11,17 +11,20 @@ import type { LoadSplits } from '../split/load-splits.js'
 import type { Peer } from '../peer/peer.js'
 import { replicaFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
 
 type Done = (result: Result<RegionView, ServerError>) => void
 
 /** Reads of replicas that need not lead: whoever asks knows from a leader which entries the answer must show. */
 export class ReplicaReads {
   readonly #shared: StoreShared
+  readonly #turn: Turn
   readonly #loads: LoadSplits
   readonly #viewOf: (peer: Peer, context: RequestContext) => RegionView
 
-  constructor(shared: StoreShared, loads: LoadSplits, viewOf: (peer: Peer, context: RequestContext) => RegionView) {
+  constructor(shared: StoreShared, turn: Turn, loads: LoadSplits, viewOf: (peer: Peer, context: RequestContext) => RegionView) {
     this.#shared = shared
+    this.#turn = turn
     this.#loads = loads
     this.#viewOf = viewOf
   }
@@ -41,6 +44,8 @@ export class ReplicaReads {
     }
     const refused = (reason: string): void => { done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason })) }
     if (peer.isStuck) return refused('rows of this replica are damaged')
+    peer.deferral.end()
+    if (peer.hasWork) this.#turn.markDirty(peer)
     if (behind > storeLimits.replicaLagEntriesMax) return refused(`this replica is ${behind} entries behind`)
     // What the region is may change meanwhile.
     const resume = (isVisible: boolean): void => {

@@ -1,7 +1,9 @@
-// Where writes follow each other closely, followers hear of a commit with the next one.
+// Where writes follow each other closely, followers learn of a commit with the next one, and apply in batches.
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/bytes.js'
+import { logIndex } from '../../../src/common/ids.js'
 import { MessageType } from '../../../src/raft/types.js'
+import { storeLimits } from '../../../src/store/config.js'
 import { Stores } from '../situation-kit.js'
 
 class Streaming extends Stores {
@@ -53,4 +55,54 @@ t.test('nor a split, whose new region needs its voters', async t => {
   stores.mustSplit('c')
   stores.world.runFor(5)
   t.equal(stores.followerLag, 0)
+})
+
+t.test('a follower applies a stream in batches', async t => {
+  const stores = streaming()
+  const applied = new Set<number>()
+  for (let at = 0; at < 100; at++) {
+    stores.puts(1)
+    applied.add(stores.infoOn(2, 1)!.applied)
+  }
+  t.ok(applied.size <= 12, `${applied.size} batches for 100 entries`)
+})
+
+t.test('it defers a limited number of entries and bytes', async t => {
+  for (const [value, lagMax] of [['v', storeLimits.deferredApplyEntriesMax + 2], ['v'.repeat(20 << 10), 5]] as const) {
+    const stores = streaming()
+    stores.world.runFor(210)
+    let lag = 0
+    for (let at = 0; at < 200; at++) {
+      stores.mustPut('k', value)
+      lag = Math.max(lag, stores.followerLag)
+    }
+    t.ok(lag > 2 && lag <= lagMax, `${lag} entries of ${value.length} bytes`)
+  }
+})
+
+function deferring(): Streaming {
+  const stores = streaming()
+  for (let at = 0; at < 100 && stores.followerLag < 5; at++) stores.puts(1)
+  t.ok(stores.followerLag >= 5)
+  return stores
+}
+
+t.test('a follower read gets the deferred entries without a message from the leader', async t => {
+  const stores = deferring()
+  const [context, index] = [stores.context(stores.region()), logIndex(stores.infoOn(2, 1)!.committed)]
+  stores.isolate(1)
+  let visible = 0
+  stores.on(2).store!.readReplica(context, { start: emptyBytes, end: emptyBytes, single: false }, index, view => {
+    if (view.ok) visible = view.value.visibleIndex
+  })
+  stores.world.runFor(1)
+  t.equal(visible, index)
+})
+
+t.test('a follower with deferred entries takes over from a lost leader', async t => {
+  const stores = deferring()
+  stores.mustPut('k', 'last')
+  stores.kill(stores.on(1))
+  stores.elect()
+  t.equal(stores.mustGet('k'), 'last')
 })
