@@ -1,7 +1,7 @@
 import type { KarstClient } from '../../client/client.js'
 import type { Env } from '../../common/env.js'
 import type { EtcdMember, PdClient } from '../../pd/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import { KeyspaceState } from '../generated/keyspacepb.js'
 import type { KeyspaceService } from '../generated/keyspacepb.js'
 import { ServiceMode } from '../generated/pdpb.js'
@@ -35,6 +35,8 @@ export interface PdGrpcOptions {
   readonly client: KarstClient
   /** This member's replica of the etcd store. */
   readonly etcd: EtcdMember
+  /** This member's handler of timestamp requests. Default: all of them go through `client`. */
+  readonly ownTso?: RpcHandler<'Tso'> | undefined
   /** To a store, by its own protocol. */
   readonly channel: (address: string) => RpcChannel
   /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
@@ -62,7 +64,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
     ...barePdCalls(regionCalls(options, port), () => api.keys()),
     ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
   }, {
-    Tso: stream => serveTso(env, pd, stream), ...globalConfigStreams(access),
+    Tso: stream => serveTso({ env, pd, ownTso: options.ownTso }, stream), ...globalConfigStreams(access),
   })
   const noNamespaces = (): { readonly header: Header } =>
     ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })

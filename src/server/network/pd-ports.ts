@@ -7,6 +7,7 @@ import type { PdNode } from '../../pd/pd-node.js'
 import { parseAddress } from '../../transport/address.js'
 import { provingMax } from '../../transport/admission.js'
 import type { ListenerLimits } from '../../transport/admission.js'
+import type { RpcHandlers } from '../../transport/api.js'
 import { transportLimits } from '../../transport/limits.js'
 import { WsListener } from '../../transport/ws-network-node.js'
 import { probe } from '../../transport/ws-network-probe.js'
@@ -27,6 +28,8 @@ export interface ServingMember {
   readonly name: string
   readonly node: PdNode
   readonly status: StatusServer
+  /** What it serves on its client ports. */
+  readonly handlers: RpcHandlers
   /** As advertised. */
   readonly clientAddresses: readonly string[]
   /** `--grpc-addr`; '': none. */
@@ -115,7 +118,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
       const { pdServices } = await import('../../gateway/pd/pd-services.js')
       const { client, channel } = this.#connect(member)
       return pdServices({
-        env: this.#env, client, channel, name, port, etcd: node.etcd, memberId: () => node.memberId,
+        env: this.#env, client, channel, name, port, etcd: node.etcd, ownTso: member.handlers.Tso, memberId: () => node.memberId,
         url: () => this.urlOf(port === 'standard' ? clientAddresses[0] ?? '' : this.extraAddress),
         ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
       }).server

@@ -58,6 +58,8 @@ export class PdAssembly {
   }
 
   get clusterId(): bigint { return this.node?.clusterId ?? 0n }
+  /** Of the client ports. */
+  get handlers(): RpcHandlers { return this.#door.handlers }
 
   readonly hello = (): Hello => ({
     ...spoken, features: ownFeatures, clusterId: this.clusterId, role: 'pd', nodeId: this.memberId, incarnation: this.incarnation,

@@ -208,7 +208,8 @@ export class PdProcess implements PdFace {
     this.#assembly.serve(forwarded)
     this.#closers.add(() => { this.#ports.close() })
     const { name, clientAddresses } = this
-    await this.#ports.serve({ name, node, status: this.#status!, clientAddresses, grpcAddress: settings.grpcAddress })
+    const { handlers } = this.#assembly
+    await this.#ports.serve({ name, node, handlers, status: this.#status!, clientAddresses, grpcAddress: settings.grpcAddress })
     this.#collectVersions(node)
     this.#state = 'serving'
     env.log('info', 'pd.ready', {
