@@ -130,7 +130,8 @@ export class RocksReads {
     } catch (error) {
       throw storageError(error)
     }
-    if (length >= 0) return copyOut(arena, length)
+    // Only requests read the cached tier, and they do not keep the value.
+    if (length >= 0) return tier === cached ? this.#slab.copy(arena.subarray(0, length)) : copyOut(arena, length)
     return length === none ? undefined : length === spilled ? addon.takeSpill() : 'cold'
   }
 
