@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 // @ts-check
 import { pathToFileURL } from 'node:url'
-import { entryPath, SetupError } from '../scripts/install/first-use.mjs'
+import { commandPath, SetupError } from '../scripts/install/first-use.mjs'
 
 try {
-  await import(pathToFileURL(entryPath('cli')).href)
+  await import(pathToFileURL(commandPath(process.argv.slice(2))).href)
 } catch (error) {
   if (!(error instanceof SetupError)) throw error
   process.stderr.write(`karst: ${error.message}\n`)

@@ -99,13 +99,15 @@ async function addon() {
 }
 
 const typescriptHash = () =>
-  hashOf([...['src', 'test', 'bench'].flatMap(filesBelow).filter(path => /\.(tsx?|css|html|svg)$/.test(path)), 'scripts/build.mjs'])
+  hashOf([...['src', 'test', 'bench'].flatMap(filesBelow).filter(path => /\.(tsx?|css|html|svg)$/.test(path)), 'scripts/build.mjs',
+    'scripts/install/bundle-cli.mjs'])
 
 async function typescript() {
   const wanted = typescriptHash()
   if (stampIs(stamps.typescript, wanted)) return
   const { buildAll } = await import('./build.mjs')
   await buildAll()
+  await (await import('./install/bundle-cli.mjs')).bundleCli()
   mkdirSync(join(root, 'dist'), { recursive: true })
   writeFileSync(join(root, stamps.typescript), wanted)
 }

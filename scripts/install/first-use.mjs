@@ -73,6 +73,19 @@ export function entryPath(entry) {
   return join(findCached(name) ?? runBuilder('build-cached.mjs', 'typescript', name), path)
 }
 
+/**
+ * The module that runs a command line: the bundle (bundle-cli.mjs), which starts faster, if it is current. A manual build removes the
+ * stamp. `bench`, `verify` and `sim` are not in the bundle, and a process must not load a module twice.
+ * @param {readonly string[]} args
+ * @throws SetupError
+ */
+export function commandPath(args) {
+  const path = entryPath('cli')
+  const bundle = join(path, '../bundle/main.js')
+  const isCurrent = existsSync(bundle) && (!isCheckout() || existsSync(join(packageRoot, 'dist/.karst-stamp')))
+  return isCurrent && !args.some(word => ['bench', 'verify', 'sim'].includes(word)) ? bundle : path
+}
+
 /** @param {keyof typeof entryPoints} entry @throws SetupError */
 export function requireEntry(entry) {
   if (!process.features.require_module) {

@@ -25,10 +25,12 @@ function checkout(t: { teardown(run: () => unknown): unknown }, { isSetUp }: { i
       mkdirSync(join(folder, stamp, '..'))
       cpSync(join(root, stamp), join(folder, stamp))
     }
-    const build = readFileSync(join(folder, 'scripts/build.mjs'))
+    const hash = createHash('sha256')
+    for (const path of ['scripts/build.mjs', 'scripts/install/bundle-cli.mjs']) {
+      hash.update(path).update('\0').update(readFileSync(join(folder, path))).update('\0')
+    }
     mkdirSync(join(folder, 'dist'))
-    writeFileSync(join(folder, 'dist/.karst-stamp'),
-      createHash('sha256').update('scripts/build.mjs').update('\0').update(build).update('\0').digest('hex'))
+    writeFileSync(join(folder, 'dist/.karst-stamp'), hash.digest('hex'))
   }
   chmodSync(folder, 0o555)
   return folder

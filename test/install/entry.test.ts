@@ -1,11 +1,11 @@
 /** What the public entry points export, and what they load. */
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { entryPoints, manifest, packageRoot, programPath } from '#package'
 import { bundleClient } from '#scripts/package/client-bundle.mjs'
-import { runNode } from './kit.js'
+import { runNode, temporaryFolder, writeFiles } from './kit.js'
 
 const withoutAddon = { KARST_ADDON: join(packageRoot, 'no-such-addon.node') }
 const exportsOf = async (path: string): Promise<string[]> => Object.keys(await import(pathToFileURL(join(packageRoot, path)).href) as object)
@@ -36,6 +36,20 @@ t.test('client commands work without the addon, and a node reports its absence i
   for (const command of ['kv', 'ctl', 'top']) t.equal(runNode([programPath, command, '--help'], withoutAddon).status, 0, command)
   t.match(runNode([programPath, 'playground', '--in-memory', '--pd-port', '0'], withoutAddon),
     { status: 1, stderr: /^karst: the storage addon .* cannot be loaded: .*\n$/ })
+})
+
+t.test('a command runs from the bundle only if the bundle has it and is current', async t => {
+  const folder = temporaryFolder(t)
+  for (const path of ['bin', 'scripts/install', 'package.json']) cpSync(join(packageRoot, path), join(folder, path), { recursive: true })
+  const ran = (...args: string[]): string => runNode([join(folder, 'bin/karst.mjs'), ...args], {}).stdout.trim()
+  writeFiles(folder, { 'dist/src/cli/main.js': 'console.log("modules")' })
+  t.equal(ran('kv'), 'modules', 'a git install has no bundle')
+  writeFiles(folder, { 'dist/src/cli/bundle/main.js': 'console.log("bundle")' })
+  t.same([ran('kv'), ran('help', 'sim')], ['bundle', 'modules'])
+  writeFiles(folder, { 'package-lock.json': '{}' })
+  t.equal(ran('kv'), 'modules', 'a checkout that was built by hand')
+  writeFiles(folder, { 'dist/.karst-stamp': '' })
+  t.equal(ran('kv'), 'bundle')
 })
 
 t.test('the program and the lock file report the version of package.json', async t => {
