@@ -123,6 +123,7 @@ export class CoprocessorService implements Coprocessor {
     const snapshot = givenRows === undefined ? pin.shared : undefined
     const spec: TaskSpec = {
       program: { ...program, bytes: new Uint8Array(program.bytes) }, at, layout: codec.layout, snapshot, pagingSize,
+      partsMax: this.#pool.workersMax,
       ranges: packRanges(givenRows === undefined ? ranges : [codec.space]), memoryBytesMax: this.#options.settings.taskMemoryBytesMax,
       cached: snapshot === undefined || skipsCache === true ? undefined : this.#cache.of(pin.region.regionId, pin.visibleIndex),
     }

@@ -35,6 +35,7 @@ export interface QueryPlan {
   readonly columns: readonly PlanColumn[]
   readonly steps: readonly PlanStep[]
   readonly scanRowsMax: number
+  readonly partsMax?: number | undefined
 }
 
 export interface ResultColumn { readonly numbers?: Uint8Array | undefined; readonly ends: Uint8Array; readonly data: Uint8Array }
@@ -44,6 +45,7 @@ export interface QueryResult {
   readonly chunks: readonly ResultChunk[]
   readonly failure?: string | undefined
   readonly tooLargeAt?: number | undefined
+  readonly splitKeys?: readonly Uint8Array[] | undefined
 }
 
 /** In `ResultColumn.ends`. */

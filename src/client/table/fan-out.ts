@@ -27,7 +27,8 @@ class Lane<T> {
 
 /** Reads several streams concurrently, and no faster than its consumer. A caller that stops early must abort the streams' requests. */
 export async function* fanOut<Part, T>(
-  parts: AsyncIterator<Part, void>, open: (part: Part) => AsyncIterator<T, void>, { concurrency, keepsOrder, startsSmall }: FanOut,
+  parts: AsyncIterator<Part, void> | Iterator<Part, void>, open: (part: Part) => AsyncIterator<T, void>,
+  { concurrency, keepsOrder, startsSmall }: FanOut,
 ): AsyncGenerator<T, void> {
   const lanes: Lane<T>[] = []
   let wake = (): void => undefined
@@ -53,6 +54,6 @@ export async function* fanOut<Part, T>(
       }
     }
   } finally {
-    parts.return?.().catch((error: unknown) => { ignore(error, 'the consumer has left') })
+    Promise.resolve(parts.return?.()).catch((error: unknown) => { ignore(error, 'the consumer has left') })
   }
 }

@@ -11,6 +11,7 @@ import { outcomeError } from '../raw-scan.js'
 import type { Place } from '../route-finder.js'
 import type { Deadline } from '../txn/calls.js'
 import type { SnapshotReads } from '../txn/snapshot-reads.js'
+import { fanOut } from './fan-out.js'
 
 /** What all requests of one run of a query share. */
 export interface Run {
@@ -91,8 +92,12 @@ export async function* pagesOf(
   let plan = given
   for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty;) {
     let part: EngineRange[] = []
-    const { result: { chunks, tooLargeAt }, resume } = await request(run, plan, queue.place, region => part = queue.within(region), noRows)
-    if (tooLargeAt === undefined) {
+    const { result, resume } = await request(run, plan, queue.place, region => part = queue.within(region), noRows)
+    const { chunks, tooLargeAt, splitKeys } = result
+    if (splitKeys !== undefined) {
+      yield* pagesOfParts(run, plan, part, splitKeys)
+      queue.drop(part)
+    } else if (tooLargeAt === undefined) {
       queue.drop(part, resume)
       if (plan.scanRowsMax < growsTo) plan = { ...plan, scanRowsMax: Math.min(growsTo, 2 * plan.scanRowsMax) }
       yield chunks
@@ -101,6 +106,17 @@ export async function* pagesOf(
       plan = { ...plan, scanRowsMax: Math.ceil(tooLargeAt / 4) }
     }
   }
+}
+
+/** Reads the parts into which a store has divided a range, all at once and in no particular order. */
+function pagesOfParts(
+  run: Run, { partsMax = 1, ...plan }: QueryPlan, [range, ...others]: readonly EngineRange[], splitKeys: readonly Uint8Array[],
+): AsyncGenerator<readonly ResultChunk[], void> {
+  const parts = [range!.start, ...splitKeys].map((start, at) => ({ start, end: splitKeys[at] ?? range!.end }))
+  if (others.length > 0 || parts.length < 2 || parts.length > partsMax || parts.some(({ start, end }) => compareBytes(start, end) >= 0)) {
+    throw new RefusedError('its split keys do not divide the range of the request')
+  }
+  return fanOut(parts.values(), part => pagesOf(run, plan, [part]), { concurrency: parts.length, keepsOrder: false, startsSmall: false })
 }
 
 /** The result for rows that are not stored. Any store can compute it; `place` chooses one. */

@@ -26,6 +26,8 @@ type Pages = AsyncGenerator<readonly ResultChunk[], void>
 /** The index entries that one look-up starts from. */
 const lookUpRowsMax = 4_096
 const lookUpRowsMin = 64
+/** The largest top-n for which a region is divided. */
+const partRowsMax = 1_024
 /** Own rows in one request. */
 const ownRowsMax = 1_024
 const ownBytesMax = 1 << 20
@@ -68,7 +70,14 @@ export class Sources {
     yield* this.#ownPages(plan)
     const ranges = path.ranges.map(range => this.#engineRange(range))
     if (path.looksUpRows) yield* this.#lookedUp(plan, ranges, stopsEarly)
-    else yield* this.#scanned(plan, without(ranges, this.#ownKeys), stopsEarly)
+    else yield* this.#scanned(this.#divisible(plan), without(ranges, this.#ownKeys), stopsEarly)
+  }
+
+  /** Lets stores divide a region among their workers. Each part has a result of its own, so that result must be small. */
+  #divisible(plan: QueryPlan): QueryPlan {
+    const last = plan.steps.at(-1)
+    const isSmall = last?.kind === 'aggregation' ? last.expressions.length === 0 : last?.kind === 'topN' && last.limit <= partRowsMax
+    return isSmall && this.path.direction === undefined ? { ...plan, partsMax: this.run.concurrency } : plan
   }
 
   #engineRange({ start, end }: KeyRange): EngineRange {

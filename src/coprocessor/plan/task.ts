@@ -12,6 +12,8 @@ export interface TaskEnvironment {
   readonly memoryBytesMax: number
   /** If positive, the task may stop once it has produced this many rows, or when memory runs low. */
   readonly pagingSize: number
+  /** Keys that divide the task's range into parts for several workers, if that pays. */
+  readonly splitKeys?: (partsMax: number) => readonly Uint8Array[]
 }
 
 export interface TaskResult {

@@ -36,6 +36,8 @@ export interface TaskSpec {
   /** Undefined: the scan bypasses the column cache. */
   readonly cached?: CachedRegion | undefined
   readonly pagingSize: number
+  /** The most parts that the store would scan at once. */
+  readonly partsMax?: number
   readonly memoryBytesMax: number
 }
 

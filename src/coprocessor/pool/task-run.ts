@@ -1,11 +1,15 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { StorageError } from '../../common/errors.js'
+import { Cf } from '../../engine/api.js'
+import type { RocksEngine } from '../../engine/rocks-engine.js'
 import type { Scan } from '../plan/scan.js'
 import type { Task, TaskResult } from '../plan/task.js'
 import type { BatchMemoryPool } from '../scan/batch-memory.js'
 import { isDescending } from '../scan/column-list.js'
 import { PageReader } from '../scan/page-reader.js'
+import { splitKeysOf } from '../scan/range-split.js'
+import { rangeAt, rangeCountOf } from '../scan/ranges.js'
 import type { RowPage } from '../scan/row-pages.js'
 import { BlockedError, ScanSource } from '../scan/row-source.js'
 import type { BatchReader } from '../scan/row-source.js'
@@ -26,8 +30,8 @@ const shortMsMax = 25
 export interface WorkerState extends WorkerData {
   readonly programs: Programs
   readonly memory: BatchMemoryPool
-  /** This thread's handle of the engine in a folder. */
-  readonly engineAt: (path: string) => number
+  /** This thread's attachment to the engine in a folder. */
+  readonly engineAt: (path: string) => RocksEngine
 }
 
 class Interrupted extends Error {
@@ -51,7 +55,7 @@ export class TaskRun {
     this.#worker = worker
     this.#task = worker.programs[program.format](program.type, program.bytes, {
       openSource: (scan, context) => this.#open(scan, context), host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
-      nowMs: () => performance.now(), memoryBytesMax, pagingSize,
+      nowMs: () => performance.now(), memoryBytesMax, pagingSize, splitKeys: partsMax => this.#splitKeys(partsMax),
     })
   }
 
@@ -94,11 +98,18 @@ export class TaskRun {
     return this.#source = new ScanSource(scan, context, this.#message.spec.layout, this.#readerOf(isDescending(scan)), this.#worker.memory)
   }
 
+  #splitKeys(wanted: number): Uint8Array[] {
+    const { snapshot, ranges, partsMax = 1 } = this.#message.spec
+    if (snapshot === undefined || rangeCountOf(ranges) !== 1) return []
+    const engine = this.#worker.engineAt(snapshot.path)
+    return splitKeysOf(rangeAt(ranges, 0), Math.min(wanted, partsMax), ({ start, end }) => engine.approximateBytes(Cf.Write, start, end))
+  }
+
   #readerOf(descending: boolean): BatchReader {
     const { spec: { snapshot, at, ranges, cached }, slot, pages } = this.#message
     if (snapshot !== undefined) {
       const cancelled = this.#worker.flags.subarray(slot, slot + 1)
-      const engine = this.#worker.engineAt(snapshot.path)
+      const engine = this.#worker.engineAt(snapshot.path).handle
       return new SnapshotReader({ engine, snapshot: snapshot.id, at, ranges, descending, cancelled, cached })
     }
     return new PageReader(ranges, descending, async request => {

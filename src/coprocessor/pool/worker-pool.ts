@@ -66,6 +66,9 @@ export class WorkerPool {
     this.#long = { name: 'long', workersMax, busyLoad: 1, workers: new Set(), queue: new Set() }
   }
 
+  /** The threads that run long tasks. */
+  get workersMax(): number { return this.#long.workersMax }
+
   /** @returns a function that cancels the task; undefined if the pool is full */
   submit(task: PoolTask): (() => void) | undefined {
     if (this.#jobs.size >= this.#tasksMax || (this.#jobs.size > 0 && this.#bytes + bytesOf(task) > taskBytesMax)) return undefined

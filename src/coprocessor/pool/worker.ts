@@ -18,7 +18,7 @@ const { programs } = await import(data.programsUrl) as { readonly programs: Prog
 /** The store's engine. The attachment ends with the thread. */
 let engine: RocksEngine | undefined
 const state: WorkerState = {
-  ...data, programs, memory: new BatchMemoryPool(), engineAt: path => (engine ??= openRocksEngine({ path })).handle,
+  ...data, programs, memory: new BatchMemoryPool(), engineAt: path => engine ??= openRocksEngine({ path }),
 }
 const slices = new TimeSlices(setImmediate)
 let started = 0

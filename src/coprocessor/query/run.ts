@@ -54,6 +54,9 @@ export function* runQuery(_type: number, bytes: Uint8Array, environment: TaskEnv
   const decoded = decodePlan(bytes)
   if (!decoded.ok) throw new PlanError(`the plan is malformed: ${decoded.error}`)
   const [plan, page] = [planOf(decoded.value), new Page(decoded.value, environment)]
+  const { partsMax = 1 } = decoded.value
+  const splitKeys = partsMax > 1 ? environment.splitKeys?.(partsMax) ?? [] : []
+  if (splitKeys.length > 0) return finished({ chunks: [], splitKeys })
   const writer = new ResultWriter(plan.outputOffsets, resultBytesMax)
   let fits = true
   try {

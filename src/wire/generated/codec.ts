@@ -2199,8 +2199,8 @@ export function readPlanStep(r: BodyReader, t: number): PlanStep {
 
 export function writeQueryPlan(w: FrameWriter, v: QueryPlan): number {
   const t = w.table(layouts.queryPlanLayout)
-  w.setU8(t + 16, v.isIndex ? 1 : 0)
-  w.setU8(t + 17, v.descending ? 1 : 0)
+  w.setU8(t + 20, v.isIndex ? 1 : 0)
+  w.setU8(t + 21, v.descending ? 1 : 0)
   {
     const list = w.offsetVector(t + 4, v.columns.length)
     for (let i = 0; i < v.columns.length; i++) w.link(list + i * 4, writePlanColumn(w, v.columns[i]!))
@@ -2210,6 +2210,8 @@ export function writeQueryPlan(w: FrameWriter, v: QueryPlan): number {
     for (let i = 0; i < v.steps.length; i++) w.link(list + i * 4, writePlanStep(w, v.steps[i]!))
   }
   w.setU32(t + 12, v.scanRowsMax)
+  if (v.partsMax === undefined) w.absent(t, 14)
+  else w.setU32(t + 16, v.partsMax)
   return t
 }
 
@@ -2221,6 +2223,7 @@ export function readQueryPlan(r: BodyReader, t: number): QueryPlan {
     columns: r.tables(t, vt, 8, readPlanColumn),
     steps: r.tables(t, vt, 10, readPlanStep),
     scanRowsMax: r.fieldU32(t, vt, 12),
+    partsMax: r.fieldU32OrNone(t, vt, 14),
   }
 }
 
@@ -2270,6 +2273,8 @@ export function writeQueryResult(w: FrameWriter, v: QueryResult): number {
   else w.string(t + 8, v.failure)
   if (v.tooLargeAt === undefined) w.absent(t, 8)
   else w.setU32(t + 12, v.tooLargeAt)
+  if (v.splitKeys === undefined) w.absent(t, 10)
+  else blocks.writeKeys(w, t + 16, v.splitKeys)
   return t
 }
 
@@ -2279,6 +2284,7 @@ export function readQueryResult(r: BodyReader, t: number): QueryResult {
     chunks: r.tables(t, vt, 4, readResultChunk),
     failure: r.stringOrNone(t, vt, 6),
     tooLargeAt: r.fieldU32OrNone(t, vt, 8),
+    splitKeys: blocks.readKeys(r, r.target(t, vt, 10)),
   }
 }
 

@@ -1296,13 +1296,14 @@ export const planStepLayout: Layout = {
 }
 
 export const queryPlanLayout: Layout = {
-  name: 'QueryPlan', isResponse: false, tableBytes: 20, vtable: [14, 20, 16, 17, 4, 8, 12],
+  name: 'QueryPlan', isResponse: false, tableBytes: 24, vtable: [16, 24, 20, 21, 4, 8, 12, 16],
   fields: [
     { path: 'isIndex', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'descending', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'columns', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planColumnLayout },
     { path: 'steps', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planStepLayout },
     { path: 'scanRowsMax', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'partsMax', slot: 14, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1324,11 +1325,12 @@ export const resultChunkLayout: Layout = {
 }
 
 export const queryResultLayout: Layout = {
-  name: 'QueryResult', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  name: 'QueryResult', isResponse: false, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
   fields: [
     { path: 'chunks', slot: 4, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => resultChunkLayout },
     { path: 'failure', slot: 6, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tooLargeAt', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'splitKeys', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

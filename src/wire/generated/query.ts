@@ -471,8 +471,13 @@ scanRowsMax():number {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : 0;
 }
 
+partsMax():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startQueryPlan(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addIsIndex(builder:flatbuffers.Builder, isIndex:boolean) {
@@ -519,18 +524,24 @@ static addScanRowsMax(builder:flatbuffers.Builder, scanRowsMax:number) {
   builder.addFieldInt32(4, scanRowsMax, 0);
 }
 
+static addPartsMax(builder:flatbuffers.Builder, partsMax:number) {
+  builder.addFieldInt32(5, partsMax, 0);
+}
+
 static endQueryPlan(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createQueryPlan(builder:flatbuffers.Builder, isIndex:boolean, descending:boolean, columnsOffset:flatbuffers.Offset, stepsOffset:flatbuffers.Offset, scanRowsMax:number):flatbuffers.Offset {
+static createQueryPlan(builder:flatbuffers.Builder, isIndex:boolean, descending:boolean, columnsOffset:flatbuffers.Offset, stepsOffset:flatbuffers.Offset, scanRowsMax:number, partsMax:number|null):flatbuffers.Offset {
   QueryPlan.startQueryPlan(builder);
   QueryPlan.addIsIndex(builder, isIndex);
   QueryPlan.addDescending(builder, descending);
   QueryPlan.addColumns(builder, columnsOffset);
   QueryPlan.addSteps(builder, stepsOffset);
   QueryPlan.addScanRowsMax(builder, scanRowsMax);
+  if (partsMax !== null)
+    QueryPlan.addPartsMax(builder, partsMax);
   return QueryPlan.endQueryPlan(builder);
 }
 
@@ -798,8 +809,23 @@ tooLargeAt():number|null {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
 }
 
+splitKeys(index: number):number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint8(this.bb!.__vector(this.bb_pos + offset) + index) : 0;
+}
+
+splitKeysLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+splitKeysArray():Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? new Uint8Array(this.bb!.bytes().buffer, this.bb!.bytes().byteOffset + this.bb!.__vector(this.bb_pos + offset), this.bb!.__vector_len(this.bb_pos + offset)) : null;
+}
+
 static startQueryResult(builder:flatbuffers.Builder) {
-  builder.startObject(3);
+  builder.startObject(4);
 }
 
 static addChunks(builder:flatbuffers.Builder, chunksOffset:flatbuffers.Offset) {
@@ -826,17 +852,34 @@ static addTooLargeAt(builder:flatbuffers.Builder, tooLargeAt:number) {
   builder.addFieldInt32(2, tooLargeAt, 0);
 }
 
+static addSplitKeys(builder:flatbuffers.Builder, splitKeysOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(3, splitKeysOffset, 0);
+}
+
+static createSplitKeysVector(builder:flatbuffers.Builder, data:number[]|Uint8Array):flatbuffers.Offset {
+  builder.startVector(1, data.length, 1);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt8(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startSplitKeysVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(1, numElems, 1);
+}
+
 static endQueryResult(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createQueryResult(builder:flatbuffers.Builder, chunksOffset:flatbuffers.Offset, failureOffset:flatbuffers.Offset, tooLargeAt:number|null):flatbuffers.Offset {
+static createQueryResult(builder:flatbuffers.Builder, chunksOffset:flatbuffers.Offset, failureOffset:flatbuffers.Offset, tooLargeAt:number|null, splitKeysOffset:flatbuffers.Offset):flatbuffers.Offset {
   QueryResult.startQueryResult(builder);
   QueryResult.addChunks(builder, chunksOffset);
   QueryResult.addFailure(builder, failureOffset);
   if (tooLargeAt !== null)
     QueryResult.addTooLargeAt(builder, tooLargeAt);
+  QueryResult.addSplitKeys(builder, splitKeysOffset);
   return QueryResult.endQueryResult(builder);
 }
 

@@ -15,7 +15,8 @@ import { eventually, range, Regions } from './kit.js'
 useSteadyClock()
 
 const folder = temporaryFolder()
-const cluster = await startCluster({ stores: 1, dataDir: folder.path, storeConfig: { 'coprocessor.column-cache-capacity': '1MiB' } })
+const storeConfig = { 'coprocessor.column-cache-capacity': '1MiB', 'coprocessor.workers': 2 }
+const cluster = await startCluster({ stores: 1, dataDir: folder.path, storeConfig })
 const [regions, observed] = [new Regions(cluster), new ObservedQueries(cluster)]
 t.teardown(async () => {
   observed.client.close()
@@ -141,6 +142,33 @@ void t.test('a result that exceeds a response is read in smaller pages', async t
   observed.reset()
   t.same((await copies.toArray()).map(row => row['c349']), range(0, 300).map(id => rowOf(id).label))
   t.ok(observed.requests > 1)
+})
+
+void t.test('a large region is divided among the workers if the result is small', async t => {
+  t.teardown(() => { observed.reset() })
+  const wide = await openTable(client, { name: 'wide', columns: { id: 'integer', text: 'text' }, primaryKey: ['id'] })
+  await client.transact(txn => wide.insert(txn, range(0, rows).map(id => ({ id, text: '.'.repeat(900) }))))
+  const sums = wide.query().aggregate(row => ({ rows: count(), ids: row.id.sum() }))
+  const wanted = [{ rows, ids: rows * (rows - 1) / 2 }]
+  // The first read resolves the locks that are left, which takes further requests.
+  t.same(await sums.toArray(), wanted)
+  const withRequests = async (result: () => Promise<unknown>): Promise<unknown[]> => {
+    observed.reset()
+    return [await result(), observed.requests]
+  }
+  await eventually(async () => (await withRequests(() => sums.toArray()))[1] === 3)
+  t.equal(observed.inFlightMax, 2)
+  t.same(await withRequests(() => sums.toArray({ concurrency: 1 })), [wanted, 1])
+  const top = wide.query().orderBy('text').orderBy('id', 'desc').select('id').limit(2)
+  t.same(await withRequests(() => top.toArray()), [[{ id: rows - 1 }, { id: rows - 2 }], 3])
+  t.same(await withRequests(async () => (await wide.query().groupBy('text').aggregate(() => ({ rows: count() })).first())?.rows), [rows, 1])
+  t.same(await withRequests(() => wide.query().where(row => row.id.lt(100)).count()), [100, 1])
+
+  const wideKeys = (await regions.tableKeys(client)).slice(-rows)
+  observed.reset()
+  observed.scanRowsMax = 400
+  observed.before = async () => { if (observed.requests === 2) await regions.split(wideKeys[700]!) }
+  t.same(await sums.toArray(), wanted, 'the parts are paged, and the region splits after it was divided')
 })
 
 void t.test('an abort or a disconnect stops the work on the store (85)', async t => {
