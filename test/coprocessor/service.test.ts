@@ -14,7 +14,7 @@ import { OpenDoor } from '../gateway/open-endpoint.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { call, column, int, text, types } from './evaluate.js'
 import { keyOf, numbersOf, numbersPlan, spanOf, writeRows } from './number-table.js'
-import { dagRequest } from './plans/kit.js'
+import { dagRequest, nestedRequest } from './plans/kit.js'
 
 useSteadyClock()
 
@@ -61,6 +61,15 @@ void t.test('the reads of IMPORT INTO are refused, and those of other internal w
   const from = (source: string): Promise<Response> => send({ context: { ...context, requestSource: Buffer.from(source) } })
   t.match((await from('leader_internal_ImportInto')).otherError, /does not support IMPORT INTO/)
   t.equal((await from('internal_ddl')).otherError, '')
+})
+
+void t.test('an unknown function, a corrupt plan and deep nesting get errors, and the worker survives', async t => {
+  const unknown = numbersPlan({ step: 'filter', conditions: [call('Unknown', types.int)] })
+  t.match((await send({ data: unknown })).otherError, /signature number 99999/)
+  t.match((await send({ data: unknown.subarray(0, -9) })).otherError, /not a valid tipb message/)
+  t.match((await send({ data: nestedRequest(10_000) })).otherError, /nested more than 1000 levels/)
+  t.equal(numbersOf(await send()).length, 1_000)
+  t.equal(await regions.metric('coprocessor_worker_crashes_total'), 0)
 })
 
 void t.test('a satisfied limit ends the task although paging is on (62)', async t => {

@@ -15,7 +15,7 @@ import type { Value } from '../../../src/coprocessor/types/values.js'
 import { fc } from '../../fast-check.js'
 import { rounds } from '../../long.js'
 import { call, column, int, text, types } from '../evaluate.js'
-import { ArraySource, Fields, dagRequest, run } from './kit.js'
+import { ArraySource, Fields, dagRequest, nestedRequest, run } from './kit.js'
 import type { Row } from './kit.js'
 
 const respond = (request: MessageWriter, rows: readonly Row[]): Fields => new Fields(run(RequestType.dag, request.finish(), new ArraySource(rows)).data)
@@ -90,14 +90,6 @@ t.test('a response larger than the memory limit is paged, or refused without pag
   t.throws(() => run(RequestType.dag, wide, new ArraySource([[1]]), { memoryBytesMax: 8 << 20 }), { name: 'MemoryLimitError' }, 'constants count')
   t.end()
 })
-
-/** Builds the bytes from the inside out, because a writer would overflow its own stack. */
-function nestedRequest(depth: number): Uint8Array {
-  const wrap = (field: number, bytes: Uint8Array): Uint8Array => new MessageWriter().bytes(field, bytes).finish()
-  let expression: Uint8Array = new Uint8Array(0)
-  for (let level = 0; level < depth; level++) expression = wrap(3, expression)
-  return dagRequest([types.int], [], [0]).message(2, executor => executor.int(1, 2).bytes(4, wrap(1, expression))).finish()
-}
 
 t.test('an invalid plan is refused before any row is read', t => {
   const withSteps = (...steps: Step[]): Uint8Array => dagRequest([types.int], steps, [0]).finish()

@@ -14,7 +14,7 @@ import { signatureNames } from '../../../src/coprocessor/tipb/signature-names.js
 import { selectSession } from '../../../src/coprocessor/types/context.js'
 import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
 import type { Value } from '../../../src/coprocessor/types/values.js'
-import { testHost } from '../evaluate.js'
+import { testHost, types } from '../evaluate.js'
 
 export type Row = readonly (Value | null)[]
 
@@ -129,4 +129,12 @@ export class Fields {
   bytes(field: number): Buffer[] { return this.#all(field, message => Buffer.from(message.bytes(), 'latin1')) }
   messages(field: number): Fields[] { return this.bytes(field).map(bytes => new Fields(bytes)) }
   message(field: number): Fields { return this.messages(field)[0]! }
+}
+
+/** Builds the bytes from the inside out, because a writer would overflow its own stack. */
+export function nestedRequest(depth: number): Uint8Array {
+  const wrap = (field: number, bytes: Uint8Array): Uint8Array => new MessageWriter().bytes(field, bytes).finish()
+  let expression: Uint8Array = new Uint8Array(0)
+  for (let level = 0; level < depth; level++) expression = wrap(3, expression)
+  return dagRequest([types.int], [], [0]).message(2, executor => executor.int(1, 2).bytes(4, wrap(1, expression))).finish()
 }
