@@ -33,7 +33,7 @@ export async function runGets(options: BenchOptions, context: RunContext): Promi
   const { rows, seconds, rounds, warmUp, vs } = options
   if (vs !== undefined) throw new BenchError('coprocessor-gets compares karst only with itself; remove --vs')
   const facts = describe(machineFacts(resolve(options.dir)))
-  await LoadedStore.use(options, context.signal, async store => {
+  await LoadedStore.use(options, { signal: context.signal, withIndex: false }, async store => {
     await timeGets(store, rows, warmUp, scans)
     const runs: (LoadFigures & { scansDone: number; scanners: number })[] = []
     for (let round = 0; round < rounds && !context.signal.aborted; round++) {

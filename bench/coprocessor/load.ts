@@ -40,7 +40,7 @@ export async function loadSales(load: Load): Promise<void> {
   const orders = [layout.rows, ...layout.entries]
   const firsts = Array.from({ length: Math.ceil(rows / rowsPerPart) }, (_, part) => part * rowsPerPart)
   const bar = new Progress(rows * orders.length)
-  bar.begin(`writing ${rows.toLocaleString('en')} rows and their index entries`, Infinity)
+  bar.begin(`writing ${rows.toLocaleString('en')} rows`, Infinity)
   await withLink({ pd, timeout: 600_000 }, async link => {
     const tasks = new Tasks({ concurrency: 2, bytesPerSecond: 0, signal }, firsts.length * orders.length)
     const commitTs = await link.pd.tso(1)

@@ -44,7 +44,9 @@ export class LoadedStore {
     this.sales = new Table(cluster.connection.client, layout)
   }
 
-  static async use<T>(options: BenchOptions, signal: AbortSignal, run: (store: LoadedStore) => Promise<T>): Promise<T> {
+  static async use<T>(
+    options: BenchOptions, { signal, withIndex }: { signal: AbortSignal; withIndex: boolean }, run: (store: LoadedStore) => Promise<T>,
+  ): Promise<T> {
     const folder = join(resolve(options.dir), `karst-${process.pid}`)
     const data = temporaryFolder(folder)
     const flags = (options.set ?? []).flatMap(one => ['--set', one])
@@ -52,7 +54,8 @@ export class LoadedStore {
     let cluster: KarstCluster | undefined
     try {
       cluster = await KarstCluster.open({ pd: [processes.pd.address], folder, keyspace: options.keyspace })
-      const schema = await cluster.connection.client.transact(txn => register(txn, checkDefinition(definition)), patient)
+      const table = checkDefinition(withIndex ? definition : { ...definition, indexes: {} })
+      const schema = await cluster.connection.client.transact(txn => register(txn, table), patient)
       const store = new LoadedStore(processes, cluster, layoutOf(schema))
       await loadSales({ pd: cluster.pd, keyspace: cluster.keyspace, layout: store.layout, rows: options.rows, signal })
       // As PostgreSQL's table is vacuumed, so that no background work runs beside the queries.

@@ -111,7 +111,7 @@ export async function runQueries(options: BenchOptions, context: RunContext): Pr
   if (vs !== undefined && vs !== peer) throw new BenchError('coprocessor can be compared only with postgres')
   if (vs === peer) findPostgres()
   const machine = machineFacts(resolve(options.dir))
-  await LoadedStore.use(options, signal, async store => {
+  await LoadedStore.use(options, { signal, withIndex: true }, async store => {
     // PostgreSQL keeps a table in its buffers during a scan only if it takes less than a quarter of them.
     const postgres = vs === peer ? await Postgres.start(Math.max(128 << 20, 512 * rows)) : undefined
     const measurements: Measurement[] = []

@@ -13,7 +13,8 @@ export const check: Check = {
     const { seconds = '90' } = parseArgs({ args, options: { seconds: { type: 'string' } } }).values
     const tidb = await testbed.startTidb()
     const tpcc = (...more: string[]): Promise<string> => goTpc(tidb, ['tpcc', ...more, '--warehouses=1'])
-    await tpcc('prepare', '--no-check')
+    await tpcc('prepare', '--no-check', '--threads=2')
+    console.log('# loaded')
     const run = await withStoreKills(testbed.cluster!, 30_000, () => tpcc('run', `--time=${seconds}s`, '--threads=4', '--ignore-error'))
     console.log(run.match(/^(\[Summary\]|tpmC).*/gm)?.map(line => `# ${line}`).join('\n'))
     // go-tpc exits with 0 even if a condition fails.
