@@ -1,11 +1,10 @@
 import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/bytes.js'
 import type { LimitName } from '../common/limits.js'
-import { regionContains } from '../common/region.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import type { RequestContext, RpcName, Requests, Responses } from '../wire/messages.js'
 import { KarstError, LimitExceededError, PartialWriteError, TimeoutError, UndeterminedError } from './errors.js'
-import type { CallSettings } from './region-call.js'
+import type { CallSettings, Outcome } from './region-call.js'
 import type { Route } from './region-cache.js'
 import type { Router } from './router.js'
 
@@ -23,11 +22,18 @@ export interface BatchShape<N extends RpcName> {
   readonly take: (part: Part, value: Responses[N]) => number
 }
 
-/** Keys that one region held when they were looked up; [first, last] are engine keys around all of them. */
+/** Keys that one region held when they were looked up. `first` is an engine key and `last` a wire key. */
 interface Group {
   readonly part: number[]
   readonly first: Uint8Array
   last: Uint8Array
+}
+
+/** The division of keys into requests. It is interrupted where a route has to come from PD. */
+interface Plan {
+  readonly sorted: Part
+  readonly groups: Group[]
+  readonly done: () => void
 }
 
 /** One request of a batch: large enough to be cheap, small enough not to hold up what shares the connection. */
@@ -37,7 +43,9 @@ export const requestBytesMax = 512 << 10
 /**
  * Splits keys by region, asks all regions at once, and splits again what a region no longer holds: one region's trouble
  * never repeats another's part. Order between keys is not kept, so a key must not come twice in a write.
+ * It uses callbacks: promises for each part would cost a small batch more than encoding its requests.
  */
+// hot path: bench txn
 export class Batch<N extends RpcName> {
   readonly #router: Router
   readonly #shape: BatchShape<N>
@@ -48,6 +56,8 @@ export class Batch<N extends RpcName> {
   #mayHaveHappened = false
   #succeeded = 0
   #failed = 0
+  /** Rejects the batch with an exception from the shape's callbacks. */
+  #reject: (error: Error) => void = () => {}
 
   constructor(router: Router, shape: BatchShape<N>, settings: CallSettings) {
     this.#router = router
@@ -57,108 +67,130 @@ export class Batch<N extends RpcName> {
   }
 
   /** @throws KarstError; of writes PartialWriteError or UndeterminedError when some parts succeeded */
-  async run(): Promise<void> {
-    const { length } = this.#shape.keys
-    if (length === 0) return
-    await this.#split(this.#shape.keys.map((_, index) => index))
-    const [first] = this.#failures
-    if (first === undefined) return
+  run(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const { keys } = this.#shape
+      if (keys.length === 0) return resolve()
+      this.#reject = reject
+      this.#split(keys.map((_, index) => index), () => {
+        if (this.#failures.length === 0) resolve()
+        else reject(this.#error(this.#failures[0]!))
+      })
+    })
+  }
+
+  #error(first: KarstError): KarstError {
     const open = this.#failures.find(error => error.isUndetermined)
     if (open !== undefined && this.#succeeded > 0) {
-      throw new UndeterminedError(`part of a batch of ${length} keys: ${open.message}`, { cause: open })
+      return new UndeterminedError(`part of a batch of ${this.#shape.keys.length} keys: ${open.message}`, { cause: open })
     }
-    if (open !== undefined) throw open
-    if (this.#mayHaveHappened) throw new UndeterminedError(first.message, { cause: first })
-    if (this.#settings.kind === 'read' || this.#succeeded === 0) throw first
-    throw new PartialWriteError(this.#succeeded, this.#failed, 'keys', { cause: first })
+    if (open !== undefined) return open
+    if (this.#mayHaveHappened) return new UndeterminedError(first.message, { cause: first })
+    if (this.#settings.kind === 'read' || this.#succeeded === 0) return first
+    return new PartialWriteError(this.#succeeded, this.#failed, 'keys', { cause: first })
   }
 
-  async #split(part: Part): Promise<void> {
+  #split(part: Part, done: () => void): void {
     const whole = this.#inOneRegion(part)
-    if (whole !== undefined) return this.#send(whole)
-    let groups: Group[]
-    try {
-      groups = await this.#plan(part)
-    } catch (error) {
-      this.#fail(part, error)
-      return
-    }
-    await Promise.all(groups.map(group => this.#send(group)))
+    if (whole !== undefined) return this.#send(whole, done)
+    const { keys } = this.#shape
+    const order = (left: number, right: number): number => compareBytes(keys[left]!, keys[right]!)
+    const isSorted = part.every((index, at) => at === 0 || order(part[at - 1]!, index) <= 0)
+    this.#plan({ sorted: isSorted ? part : [...part].sort(order), groups: [], done }, 0, undefined)
   }
 
-  /** The usual case, for which nothing is sorted and only two keys are encoded. */
+  /** The usual case, for which nothing is sorted. */
   #inOneRegion(part: Part): Group | undefined {
     if (part.length > requestKeysMax) return undefined
     const { keys } = this.#shape
+    const first = engineKeyOf(keys[part[0]!]!)
+    const route = this.#router.find({ key: first, isBefore: false })
+    if (route === undefined) return undefined
     let smallest = keys[part[0]!]!
-    let largest = smallest
+    let last = smallest
     let bytes = 0
     for (const index of part) {
       const key = keys[index]!
       bytes += this.#bytesOf(index)
       if (compareBytes(key, smallest) < 0) smallest = key
-      else if (compareBytes(key, largest) > 0) largest = key
+      else if (compareBytes(key, last) > 0) last = key
+      else continue
+      if (!route.holds(key)) return undefined
     }
     if (bytes > requestBytesMax && part.length > 1) return undefined
-    const first = engineKeyOf(smallest)
-    const last = engineKeyOf(largest)
-    const route = this.#router.find({ key: first, isBefore: false })
-    return route !== undefined && regionContains(route.region, last) ? { part: [...part], first, last } : undefined
+    return { part: [...part], first: smallest === keys[part[0]!] ? first : engineKeyOf(smallest), last }
   }
 
-  async #plan(part: Part): Promise<Group[]> {
-    const { keys } = this.#shape
-    const groups: Group[] = []
+  /** Groups the keys from position `from` on, and then sends all groups. @param located  the route of that key, if PD supplied it */
+  #plan(plan: Plan, from: number, located: Route | undefined): void {
+    const { sorted, groups } = plan
     let group: Group | undefined
     let bytes = 0
-    let route: Route | undefined
-    for (const index of [...part].sort((left, right) => compareBytes(keys[left]!, keys[right]!))) {
-      const key = engineKeyOf(keys[index]!)
-      const isHere = route !== undefined && regionContains(route.region, key)
-      if (!isHere) {
-        const place = { key, isBefore: false }
-        route = this.#router.find(place) ?? await this.#router.locate(place, this.#left())
-      }
+    let route = located
+    for (let at = from; at < sorted.length; at++) {
+      const index = sorted[at]!
+      const key = this.#shape.keys[index]!
       const keyBytes = this.#bytesOf(index)
+      const isHere = route?.holds(key) === true
       if (group === undefined || !isHere || group.part.length === requestKeysMax || bytes + keyBytes > requestBytesMax) {
-        group = { part: [], first: key, last: key }
+        const first = engineKeyOf(key)
+        if (!isHere) route = this.#router.find({ key: first, isBefore: false })
+        if (route === undefined) return void this.#locate(plan, at, first).catch(this.#reject)
+        groups.push(group = { part: [], first, last: key })
         bytes = 0
-        groups.push(group)
       }
       group.part.push(index)
       group.last = key
       bytes += keyBytes
     }
-    return groups
+    let left = groups.length
+    const sent = (): void => { if (--left === 0) plan.done() }
+    for (const one of groups) this.#send(one, sent)
   }
 
-  async #send(group: Group): Promise<void> {
+  async #locate(plan: Plan, at: number, key: Uint8Array): Promise<void> {
+    let route: Route
+    try {
+      route = await this.#router.locate({ key, isBefore: false }, this.#left())
+    } catch (error) {
+      return this.#fail(plan.sorted, error, plan.done)
+    }
+    this.#plan(plan, at, route)
+  }
+
+  #send(group: Group, done: () => void): void {
     const { part, first, last } = group
     let settings: CallSettings
     try {
       settings = this.#left()
     } catch (error) {
-      return this.#fail(part, error)
+      return this.#fail(part, error, done)
     }
-    const outcome = await this.#router.call(this.#shape.name, { key: first, isBefore: false },
-      (context, route) => regionContains(route.region, last) ? this.#shape.request(context, part) : undefined, settings)
+    this.#router.request(this.#shape.name, { key: first, isBefore: false },
+      (context, route) => route.holds(last) ? this.#shape.request(context, part) : undefined, settings, outcome => {
+        try {
+          this.#take(group, outcome, done)
+        } catch (error) {
+          this.#reject(error as Error)
+        }
+      })
+  }
+
+  #take({ part, first, last }: Group, outcome: Outcome<N>, done: () => void): void {
     if (outcome.kind === 'done') {
       const taken = this.#shape.take(part, outcome.value)
       assert(taken > 0 && taken <= part.length, 'an answer to a batch is about its first keys')
       this.#succeeded += taken
-      return taken === part.length ? undefined : this.#send({ part: part.slice(taken), first, last })
+      return taken === part.length ? done() : this.#send({ part: part.slice(taken), first, last }, done)
     }
     if (outcome.kind === 'reroute') {
       this.#mayHaveHappened ||= outcome.mayHaveHappened
-      return this.#split(part)
+      return this.#split(part, done)
     }
-    if (isTooLarge(outcome.error) && part.length > 1) {
-      const middle = part.length >>> 1
-      // One half after the other: each response may be as large as a frame.
-      await this.#send({ part: part.slice(0, middle), first, last })
-      return this.#send({ part: part.slice(middle), first, last })
-    }
-    this.#fail(part, outcome.error)
+    if (!isTooLarge(outcome.error) || part.length === 1) return this.#fail(part, outcome.error, done)
+    const middle = part.length >>> 1
+    // One half after the other: each response may be as large as a frame.
+    this.#send({ part: part.slice(0, middle), first, last }, () => { this.#send({ part: part.slice(middle), first, last }, done) })
   }
 
   #bytesOf(index: number): number { return this.#shape.keys[index]!.length + this.#shape.valueBytes(index) }
@@ -169,10 +201,11 @@ export class Batch<N extends RpcName> {
     return timeoutMs === this.#settings.timeoutMs ? this.#settings : { ...this.#settings, timeoutMs }
   }
 
-  #fail(part: Part, error: unknown): void {
+  #fail(part: Part, error: unknown, done: () => void): void {
     if (!(error instanceof KarstError)) throw error
     this.#failed += part.length
     this.#failures.push(error)
+    done()
   }
 }
 

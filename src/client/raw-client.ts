@@ -1,3 +1,4 @@
+import { ByteSlab } from '../common/byte-slab.js'
 import { compareBytes, equalBytes } from '../common/bytes.js'
 import { engineKeyOf, sharedKeyspace } from '../rawkv/codec.js'
 import type { RawPair, RpcName } from '../wire/messages.js'
@@ -56,6 +57,8 @@ export type PutPair = readonly [key: RawKeyInput, value: Bytes] |
   { readonly key: RawKeyInput; readonly value: Bytes; readonly ttlSeconds?: number }
 
 const defaultPageRows = 1024
+/** For the copies of values that are on their way. A buffer for each would cost more than encoding the request. */
+const putSlab = new ByteSlab()
 
 /**
  * The key-value API without transactions. Each single-key operation is linearizable. Batches and scans are not atomic across regions.
@@ -108,7 +111,7 @@ export class RawClient {
   put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
-      const bytes = toBytes(value, 'a value')
+      const bytes = toBytes(value, 'a value', putSlab)
       checkOptions(options)
       const ttlSeconds = this.#checked(wire, bytes, options?.ttlSeconds)
       const isExplained = wantsExplanation(options)

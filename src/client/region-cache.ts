@@ -1,5 +1,6 @@
 import { compareBytes } from '../common/bytes.js'
 import type { RegionId, StoreId } from '../common/ids.js'
+import { ceilDecoded } from '../common/memcomparable.js'
 import { epochIsStale, peerOnStore, regionContains, regionsOverlap, sameEpoch } from '../common/region.js'
 import type { Epoch, PeerRef, Region } from '../common/region.js'
 import type { RequestContext } from '../wire/messages.js'
@@ -12,6 +13,8 @@ export class Route {
   readonly region: Region
   #leader: PeerRef | undefined
   #context: RequestContext | undefined
+  /** The region's bounds as wire keys, computed on first use. */
+  #bounds: { readonly start: Uint8Array; readonly end: Uint8Array | undefined } | undefined
   isCurrent = true
   /** The number of consecutive attempts that found no leader. */
   misses = 0
@@ -25,6 +28,13 @@ export class Route {
   }
 
   get leader(): PeerRef | undefined { return this.#leader }
+
+  /** Whether the region contains a wire key. It saves encoding the key. */
+  holds(key: Uint8Array): boolean {
+    const { startKey, endKey } = this.region
+    const { start, end } = this.#bounds ??= { start: ceilDecoded(startKey), end: endKey.length === 0 ? undefined : ceilDecoded(endKey) }
+    return (end === undefined || compareBytes(key, end) < 0) && compareBytes(key, start) >= 0
+  }
 
   setLeader(leader: PeerRef | undefined): void {
     // Whoever was asked in vain is asked last.

@@ -4,6 +4,8 @@ import type { Requests, RpcName, RpcResult } from '../wire/messages.js'
 
 /** A page of rows or values: what the answer to a large read may hold, and what is kept free for it. */
 const pageBytes = limits.responseBytesMax
+/** A page is smaller than the largest value, so a get of a few keys needs no more memory than a get of one, and little more time. */
+const smallGetKeysMax = 16
 const routeBytes = 512
 const routesMax = 4_096
 /** What a server that has no room asks for. */
@@ -19,7 +21,7 @@ export function reservedBytes(name: RpcName, request: Requests[RpcName]): number
     case 'RawScan': case 'RawExport': return pageBytes
     case 'RawBatchGet': case 'Query': return pageBytes
     case 'KvScan': case 'KvScanLock': case 'KvInspect': case 'KvBufferGet': case 'ListLockWaits': return pageBytes
-    case 'KvGet': return (request as Requests['KvGet']).keys.length > 1 ? pageBytes : 0
+    case 'KvGet': return (request as Requests['KvGet']).keys.length > smallGetKeysMax ? pageBytes : 0
     case 'ScanRegions': {
       const { limit } = request as Requests['ScanRegions']
       return (limit === 0 ? routesMax : Math.min(limit, routesMax)) * routeBytes
@@ -37,7 +39,7 @@ export function withoutValues(name: RpcName, result: RpcResult<RpcName>): RpcRes
   if (!result.ok) return result
   const reason = 'responses are not being read'
   // Who asks for a lock again is told the same.
-  const again = name === 'RawGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
+  const again = name === 'RawGet' || name === 'KvGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
   if (again) return err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs })
   return name === 'RawCas' ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` }) : result
 }

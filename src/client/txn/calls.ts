@@ -16,6 +16,7 @@ import { AbortedError, KarstError, PartialWriteError, PdUnreachableError, Timeou
 import { outcomeError } from '../raw-scan.js'
 import type { Build, CallKind, CallSettings } from '../region-call.js'
 import type { Router } from '../router.js'
+import { Waits } from './waits.js'
 
 export type TxnRpc = keyof TxnRequests
 
@@ -40,6 +41,7 @@ export interface TxnParts {
 /** A command waits for raft: a leader that is silent for longer is asked no more. All of them may be repeated. */
 const attemptMs = 3_000
 const recentMs = 1_000
+const pdIsSilent = 'PD did not return a timestamp'
 /** Only these may be the one that decides: of the others nobody needs to know whether they happened. */
 const deciding: ReadonlySet<TxnRpc> = new Set<TxnRpc>(['KvPrewrite', 'KvCommit'])
 const kindOf = (name: TxnRpc): CallKind => deciding.has(name) ? 'idempotentWrite' : 'read'
@@ -49,6 +51,7 @@ export class TxnCalls {
   readonly env: Env
   readonly router: Router
   readonly #parts: TxnParts
+  readonly #waits: Waits
   #last = tsZero
   #lastAtMs = 0
 
@@ -56,6 +59,7 @@ export class TxnCalls {
     this.#parts = parts
     this.env = parts.env
     this.router = parts.router
+    this.#waits = new Waits(parts.env, parts.aborts)
   }
 
   get nowMs(): number { return this.router.nowMs }
@@ -117,10 +121,13 @@ export class TxnCalls {
 
   /** A new timestamp from PD. */
   async timestamp(deadline: Deadline): Promise<Ts> {
-    const { timeoutMs } = this.settings('read', deadline)
+    this.settings('read', deadline)
     try {
-      const ts = await this.#within(this.#parts.pd.tso(1), timeoutMs, deadline)
-      if (ts > this.#last) [this.#last, this.#lastAtMs] = [ts, this.nowMs]
+      const ts = await this.within(this.#parts.pd.tso(1), deadline, pdIsSilent)
+      if (ts > this.#last) {
+        this.#last = ts
+        this.#lastAtMs = this.nowMs
+      }
       return ts
     } catch (error) {
       throw error instanceof PdUnavailableError ? new PdUnreachableError(`no timestamp: ${error.message}`, { cause: error }) : error
@@ -129,39 +136,16 @@ export class TxnCalls {
 
   /** The GC safe point. No store has collected versions above it. */
   async safePoint(deadline: Deadline): Promise<Ts> {
-    const { timeoutMs } = this.settings('read', deadline)
+    this.settings('read', deadline)
     try {
-      return (await this.#within(this.#parts.pd.getGcStatus(), timeoutMs, deadline)).safePoint
+      return (await this.within(this.#parts.pd.getGcStatus(), deadline, pdIsSilent)).safePoint
     } catch (error) {
       throw error instanceof PdUnavailableError ? new PdUnreachableError(`no safe point: ${error.message}`, { cause: error }) : error
     }
   }
 
-  #within<T>(promise: Promise<T>, leftMs: number, { timeoutMs, signal }: Deadline): Promise<T> {
-    const { env, aborts } = this.#parts
-    return new Promise((resolve, reject) => {
-      const end = (): void => {
-        timer.cancel()
-        if (signal !== undefined) aborts.remove(signal, onAbort)
-      }
-      const onAbort = (): void => {
-        end()
-        reject(new AbortedError({ cause: signal?.reason }))
-      }
-      const timer = env.setTimer(leftMs, () => {
-        end()
-        reject(new TimeoutError(timeoutMs, 'PD did not return a timestamp'))
-      })
-      if (signal !== undefined) aborts.add(signal, onAbort)
-      promise.then(value => {
-        end()
-        resolve(value)
-      }, (error: unknown) => {
-        end()
-        reject(error as Error)
-      })
-    })
-  }
+  /** See Waits.within. */
+  within<T>(work: Promise<T>, deadline: Deadline, obstacle: string): Promise<T> { return this.#waits.within(work, deadline, obstacle) }
 
   backoff(): Backoff { return new Backoff(this.env.random, this.router.retries) }
 

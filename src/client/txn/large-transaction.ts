@@ -24,7 +24,6 @@ import type { TxnScanOptions } from './scan.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
-import { within } from './within.js'
 import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
@@ -277,7 +276,7 @@ export class LargeTransaction {
     try {
       while (this.#left === undefined && (this.#flight !== undefined || !this.#buffer.isEmpty)) {
         if (this.#flight === undefined) this.#flush()
-        await within(calls, this.#flight!, isBounded ? deadline : { ...deadline, atMs: Infinity }, 'writes are still being flushed')
+        await calls.within(this.#flight!, isBounded ? deadline : { ...deadline, atMs: Infinity }, 'writes are still being flushed')
       }
       if (this.#left !== undefined) this.#check()
       const last = isBounded ? deadline : calls.deadline(deadline.timeoutMs, deadline.signal)
@@ -320,7 +319,7 @@ export class LargeTransaction {
     const released = this.#leave('rolled back')
     const { calls, isClosed } = this.#services
     const { timeoutMs } = this.#options
-    await (timeoutMs === undefined || isClosed() ? released : within(calls, released, calls.deadline(timeoutMs), '').catch(() => undefined))
+    await (timeoutMs === undefined || isClosed() ? released : calls.within(released, calls.deadline(timeoutMs), '').catch(() => undefined))
   }
 
   /** Records the outcome at the primary key, then resolves the other locks region by region. */

@@ -1,7 +1,9 @@
 import { compareBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/key-error.js'
-import type { Row } from '../../common/rows.js'
+import { rowHeaderBytes } from '../../common/rows.js'
+import type { PackedRows, Row } from '../../common/rows.js'
+import { readU32 } from '../../common/u32.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Requests } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
@@ -75,29 +77,27 @@ export class SnapshotReads implements Passes {
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {
+  async batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]> {
     const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined)
-    const backoff = this.calls.backoff()
-    for (let wanted: readonly number[] = keys.map((_, at) => at); wanted.length > 0;) {
-      const round = wanted
-      const errors: KeyError[] = []
-      const again: number[] = []
-      await this.calls.batch({
-        name: 'KvGet', keys: round.map(at => keys[at]!), valueBytes: () => 0,
-        request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[round[at]!]!) }),
-        take: (part, answer) => {
-          if (answer.errors.length > 0) {
-            errors.push(...answer.errors)
-            for (const at of part) again.push(round[at]!)
-            return part.length
-          }
-          fill(values, keys, part.map(at => round[at]!), answer.rows.unpack())
+    const errors: KeyError[] = []
+    const blocked: number[] = []
+    await this.calls.batch({
+      name: 'KvGet', keys, valueBytes: noBytes,
+      request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[at]!) }),
+      take: (part, answer) => {
+        if (answer.errors.length === 0) {
+          fill(values, keys, part, answer.rows)
           return answer.keysRead
-        },
-      }, deadline, this.#from)
-      if (errors.length > 0) await this.#resolver.pass(errors, this, deadline, backoff)
-      wanted = again
-    }
+        }
+        errors.push(...answer.errors)
+        blocked.push(...part)
+        return part.length
+      },
+    }, deadline, this.#from)
+    if (errors.length === 0) return values
+    await this.#resolver.pass(errors, this, deadline, backoff ??= this.calls.backoff())
+    const again = await this.batchGet(blocked.map(at => keys[at]!), deadline, backoff)
+    for (const [position, at] of blocked.entries()) values[at] = again[position]
     return values
   }
 
@@ -145,16 +145,26 @@ export class SnapshotReads implements Passes {
   }
 }
 
+const noBytes = (): number => 0
+
 /** Rows come in the order of keys, without the absent ones. */
-function fill(values: (Uint8Array | undefined)[], keys: readonly Uint8Array[], asked: readonly number[], rows: readonly Row[]): void {
-  let next = 0
+function fill(values: (Uint8Array | undefined)[], keys: readonly Uint8Array[], asked: readonly number[], { bytes }: PackedRows): void {
+  const { buffer, byteOffset } = bytes
+  let row = 0
   for (const at of asked) {
-    const row = rows[next]
-    if (row === undefined) return
-    if (compareBytes(row.key, keys[at]!) !== 0) continue
-    values[at] = row.value
-    next++
+    if (row === bytes.length) return
+    const key = keys[at]!
+    const keyAt = row + rowHeaderBytes
+    if (readU32(bytes, row) !== key.length || !isAt(bytes, keyAt, key)) continue
+    const valueBytes = readU32(bytes, row + 4)
+    values[at] = new Uint8Array(buffer, byteOffset + keyAt + key.length, valueBytes)
+    row = keyAt + key.length + valueBytes
   }
+}
+
+function isAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
+  for (let i = 0; i < key.length; i++) if (bytes[at + i] !== key[i]) return false
+  return true
 }
 
 export const pageRange = (

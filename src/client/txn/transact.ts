@@ -8,7 +8,6 @@ import { toTxnKey } from './keys.js'
 import { Transaction } from './transaction.js'
 import type { Attempt, TxnServices } from './transaction.js'
 import type { TransactOptions } from './txn-options.js'
-import { within } from './within.js'
 
 type Body<T> = (txn: Transaction) => Promise<T> | T
 
@@ -62,7 +61,7 @@ function bodyDeadline(whole: Deadline, { withinMs, signal }: TransactOptions): D
 function runBody<T>({ calls }: TxnServices, run: () => Promise<T>, attempt: Attempt, deadline: Deadline | undefined): Promise<T> {
   const running = run()
   if (deadline === undefined) return running
-  return within(calls, running, deadline, 'the body of transact() has not returned').catch((error: unknown) => {
+  return calls.within(running, deadline, 'the body of transact() has not returned').catch((error: unknown) => {
     // TimeoutError and AbortedError promise that nothing was written.
     if (attempt.mayBeCommitted === true) return running
     throw error

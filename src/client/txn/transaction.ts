@@ -31,7 +31,6 @@ import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess } from './snapshot-reads.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
-import { within } from './within.js'
 import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
 
@@ -435,7 +434,7 @@ export class Transaction {
   #deadline(options: ReadOptions | undefined): Deadline { return deadlineOf(this.#services, options, this.#options, this.#latestMs) }
 
   #within<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
-    return within(this.#services.calls, work, deadline, 'another call of this transaction is still waiting for a lock')
+    return this.#services.calls.within(work, deadline, 'another call of this transaction is still waiting for a lock')
   }
 
   #check(): void {

@@ -2,6 +2,7 @@ import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyError } from '../../common/key-error.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
+import type { KeyRange } from '../../common/key-range.js'
 import { limits } from '../../common/limits.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { endWithin } from '../../common/region.js'
@@ -31,6 +32,7 @@ import { readRecords, serveRows } from './records.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
+const noErrors: readonly KeyError[] = []
 const noRows = PackedRows.of([])
 export const nothingRead = { rows: noRows, commitTs: [], statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } }
 
@@ -56,13 +58,13 @@ export class TxnReads {
   get({ context, at, keys: asked }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
     const refusal = checkKeys(asked)
     if (refusal !== undefined) return respond(err(refusal))
-    const engineKeys = asked.map(encodeBytes)
-    this.#store.read(context, rangeOfKeys(engineKeys), viewed => {
+    this.#store.read(context, engineRangeOf(asked), viewed => {
       if (!viewed.ok) return respond(viewed)
       const tooOld = this.tooOld(at)
       if (tooOld !== undefined) return respond(tooOld)
       let keys = asked
       const blocked = this.#arrive(at, reader => {
+        const engineKeys = asked.map(encodeBytes)
         // Those before the first that is locked in memory can be told; what is neither told nor an error counts as absent.
         const free = engineKeys.findIndex(key => this.#concurrency.blocking(reader, key) !== undefined)
         if (free > 0) keys = asked.slice(0, free)
@@ -144,6 +146,7 @@ export class TxnReads {
   #arrive(at: ReadAt, blocking: (reader: Reader) => KeyError | readonly KeyError[]): readonly KeyError[] {
     if (at.isolation === 'RC') return []
     if (!this.#concurrency.raiseMaxTs(at.ts)) return [isAhead(at.ts, emptyBytes)]
+    if (this.#concurrency.memoryLocks === 0) return noErrors
     const blocked = blocking(new Reader(at))
     return 'kind' in blocked ? [blocked] : blocked
   }
@@ -183,7 +186,7 @@ export class TxnReads {
   bufferGet({ context, keys, startTs }: Requests['KvBufferGet'], respond: Respond<'KvBufferGet'>): void {
     const refusal = checkKeys(keys)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#store.read(context, rangeOfKeys(keys.map(encodeBytes)), viewed => {
+    this.#store.read(context, engineRangeOf(keys), viewed => {
       if (!viewed.ok) return respond(viewed)
       readRecords(viewed.value, false, source => readFlushed(source, keys, startTs), found => {
         respond(found.ok ? ok({ rows: PackedRows.of(found.value.rows), keysRead: found.value.keysRead }) : found)
@@ -210,6 +213,17 @@ export class TxnReads {
       }, respond)
     })
   }
+}
+
+/** The encoding keeps the order, so only the smallest and the largest key need it. */
+function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
+  let smallest = keys[0]!
+  let largest = smallest
+  for (const key of keys) {
+    if (compareBytes(key, smallest) < 0) smallest = key
+    else if (compareBytes(key, largest) > 0) largest = key
+  }
+  return smallest === largest ? singleKey(encodeBytes(smallest)) : rangeOfKeys([encodeBytes(smallest), encodeBytes(largest)])
 }
 
 /** @param end  inside the region */
