@@ -3,14 +3,16 @@ import { APIVersion } from '../generated/kvrpcpb.js'
 import type { BatchedResponse } from '../generated/tikvpb.js'
 import type { Caller } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
+import type { CommandResponse } from './batch-message.js'
 import { pointRequestOf } from './point-requests.js'
-import type { PointRequest } from './point-requests.js'
+import type { Addressee, PointRequest } from './point-requests.js'
 import type { RunningRequests } from './running-requests.js'
 import { rpcOf } from './store-calls.js'
 import type { StoreCalls, StoreCallsOptions } from './store-calls.js'
+import { TxnCommands } from './txn-commands.js'
 
 /** undefined: the command had no effect, and the general path has to run it. */
-type Done = (response: Sent<BatchedResponse> | undefined) => void
+type Done = (response: CommandResponse | undefined) => void
 
 const [rawMode, txnMode, tidbMeta, tidbTable] = Buffer.from('rxmt')
 const written: Sent<BatchedResponse> = { RawPut: {} }
@@ -25,19 +27,24 @@ export class PointCommands {
   readonly #options: StoreCallsOptions
   readonly #calls: StoreCalls
   readonly #running: RunningRequests
+  readonly #txns: TxnCommands
 
   constructor(options: StoreCallsOptions, calls: StoreCalls, running: RunningRequests) {
     this.#options = options
     this.#calls = calls
     this.#running = running
+    this.#txns = new TxnCommands({
+      options, running, storedKey: (key, apiVersion) => this.#storedKey(true, key, apiVersion), isForThisStore: one => this.#isForThisStore(one),
+    })
   }
 
   /** @param bytes  a tikvpb.BatchedRequest */
   // hot path: client-go raw get
   run(bytes: Uint8Array, caller: Caller, done: Done): void {
     const request = pointRequestOf(bytes)
-    const key = request && this.#isForThisStore(request) ? this.#storedKey(request) : undefined
-    if (request === undefined || key === undefined || !this.#running.enter(caller)) return done(undefined)
+    if (request === undefined) return this.#txns.run(bytes, caller, done)
+    const key = this.#isForThisStore(request) ? this.#storedKey(request.cmd === 'Get', request.key, request.apiVersion) : undefined
+    if (key === undefined || !this.#running.enter(caller)) return done(undefined)
     const leave: Done = response => {
       this.#running.leave(caller)
       done(response)
@@ -47,19 +54,19 @@ export class PointCommands {
     else this.#get(request, key, caller, leave)
   }
 
-  #isForThisStore({ context, storeId, clusterId }: PointRequest): boolean {
+  #isForThisStore({ context, storeId, clusterId }: Addressee): boolean {
     return context !== undefined && storeId === this.#options.storeId() && (clusterId === 0n || clusterId === this.#options.clusterId())
   }
 
   /** undefined: the key is empty, in another keyspace than DEFAULT, or not valid in this port's key view. */
-  #storedKey({ cmd, key, apiVersion }: PointRequest): Uint8Array | undefined {
+  #storedKey(isTxn: boolean, key: Uint8Array, apiVersion: number): Uint8Array | undefined {
     const { bareKeys } = this.#options
     if (bareKeys !== undefined) {
       if (apiVersion !== APIVersion.V1 || key.length === 0 || bareKeys.api !== '1') return undefined
-      return cmd === 'Get' ? bareKeys.txn(key) : bareKeys.raw(key)
+      return isTxn ? bareKeys.txn(key) : bareKeys.raw(key)
     }
-    if (apiVersion === APIVersion.V1) return cmd === 'Get' && (key[0] === tidbMeta || key[0] === tidbTable) ? key : undefined
-    const isInDefault = key.length > 4 && key[0] === (cmd === 'Get' ? txnMode : rawMode) && (key[1]! | key[2]! | key[3]!) === 0
+    if (apiVersion === APIVersion.V1) return isTxn && (key[0] === tidbMeta || key[0] === tidbTable) ? key : undefined
+    const isInDefault = key.length > 4 && key[0] === (isTxn ? txnMode : rawMode) && (key[1]! | key[2]! | key[3]!) === 0
     return apiVersion === APIVersion.V2 && isInDefault ? key : undefined
   }
 

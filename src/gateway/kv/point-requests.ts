@@ -9,12 +9,17 @@ import { CommandPri } from '../generated/kvrpcpb.js'
 import { WideReader } from '../grpc/proto-codec.js'
 import { timeoutMsOf } from './store-calls.js'
 
-export interface PointRequest {
-  cmd: 'RawGet' | 'RawPut' | 'Get'
+/** What a kvrpcpb.Context says. */
+export interface Addressee {
   context: RequestContext | undefined
   storeId: number
   clusterId: bigint
   apiVersion: number
+  isRetry: boolean
+}
+
+export interface PointRequest extends Addressee {
+  cmd: 'RawGet' | 'RawPut' | 'Get'
   key: Uint8Array
   value: Uint8Array
   version: Ts
@@ -24,9 +29,9 @@ const varint = (field: number): number => field << 3
 const delimited = (field: number): number => field << 3 | 2
 
 const commands = new Map<number, PointRequest['cmd']>([[delimited(1), 'Get'], [delimited(13), 'RawGet'], [delimited(15), 'RawPut']])
-/** Fields of kvrpcpb.Context on which no point read or raw put depends: hints, diagnostics and the name of the keyspace. */
+/** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the name of the keyspace. */
 const hints: ReadonlySet<number> = new Set([
-  ...[8, 9, 10, 11, 16, 19, 20, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited),
+  ...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited),
 ])
 
 /** @param bytes  a tikvpb.BatchedRequest */
@@ -36,8 +41,9 @@ export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
   try {
     const cmd = commands.get(reader.uint32())
     if (cmd === undefined || endOf(reader) !== reader.len) return undefined
-    const request: PointRequest =
-      { cmd, context: undefined, storeId: 0, clusterId: 0n, apiVersion: 0, key: emptyBytes, value: emptyBytes, version: 0n as Ts }
+    const request: PointRequest = {
+      cmd, context: undefined, storeId: 0, clusterId: 0n, apiVersion: 0, isRetry: false, key: emptyBytes, value: emptyBytes, version: 0n as Ts,
+    }
     while (reader.pos < reader.len) {
       const tag = reader.uint32()
       if (tag === delimited(1) && request.context === undefined) {
@@ -77,7 +83,8 @@ function readPair(reader: WideReader): readonly [number, number] | undefined {
   return reader.pos === end ? pair : undefined
 }
 
-function readContext(reader: WideReader, request: PointRequest): boolean {
+/** @returns false: the context is unusual */
+export function readContext(reader: WideReader, request: Addressee): boolean {
   let [regionId, askedMs] = [0, 0]
   let epoch: readonly [number, number] | undefined
   let peer: readonly [number, number] | undefined
@@ -88,6 +95,7 @@ function readContext(reader: WideReader, request: PointRequest): boolean {
     else if (tag === delimited(2)) epoch = readPair(reader)
     else if (tag === delimited(3)) peer = readPair(reader)
     else if (tag === varint(14)) askedMs = Number(reader.uint64())
+    else if (tag === varint(20)) request.isRetry = reader.bool()
     else if (tag === varint(21)) request.apiVersion = reader.int32()
     else if (tag === varint(35)) request.clusterId = reader.uint64() as unknown as bigint
     else if (hints.has(tag)) reader.skipType(tag & 7)

@@ -18,12 +18,12 @@ import { checkTxnKeys, inBatches } from './txn-keys.js'
 type Writes = Pick<UnaryCalls<TikvService>,
   'KvPrewrite' | 'KvFlush' | 'KvCommit' | 'KvBatchRollback' | 'KvCleanup' | 'KvPessimisticLock' | 'KVPessimisticRollback'>
 
-const ops = new Map<number, Mutation['op']>([
+export const ops = new Map<number, Mutation['op']>([
   [Op.Put, 'Put'], [Op.Del, 'Del'], [Op.Lock, 'Lock'], [Op.Insert, 'Insert'], [Op.CheckNotExists, 'CheckNotExists'],
 ])
-const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
-const assertionLevels = ['Off', 'Fast', 'Strict'] as const
-const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck'] as const
+export const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
+export const assertionLevels = ['Off', 'Fast', 'Strict'] as const
+export const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck'] as const
 
 type PessimisticChecks = Pick<kvrpcpb.PrewriteRequest, 'pessimisticActions' | 'forUpdateTsConstraints'>
 const noChecks: PessimisticChecks = { pessimisticActions: [], forUpdateTsConstraints: [] }
