@@ -60,6 +60,8 @@ constexpr size_t kDeletionsInWindow = 16384;
 
 /** Of the memory for caches, one part in so many is for single rows. */
 constexpr uint64_t kRowsPart = 4;
+/** One part in so many of that is for the newest commit records. */
+constexpr uint64_t kNewestVersionsPart = 16;
 
 const char* const kNever = "1000000000";
 
@@ -166,7 +168,8 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->versions_ = std::make_shared<Versions>();
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
-  engine->rows_ = std::make_unique<RowCache>(rowBytes);
+  engine->rows_ = std::make_unique<RowCache>(rowBytes - rowBytes / kNewestVersionsPart);
+  engine->newestVersions_ = std::make_unique<RowCache>(rowBytes / kNewestVersionsPart);
   rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
   dbOptions.listeners = {engine->damage_, std::make_shared<CompactionsGiveWay>()};
@@ -216,6 +219,8 @@ std::vector<Damage> Engine::TakeDamages() {
 rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end) {
   RowCache::Writing rows(*rows_);
   rows.ForgetRange(start, end);
+  RowCache::Writing newestVersions(*newestVersions_);
+  newestVersions.ForgetAll();
   std::optional<LiveLocks::Writing> locks;
   for (const auto& one : files) {
     if (one.column_family == families_[kFamilyLock]) locks.emplace(locks_).Anything();
@@ -237,8 +242,9 @@ rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
   rocksdb::WriteBatch batch(size + size / 8 + 64);
   uint32_t tombstones = 0;
   RowCache::Writing rows(*rows_);
+  RowCache::Writing newestVersions(*newestVersions_);
   LiveLocks::Writing locks(locks_);
-  rocksdb::Status status = ParseBatch(*this, data, size, &batch, &rows, &locks, &tombstones);
+  rocksdb::Status status = ParseBatch(*this, data, size, &batch, &rows, &newestVersions, &locks, &tombstones);
   if (!status.ok()) return status;
   rocksdb::WriteOptions options;
   options.disableWAL = true;

@@ -106,6 +106,8 @@ class Engine {
 
   /** Of CF default. Whoever changes what RocksDB answers for it says so there. */
   RowCache& rows() const { return *rows_; }
+  /** The same for CF write, by key without timestamp: mvcc/newest_versions.h. */
+  RowCache& newestVersions() const { return *newestVersions_; }
 
   /** Of CF lock. Whoever changes it says so there. */
   LiveLocks& locks() const { return locks_; }
@@ -136,6 +138,7 @@ class Engine {
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
   std::unique_ptr<Healer> healer_;
   std::unique_ptr<RowCache> rows_;
+  std::unique_ptr<RowCache> newestVersions_;
   mutable LiveLocks locks_;
   std::shared_ptr<Versions> versions_;
   bool isUnbound_ = false;

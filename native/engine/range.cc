@@ -270,6 +270,8 @@ napi_value DropFiles(napi_env env, napi_callback_info info) {
   if (Failure failure = RangeOf(env, args, &reader, &start, &end); !failure.ok()) return Throw(env, failure);
   RowCache::Writing rows(reader.engine->rows());
   rows.ForgetAll();
+  RowCache::Writing newestVersions(reader.engine->newestVersions());
+  newestVersions.ForgetAll();
   LiveLocks::Writing locks(reader.engine->locks());
   locks.Anything();
   const rocksdb::Status status = discard::DropFiles(*reader.engine, reader.family, start, end);

@@ -140,6 +140,18 @@ bool RowCache::Remember(uint64_t version, const std::vector<std::pair<rocksdb::S
   return true;
 }
 
+bool RowCache::RememberOne(uint64_t version, const rocksdb::Slice& key, const rocksdb::Slice& value) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (writers_ > 0 || version_ != version) return false;
+  Add(key, value);
+  return true;
+}
+
+uint64_t RowCache::version() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return version_;
+}
+
 void RowCache::Add(const rocksdb::Slice& key, const rocksdb::Slice& value) {
   if (key.size() + value.size() > kRowBytesMax - sizeof(Row) || ring_ == nullptr || index_ == nullptr) return;
   const uint64_t size = (sizeof(Row) + key.size() + value.size() + 7) & ~uint64_t{7};

@@ -57,6 +57,9 @@ class RowCache {
   int32_t FindOne(const rocksdb::Slice& key, uint8_t* to, size_t room, uint64_t* version);
   /** What RocksDB answered behind the look with this version. @returns false: written since, so look and answers may be of two states */
   bool Remember(uint64_t version, const std::vector<std::pair<rocksdb::Slice, rocksdb::Slice>>& rows);
+  bool RememberOne(uint64_t version, const rocksdb::Slice& key, const rocksdb::Slice& value);
+  /** For a caller that reads RocksDB without a look first. */
+  uint64_t version();
 
  private:
   /** Positions grow for ever; a row lies in the ring at the rest of its own. */

@@ -56,7 +56,7 @@ bool FewKeys(const Engine& engine, int32_t cf, const rocksdb::Slice& start, cons
 }  // namespace
 
 rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch, RowCache::Writing* rowCache,
-                           LiveLocks::Writing* locks, uint32_t* tombstones) {
+                           RowCache::Writing* newestVersions, LiveLocks::Writing* locks, uint32_t* tombstones) {
   // Of the puts so far: views of `data`.
   rocksdb::Slice first[kFamilies];
   rocksdb::Slice last[kFamilies];
@@ -79,6 +79,10 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
     rocksdb::Status status;
     const bool isCached = cf == kFamilyDefault;
     if (isCached && op != kDeleteRange) rowCache->Forget(key);
+    if (cf == kFamilyWrite) {
+      if (op == kDeleteRange) newestVersions->ForgetAll();
+      else if (key.size() >= kTimestampBytes) newestVersions->Forget({key.data(), key.size() - kTimestampBytes});
+    }
     const bool isLock = cf == kFamilyLock;
     if (op == kPut) {
       if (isLock) locks->Put(key);

@@ -18,6 +18,8 @@ constexpr uint64_t kBytesBesideKey = 128;
 constexpr size_t kGoneMax = 1024;
 /** What was too much is not looked at again before so many have gone. */
 constexpr uint64_t kDeletesBeforeFill = kBytesMax / kBytesBesideKey / 2;
+/** The order is dropped after this many new keys without a range query. More keys than this stay sorted, so that sorting never takes long. */
+constexpr size_t kSortedFor = 4096;
 constexpr uint64_t kLives = UINT64_MAX;
 
 uint64_t BytesOf(const std::string& key) { return key.size() + kBytesBesideKey; }
@@ -40,7 +42,7 @@ void LiveLocks::Writing::Put(const rocksdb::Slice& key) {
   const std::lock_guard<std::mutex> lock(locks_.mutex_);
   puts_ = ++locks_.puts_;
   if (locks_.state_ == State::kUnknown) return;
-  if (const auto at = locks_.KeyOf(key.ToString()); at != locks_.keys_.end()) at->second = {puts_, kLives};
+  if (Entry* at = locks_.KeyOf(key); at != nullptr) at->second = {puts_, kLives};
 }
 
 void LiveLocks::Writing::Anything() {
@@ -56,29 +58,48 @@ void LiveLocks::Writing::Done(uint64_t sequence) {
   if (locks_.state_ == State::kUnknown || locks_.writes_ != number_) return;
   for (const Deleted& deleted : deletes_) {
     if (deleted.end.empty()) {
-      locks_.Go(deleted.key, deleted.puts, sequence);
+      // While the family is looked through in an earlier state, it must be known what has gone since.
+      locks_.Go(locks_.state_ == State::kFilling ? locks_.KeyOf(deleted.key) : locks_.Lookup(deleted.key), deleted.puts, sequence);
       continue;
     }
-    std::vector<std::string> keys;
-    for (auto at = locks_.keys_.lower_bound(deleted.key); at != locks_.keys_.end() && at->first < deleted.end; ++at) keys.push_back(at->first);
-    for (const std::string& key : keys) locks_.Go(key, deleted.puts, sequence);
+    const Sorted& sorted = locks_.Sort();
+    for (auto at = sorted.lower_bound(deleted.key.ToStringView()); at != sorted.end() && at->first < deleted.end; ++at) {
+      locks_.Go(at->second, deleted.puts, sequence);
+    }
   }
   if (locks_.state_ == State::kKnown) locks_.ForgetOldest(kGoneMax);
 }
 
-/** @returns the end: that was one too many */
-LiveLocks::Keys::iterator LiveLocks::KeyOf(std::string key) {
-  const auto [at, isNew] = keys_.try_emplace(std::move(key), Key{0, kLives});
-  if (isNew) bytes_ += BytesOf(at->first);
-  if (bytes_ <= kBytesMax) return at;
-  Lose(kDeletesBeforeFill);
-  return keys_.end();
+LiveLocks::Entry* LiveLocks::Lookup(const rocksdb::Slice& key) {
+  const auto at = keys_.find(wanted_.assign(key.data(), key.size()));
+  return at == keys_.end() ? nullptr : &*at;
 }
 
-void LiveLocks::Go(const std::string& key, uint64_t puts, uint64_t sequence) {
-  // While the family is looked through in an earlier state, it must be known what has gone since.
-  const auto at = state_ == State::kFilling ? KeyOf(key) : keys_.find(key);
-  if (at == keys_.end() || at->second.put > puts || at->second.goneAt != kLives) return;
+/** @returns nullptr: that was one too many */
+LiveLocks::Entry* LiveLocks::KeyOf(const rocksdb::Slice& key) {
+  const auto [at, isNew] = keys_.try_emplace(wanted_.assign(key.data(), key.size()), Key{0, kLives});
+  if (!isNew) return &*at;
+  bytes_ += BytesOf(at->first);
+  if (bytes_ > kBytesMax) {
+    Lose(kDeletesBeforeFill);
+    return nullptr;
+  }
+  if (sortedFor_ > 0) sorted_.emplace(at->first, &*at);
+  if (keys_.size() > kSortedFor) Sort();
+  else if (sortedFor_ > 0 && --sortedFor_ == 0) sorted_.clear();
+  return &*at;
+}
+
+LiveLocks::Sorted& LiveLocks::Sort() {
+  if (sortedFor_ == 0) {
+    for (Entry& entry : keys_) sorted_.emplace(entry.first, &entry);
+  }
+  sortedFor_ = kSortedFor;
+  return sorted_;
+}
+
+void LiveLocks::Go(Entry* at, uint64_t puts, uint64_t sequence) {
+  if (at == nullptr || at->second.put > puts || at->second.goneAt != kLives) return;
   at->second.goneAt = sequence;
   gone_.emplace_back(at, sequence);
 }
@@ -89,12 +110,15 @@ void LiveLocks::ForgetOldest(size_t max) {
     since_ = std::max(since_, goneAt);
     if (at->second.goneAt != goneAt) continue;
     bytes_ -= BytesOf(at->first);
-    keys_.erase(at);
+    sorted_.erase(at->first);
+    keys_.erase(keys_.find(at->first));
   }
 }
 
 void LiveLocks::Lose(uint64_t deletesBeforeFill) {
   state_ = State::kUnknown;
+  sorted_.clear();
+  sortedFor_ = 0;
   keys_.clear();
   gone_.clear();
   bytes_ = 0;
@@ -105,13 +129,14 @@ LiveLocks::Answer LiveLocks::Find(const rocksdb::Slice& low, const rocksdb::Slic
                                   std::vector<std::string>* keys) {
   const std::lock_guard<std::mutex> lock(mutex_);
   if (state_ != State::kKnown || sequence < since_) return Answer::kUnknown;
-  auto begin = keys_.lower_bound(low.ToStringView());
-  auto end = high.empty() ? keys_.end() : keys_.lower_bound(high.ToStringView());
+  const Sorted& sorted = Sort();
+  auto begin = sorted.lower_bound(low.ToStringView());
+  auto end = high.empty() ? sorted.end() : sorted.lower_bound(high.ToStringView());
   while (begin != end) {
     const auto at = isDownwards ? --end : begin++;
-    if (at->second.goneAt <= sequence) continue;
+    if (at->second->second.goneAt <= sequence) continue;
     if (keys->size() == max) return Answer::kMore;
-    keys->push_back(at->first);
+    keys->emplace_back(at->first);
   }
   return Answer::kAll;
 }
@@ -119,8 +144,8 @@ LiveLocks::Answer LiveLocks::Find(const rocksdb::Slice& low, const rocksdb::Slic
 bool LiveLocks::MayHave(const rocksdb::Slice& key, uint64_t sequence) {
   const std::lock_guard<std::mutex> lock(mutex_);
   if (state_ != State::kKnown || sequence < since_) return true;
-  const auto at = keys_.find(key.ToStringView());
-  return at != keys_.end() && at->second.goneAt > sequence;
+  const Entry* at = Lookup(key);
+  return at != nullptr && at->second.goneAt > sequence;
 }
 
 void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
@@ -140,7 +165,7 @@ void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
     bool isFilling = true;
     for (it->SeekToFirst(); it->Valid() && isFilling; it->Next()) {
       const std::lock_guard<std::mutex> lock(mutex_);
-      isFilling = state_ == State::kFilling && KeyOf(it->key().ToString()) != keys_.end();
+      isFilling = state_ == State::kFilling && KeyOf(it->key()) != nullptr;
     }
     const std::lock_guard<std::mutex> lock(mutex_);
     if (isFilling && state_ == State::kFilling) {

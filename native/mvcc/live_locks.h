@@ -8,6 +8,8 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <string_view>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -33,8 +35,9 @@ class LiveLocks {
     ~Writing();
     Writing(const Writing&) = delete;
     void Put(const rocksdb::Slice& key);
-    void Delete(const rocksdb::Slice& key) { deletes_.push_back({key.ToString(), std::string(), puts_}); }
-    void DeleteRange(const rocksdb::Slice& start, const rocksdb::Slice& end) { deletes_.push_back({start.ToString(), end.ToString(), puts_}); }
+    /** `key` and `start` are borrowed until `Done`. */
+    void Delete(const rocksdb::Slice& key) { deletes_.push_back({key, std::string(), puts_}); }
+    void DeleteRange(const rocksdb::Slice& start, const rocksdb::Slice& end) { deletes_.push_back({start, end.ToString(), puts_}); }
     /** Nobody can say what will be there. */
     void Anything();
     /** It is written, and seen by all who read at this sequence number or later. Without this call what was deleted still counts. */
@@ -42,7 +45,7 @@ class LiveLocks {
 
    private:
     struct Deleted {
-      std::string key;
+      rocksdb::Slice key;
       /** Of a range; empty: one key. */
       std::string end;
       /** What was put later stays. */
@@ -76,21 +79,31 @@ class LiveLocks {
     /** Who reads at this sequence number or later sees no lock. */
     uint64_t goneAt;
   };
-  using Keys = std::map<std::string, Key, std::less<>>;
+  using Keys = std::unordered_map<std::string, Key>;
+  using Entry = Keys::value_type;
+  using Sorted = std::map<std::string_view, Entry*>;
   enum class State { kUnknown, kFilling, kKnown };
 
   // With the mutex held.
-  Keys::iterator KeyOf(std::string key);
-  void Go(const std::string& key, uint64_t puts, uint64_t sequence);
+  Entry* Lookup(const rocksdb::Slice& key);
+  Entry* KeyOf(const rocksdb::Slice& key);
+  Sorted& Sort();
+  void Go(Entry* entry, uint64_t puts, uint64_t sequence);
   void ForgetOldest(size_t max);
   void Lose(uint64_t deletesBeforeFill);
 
   std::mutex mutex_;
   State state_ = State::kUnknown;
   Keys keys_;
+  /** Only ranges need the keys in order, and a tree costs each commit several times what the hash table does. */
+  Sorted sorted_;
+  /** `sorted_` is maintained for this many more new keys. 0: it is not in use. */
+  size_t sortedFor_ = 0;
+  /** Saves an allocation for each lookup. */
+  std::string wanted_;
   uint64_t bytes_ = 0;
   /** In the order in which they went. A key is erased with the last entry that names it. */
-  std::deque<std::pair<Keys::iterator, uint64_t>> gone_;
+  std::deque<std::pair<Entry*, uint64_t>> gone_;
   /** Of earlier states nothing is known. */
   uint64_t since_ = 0;
   uint64_t puts_ = 0;

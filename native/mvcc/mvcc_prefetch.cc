@@ -80,6 +80,16 @@ std::string VersionKey(const Slice& engineKey, const char* ts) {
   return key.append(engineKey.data(), engineKey.size()).append(ts, kTimestampBytes);
 }
 
+/** What FindVersions finds when the newest record is a Put at or below the start timestamp. */
+void TakeCached(RecordSource& source, const NewestVersions& newest, const KeyRead& read, KeyVersions* found) {
+  WriteRecord record;
+  if (!source.Spend(kCachedSteps) || !record.Parse(newest.record())) return;
+  found->Arrive(newest.commitTs(), newest.record());
+  for (const auto role : {KeyVersions::kNewest, KeyVersions::kNewestCommit, KeyVersions::kData, KeyVersions::kAtStart}) found->Keep(role);
+  if (IsSameTs(record.startTs(), read.startTs)) found->Keep(KeyVersions::kOwn);
+  found->versionsToData = 1;
+}
+
 void FindVersions(RecordSource& source, Rows& rows, const KeyRead& read, KeyVersions* found) {
   rows.Seek(VersionKey(read.engineKey, kTsMax));
   for (; IsVersionOf(rows, read.engineKey); rows.Next()) {
@@ -159,7 +169,7 @@ class PrefetchAnswer {
 
 }  // namespace
 
-void Prefetch(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer) {
+void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& request, const Sink& sink, int32_t* answer) {
   PrefetchAnswer out(sink);
   // A commit looks at locks alone, and an iterator costs as much as they do.
   std::optional<Rows> rows;
@@ -171,7 +181,10 @@ void Prefetch(RecordSource& source, const ReadRequest& request, const Sink& sink
     if (!read.Take(&rest)) return source.Fail(rocksdb::Status::InvalidArgument("a request of records is cut"));
     KeyVersions versions;
     const bool isLocked = source.GetLock(read.engineKey, &lock);
-    if (read.parts & kVersions) FindVersions(source, rows ? *rows : rows.emplace(source), read, &versions);
+    if (read.parts & kVersions) {
+      if (newest.Find(read.engineKey, read.startTs)) TakeCached(source, newest, read, &versions);
+      else FindVersions(source, rows ? *rows : rows.emplace(source), read, &versions);
+    }
     const std::string valueKey = ValueKey(source, read, versions);
     const bool hasValue = !valueKey.empty() && source.Get(kFamilyDefault, valueKey, &value);
     out.Add(read, isLocked ? &lock : nullptr, versions, valueKey, hasValue ? &value : nullptr);

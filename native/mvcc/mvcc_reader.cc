@@ -1,6 +1,7 @@
 #include "mvcc_reader.h"
 
 #include <algorithm>
+#include <optional>
 
 namespace karst {
 namespace {
@@ -51,6 +52,19 @@ KeyReader::Found KeyReader::ReadLock(const Slice& engineKey, const Slice& record
   if (!lock.Parse(record) || lock.type() != LockRecord::kPut) return kNothing;
   commitTs_ = nullptr;
   return Value(lock, engineKey);
+}
+
+KeyReader::Found KeyReader::ReadCached(const NewestVersions& newest, const Slice& engineKey) {
+  WriteRecord record;
+  if (!source_.Spend(kCachedSteps) || !record.Parse(newest.record())) return kNothing;
+  totalVersions++;
+  commitTs_ = newest.commitTs();
+  return Value(record, engineKey);
+}
+
+void KeyReader::SeekNewest(Rows& rows, const Slice& engineKey, NewestVersions& newest) {
+  rows.Seek(VersionKey(engineKey, kTsMax));
+  if (IsVersionOf(rows, engineKey)) newest.Offer(engineKey, VersionTs(rows), rows.value());
 }
 
 void KeyReader::SeekVersions(Rows& rows, const Slice& engineKey) {
@@ -147,9 +161,9 @@ int32_t RowsAnswer::Finish(uint32_t flags, uint32_t keysRead, uint32_t totalVers
 namespace {
 
 /** Keys in the order that was asked: its lock, then its versions. */
-void GetKeys(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer) {
+void GetKeys(RecordSource& source, NewestVersions& newest, const ReadRequest& request, const Sink& sink, int32_t* answer) {
   KeyReader reader(source, request);
-  Rows versions(source);
+  std::optional<Rows> versions;
   RowsAnswer rows(sink);
   const bool tellsCommitTs = request.Has(ReadRequest::kCommitTs);
   std::string engineKey;
@@ -168,9 +182,13 @@ void GetKeys(RecordSource& source, const ReadRequest& request, const Sink& sink,
       found = KeyReader::kLocked;
     } else if (met == KeyReader::Met::kCommitted) {
       found = reader.ReadLock(engineKey, lock);
+    } else if (newest.Find(engineKey, request.ts)) {
+      found = reader.ReadCached(newest, engineKey);
     } else {
-      reader.SeekVersions(versions, engineKey);
-      found = reader.ReadVersions(versions, engineKey);
+      if (!versions) versions.emplace(source);
+      if (newest.accepts()) reader.SeekNewest(*versions, engineKey, newest);
+      else reader.SeekVersions(*versions, engineKey);
+      found = reader.ReadVersions(*versions, engineKey);
     }
     const Slice told = found == KeyReader::kNothing  ? Slice()
                        : found == KeyReader::kValue  ? reader.value()
@@ -193,9 +211,10 @@ Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, c
     return Failure::Of(Code::invalid, "not a request of records");
   }
   RecordSource source(engine, options, cancelled);
-  if (request.kind == ReadRequest::kGet) GetKeys(source, request, sink, answer);
+  NewestVersions newest(engine, options);
+  if (request.kind == ReadRequest::kGet) GetKeys(source, newest, request, sink, answer);
   else if (request.kind == ReadRequest::kScan) ScanRows(source, request, sink, answer);
-  else Prefetch(source, request, sink, answer);
+  else Prefetch(source, newest, request, sink, answer);
   return source.Outcome(answer);
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 #include "mvcc_request.h"
 #include "../common/output.h"
+#include "newest_versions.h"
 #include "record_source.h"
 
 namespace karst {
@@ -31,6 +32,10 @@ class KeyReader {
   /** Of a lock that was met as committed. */
   Found ReadLock(const Slice& engineKey, const Slice& record);
 
+  /** After a successful `newest.Find` at the reader's timestamp. */
+  Found ReadCached(const NewestVersions& newest, const Slice& engineKey);
+  /** Seeks a key's newest version, and offers it to the cache. */
+  void SeekNewest(Rows& rows, const Slice& engineKey, NewestVersions& newest);
   /** Where `rows` must stand for ReadVersions when it does not come by itself. */
   void SeekVersions(Rows& rows, const Slice& engineKey);
   /** @param rows  on the newest version of the key, or where SeekVersions left it; moves on among its versions, or just behind */
@@ -98,6 +103,6 @@ Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, c
                     const Sink& sink, int32_t* answer);
 
 void ScanRows(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
-void Prefetch(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
+void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& request, const Sink& sink, int32_t* answer);
 
 }  // namespace karst
