@@ -44,8 +44,18 @@ const decoder = new TextDecoder()
 export const utf8 = (text: string): Uint8Array => encoder.encode(text)
 export const fromUtf8 = (bytes: Uint8Array): string => decoder.decode(bytes)
 
-/** For Maps: one character a byte, so texts compare as the bytes do. A seventh of what hex costs. */
-export const textKey = (key: Uint8Array): string => String.fromCharCode.apply(null, key as unknown as number[])
+/** By length. V8 passes a plain array as arguments directly, but converts a typed one in its runtime. */
+const charCodes = Array.from({ length: 65 }, (_, length) => Array.from({ length }, () => 0))
+
+/** For Maps: key[from, end) with one character a byte, so texts compare as the bytes do. */
+export function textKeyAt(key: Uint8Array, from: number, end: number): string {
+  const codes = charCodes[end - from]
+  if (codes === undefined) return String.fromCharCode.apply(null, key.subarray(from, end) as unknown as number[])
+  for (let at = from; at < end; at++) codes[at - from] = key[at]!
+  return String.fromCharCode.apply(null, codes)
+}
+
+export const textKey = (key: Uint8Array): string => textKeyAt(key, 0, key.length)
 
 export function toHex(bytes: Uint8Array): string {
   let text = ''

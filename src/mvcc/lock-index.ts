@@ -1,4 +1,4 @@
-import { copyBytes, textKey } from '../common/bytes.js'
+import { copyBytes, textKey, textKeyAt } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { readTs } from '../common/ts-codec.js'
 import { readU32 } from '../common/u32.js'
@@ -61,18 +61,19 @@ export class LockIndex {
       const valueAt = keyAt + readU32(records, at + 4)
       const end = valueAt + readU32(records, at + 8)
       const cf = records[at + 1]
-      if (cf === Cf.Lock) this.#apply(records[at]!, records.subarray(keyAt, valueAt), records.subarray(valueAt, end))
+      if (cf === Cf.Lock) this.#apply(records[at]!, records, keyAt, valueAt, end)
       if (cf !== Cf.Default) isTxn = true
       at = end
     }
     return isTxn
   }
 
-  #apply(op: number, engineKey: Uint8Array, value: Uint8Array): void {
-    const name = textKey(engineKey)
-    if (op === BatchOp.DeleteRange) return this.#forgetRange(name, textKey(value))
+  #apply(op: number, records: Uint8Array, keyAt: number, valueAt: number, end: number): void {
+    const name = textKeyAt(records, keyAt, valueAt)
+    if (op === BatchOp.DeleteRange) return this.#forgetRange(name, textKeyAt(records, valueAt, end))
     this.#newer?.add(name)
-    if (op === BatchOp.Put && hasData(value)) this.#track(name, engineKey, value)
+    const value = op === BatchOp.Put ? records.subarray(valueAt, end) : undefined
+    if (value !== undefined && hasData(value)) this.#track(name, records.subarray(keyAt, valueAt), value)
     else this.#forget(name)
   }
 

@@ -12,12 +12,14 @@ const callbackFailed = (reason: string): StorageError => new RefusedReadError(fa
 export const containRead = <T>(env: Env, done: ReadDone<T>): ReadDone<T> => contain(env, done, callbackFailed)
 
 /** These callbacks run inside the store's turn, where an exception would stop the store. */
+// hot path: bench txn
 export function containOptions(env: Env, options: WriteOptions): WriteOptions {
-  const { onProposed, onCommitted, onSettled } = options
+  const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, isRelief } = options
+  // No spread: adding fields to one makes V8 create a hidden class for every write.
   return {
-    ...options, onProposed: onProposed && logging(env, onProposed), onCommitted: onCommitted && logging(env, onCommitted),
-    onSettled: onSettled && logging(env, onSettled),
-  }
+    term, noTxnWriteAfter, isRelief, onProposed: onProposed && logging(env, onProposed),
+    onCommitted: onCommitted && logging(env, onCommitted), onSettled: onSettled && logging(env, onSettled),
+  } satisfies Record<keyof WriteOptions, unknown> as WriteOptions
 }
 
 /** The engine as requests read it: their callbacks cannot throw into the engine's completion loop. */

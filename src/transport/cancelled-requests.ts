@@ -28,6 +28,7 @@ export class CancelledRequests {
   /** @param isLast nothing else is in flight: ids that were answered before their Cancel came are left over, and go */
   take(id: number, isLast: boolean): boolean {
     this.#stops?.delete(id)
+    if (this.#ids.size === 0) return false
     const isCancelled = this.#ids.delete(id)
     if (isLast) this.#ids.clear()
     return isCancelled
