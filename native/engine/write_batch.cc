@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <memory>
+#include <string_view>
+#include <vector>
 
 #include "../common/bytes.h"
 #include "checked_iterator.h"
@@ -53,6 +55,49 @@ bool FewKeys(const Engine& engine, int32_t cf, const rocksdb::Slice& start, cons
   return it->status().ok();
 }
 
+/**
+ * Marks the locks that a batch both puts and deletes, as a follower's batch does for most transactions. No reader can see them, so
+ * neither record is written.
+ * @returns for each record of CF lock, in order: whether to skip it. Empty: none
+ */
+std::vector<bool> ShortLivedLocks(const Engine& engine, const uint8_t* data, size_t size) {
+  struct Change {
+    std::string_view key;
+    bool isPut;
+  };
+  std::vector<Change> changes;
+  size_t puts = 0;
+  for (size_t at = 0; size - at >= kBatchHeaderBytes;) {
+    const uint8_t* header = data + at;
+    const uint64_t keyBytes = Load<uint32_t>(header + 4);
+    at += kBatchHeaderBytes + keyBytes + Load<uint32_t>(header + 8);
+    if (at > size) return {};
+    if (header[1] != kFamilyLock) continue;
+    if (header[0] != kPut && header[0] != kDelete) return {};
+    changes.push_back({{reinterpret_cast<const char*>(header + kBatchHeaderBytes), keyBytes}, header[0] == kPut});
+    puts += header[0] == kPut ? 1 : 0;
+  }
+  if (puts == 0 || puts == changes.size()) return {};
+  size_t slots = 4;
+  while (slots < 2 * changes.size()) slots *= 2;
+  // Open addressing: for each key, 1 + the position of its latest change.
+  std::vector<uint32_t> latest(slots);
+  std::vector<bool> isSkipped(changes.size());
+  const uint64_t sequence = engine.db()->GetLatestSequenceNumber();
+  for (uint32_t at = 0; at < changes.size(); at++) {
+    const auto& [key, isPut] = changes[at];
+    size_t slot = std::hash<std::string_view>()(key) & (slots - 1);
+    while (latest[slot] != 0 && changes[latest[slot] - 1].key != key) slot = (slot + 1) & (slots - 1);
+    if (latest[slot] != 0) {
+      // Only a key's last change counts. A delete must stay if the key had a lock before the batch.
+      isSkipped[latest[slot] - 1] = true;
+      isSkipped[at] = !isPut && !engine.locks().MayHave({key.data(), key.size()}, sequence);
+    }
+    latest[slot] = at + 1;
+  }
+  return isSkipped;
+}
+
 }  // namespace
 
 rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch, RowCache::Writing* rowCache,
@@ -62,6 +107,8 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
   rocksdb::Slice last[kFamilies];
   bool hasPut[kFamilies] = {};
   *tombstones = 0;
+  const std::vector<bool> isLockSkipped = ShortLivedLocks(engine, data, size);
+  size_t lockRecords = 0;
   size_t at = 0;
   while (at < size) {
     if (size - at < kBatchHeaderBytes) return rocksdb::Status::InvalidArgument("batch: cut record header");
@@ -84,6 +131,7 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
       else if (key.size() >= kTimestampBytes) newestVersions->Forget({key.data(), key.size() - kTimestampBytes});
     }
     const bool isLock = cf == kFamilyLock;
+    if (isLock && !isLockSkipped.empty() && isLockSkipped[lockRecords++]) continue;
     if (op == kPut) {
       if (isLock) locks->Put(key);
       status = batch->Put(family, key, value);
