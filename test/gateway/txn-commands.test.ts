@@ -138,7 +138,7 @@ t.test('usual commands are parsed, and truncated ones are not', async t => {
     }
   }
   for (const [cmd, make] of Object.entries(requests)) {
-    t.ok(some(make, 20).filter(request => isParsed(encode({ [cmd]: { context, ...request } }))).length >= 15, cmd)
+    t.ok(some<object>(make, 20).filter(request => isParsed(encode({ [cmd]: { context, ...request } }))).length >= 15, cmd)
   }
   const commit = encode({ Commit: { context, keys: [Buffer.from('x\0\0\0key')] } })
   commit[1]!--

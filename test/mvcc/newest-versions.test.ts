@@ -1,7 +1,7 @@
 // The addon caches each key's newest commit record. Reads must match the reference after every kind of write, also at older snapshots.
 import { join } from 'node:path'
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { Cf } from '../../src/engine/api.js'
@@ -108,4 +108,28 @@ t.test('a scan finds the locks after the engine has stopped keeping them in orde
     }
     t.equal(scan.decode(engine.records.read(scan.request())).errors.length, round * 10)
   }
+})
+
+t.test('a batch that changes a lock several times leaves what its last change says', async t => {
+  const names = ['a', 'b', 'c', 'd', 'e']
+  const model = new Map<string, string>()
+  const wrong: number[] = []
+  for (let step = 0; step < rounds(1_000, 50_000); step++) {
+    const batch = new BatchWriter()
+    for (let left = random.below(9); left >= 0; left--) {
+      const [name, choice] = [names[random.below(names.length)]!, random.below(41)]
+      if (choice === 40) batch.deleteRange(Cf.Lock, utf8(name), utf8(`${name}~`))
+      else if (choice < 20) batch.del(Cf.Lock, utf8(name))
+      else batch.put(Cf.Lock, utf8(name), utf8(`${step}.${left}`)).put(Cf.Default, utf8(name), emptyBytes)
+      if (choice === 40 || choice < 20) model.delete(name)
+      else model.set(name, `${step}.${left}`)
+    }
+    engine.write(batch.finish())
+    const stored = (name: string): string | undefined => {
+      const value = engine.get(Cf.Lock, utf8(name))
+      return value && fromUtf8(value)
+    }
+    if (names.some(name => stored(name) !== model.get(name))) wrong.push(step)
+  }
+  t.same(wrong, [])
 })

@@ -34,7 +34,8 @@ export class PointCommands {
     this.#calls = calls
     this.#running = running
     this.#txns = new TxnCommands({
-      options, running, storedKey: (key, apiVersion) => this.#storedKey(true, key, apiVersion), isForThisStore: one => this.#isForThisStore(one),
+      options, running, storedKey: (key, apiVersion) => this.#storedKey(true, key, apiVersion),
+      isForThisStore: one => this.#isForThisStore(one),
     })
   }
 

@@ -42,7 +42,8 @@ export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
     const cmd = commands.get(reader.uint32())
     if (cmd === undefined || endOf(reader) !== reader.len) return undefined
     const request: PointRequest = {
-      cmd, context: undefined, storeId: 0, clusterId: 0n, apiVersion: 0, isRetry: false, key: emptyBytes, value: emptyBytes, version: 0n as Ts,
+      cmd, context: undefined, storeId: 0, clusterId: 0n, apiVersion: 0, isRetry: false, key: emptyBytes, value: emptyBytes,
+      version: 0n as Ts,
     }
     while (reader.pos < reader.len) {
       const tag = reader.uint32()

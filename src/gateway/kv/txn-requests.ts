@@ -93,7 +93,9 @@ export class TxnRequest implements Addressee {
     return { context: this.context!, at, keys: this.#storedKeys() }
   }
 
-  commit(): Requests['KvCommit'] { return { context: this.context!, keys: this.#storedKeys(), startTs: this.#ts(2), commitTs: this.#ts(4) } }
+  commit(): Requests['KvCommit'] {
+    return { context: this.context!, keys: this.#storedKeys(), startTs: this.#ts(2), commitTs: this.#ts(4) }
+  }
 
   prewrite(): Requests['KvPrewrite'] {
     const forUpdateTs = this.#ts(9)
@@ -102,7 +104,8 @@ export class TxnRequest implements Addressee {
     if (expected !== undefined) for (const index of expected.keys()) if (index >= this.#mutations.length) giveUp()
     const mutations = this.#mutations.map(({ op, key, value, assertion }, at): Mutation => ({
       op: ops.get(op) ?? giveUp(), key: this.#stored(key), value, assertion: assertions[assertion] ?? giveUp(),
-      pessimisticAction: pessimisticActions[hasActions ? this.#actions[at] ?? giveUp() : 0] ?? giveUp(), expectedForUpdateTs: expected?.get(at),
+      pessimisticAction: pessimisticActions[hasActions ? this.#actions[at] ?? giveUp() : 0] ?? giveUp(),
+      expectedForUpdateTs: expected?.get(at),
     }))
     return {
       context: this.context!, primary: this.#stored(this.#primary), mutations, startTs: this.#ts(4), forUpdateTs, minCommitTs: this.#ts(10),
