@@ -67,6 +67,8 @@ const specials: readonly Special[] = [
     run: async (...of) => await (await import('./coprocessor/queries.js')).runQueries(...of) },
   { name: 'coprocessor-gets', about: 'point-get latency on an idle store, and with eight push-down scans queued',
     run: async (...of) => await (await import('./coprocessor/gets.js')).runGets(...of) },
+  { name: 'coprocessor-scale', about: 'time and store memory for a push-down scan of a tenth of --rows rows, and of all of them',
+    run: async (...of) => await (await import('./coprocessor/scale.js')).runScale(...of) },
   { name: 'readers', about: 'leader, replica and stale reads; writes with 1,000 watchers',
     run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of) },
 ]
