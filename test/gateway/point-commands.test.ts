@@ -1,5 +1,4 @@
 /** The fast path of a batch must ask the store the same, and respond the same, as the general path of a unary call. */
-import { inspect } from 'node:util'
 import t from 'tap'
 import type { ServerError } from '../../src/common/errors.js'
 import { storeId } from '../../src/common/ids.js'
@@ -14,6 +13,7 @@ import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
+import { fieldsOf, text } from './message-text.js'
 import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
 const random = seededRandom(1)
@@ -42,7 +42,7 @@ for (const api of [undefined, '1', '1ttl'] as const) {
     let result: unknown
     let asked: string[] = []
     const handler = (request: unknown, respond: (result: never) => void, rpc: unknown): void => {
-      asked.push(JSON.stringify([request, rpc], (_name, one: unknown) => typeof one === 'bigint' ? `${one}n` : one))
+      asked.push(text([request, rpc]))
       respond(result as never)
     }
     const handlers: RpcHandlers = { RawGet: handler, RawPut: handler, KvGet: handler }
@@ -78,7 +78,7 @@ for (const api of [undefined, '1', '1ttl'] as const) {
       // Another cluster's id fails a unary call with a status, and a command of a batch with a final error.
       const isForeign = response![cmd]?.regionError?.message.includes('this is cluster') === true
       const actual = [isForeign ? undefined : response![cmd], asked[0], mayRepeat ? new Set(asked).size : asked.length]
-      if (inspect(actual, { depth: null }) !== inspect(expected, { depth: null })) differences.push({ request, expected, actual })
+      if (text(fieldsOf(actual)) !== text(fieldsOf(expected))) differences.push({ request, expected, actual })
     }
     t.same(differences.slice(0, 2), [])
     t.ok(recognized > 125, `the fast path parsed ${recognized} commands`)

@@ -13,6 +13,7 @@ import { TxnRequest } from '../../src/gateway/kv/txn-requests.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
+import { fieldsOf, text } from './message-text.js'
 import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
 const random = seededRandom(2)
@@ -57,19 +58,6 @@ const failures = [
   ok({ errors: [{ kind: 'Abort', reason: 'test', startTs: 1n, detail: '' }], rows: PackedRows.of([]), keysRead: 1, locked: [],
     statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } }),
 ]
-
-const text = (item: unknown): string => JSON.stringify(item, function (this: Record<string, unknown>, name) {
-  const one = this[name]
-  return typeof one === 'bigint' ? `${one}n` : one instanceof Uint8Array ? one.join() : one
-})
-
-/** The fields of a decoded message, without those that have their default. */
-function fieldsOf(item: unknown): unknown {
-  if (Array.isArray(item)) return item.map(fieldsOf)
-  if (typeof item !== 'object' || item === null || item instanceof Uint8Array) return item
-  const isDefault = (one: unknown): boolean => !one || (one as { length?: number }).length === 0
-  return Object.entries(item).filter(([, one]) => !isDefault(one)).map(([name, one]) => [name, fieldsOf(one)]).sort()
-}
 
 /** A store whose responses depend only on the request and on `seed`. */
 function respond({ keys = [] }: { keys?: readonly Uint8Array[] }, seed: number, isLock: boolean): unknown {

@@ -23,6 +23,18 @@ export class WideReader extends protobuf.Reader {
   override sint64(): Wide { return signedOf(super.sint64()) as unknown as Wide }
   override fixed64(): Wide { return unsignedOf(super.fixed64()) as unknown as Wide }
   override sfixed64(): Wide { return signedOf(super.sfixed64()) as unknown as Wide }
+
+  /** A uint64, without a bigint for the usual small number. */
+  wide(): number | bigint {
+    const { buf, pos, len } = this
+    for (let at = pos, small = 0; at < len && at < pos + 4; at++) {
+      small |= (buf[at]! & 0x7f) << 7 * (at - pos)
+      if (buf[at]! >= 0x80) continue
+      this.pos = at + 1
+      return small
+    }
+    return this.uint64() as unknown as bigint
+  }
 }
 
 class WideWriter extends protobuf.BufferWriter {

@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
 import { commandsOf, encodeAnswers, undeclaredResponse } from './batch-message.js'
-import type { CommandResponse, UnparsedCommand } from './batch-message.js'
+import type { CommandId, CommandResponse, UnparsedCommand } from './batch-message.js'
 import type { BatchedRequest, TikvService } from '../generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
 import { decoded, Status, statusOf } from '../grpc/call.js'
@@ -43,10 +43,8 @@ const requestBytesMax = 32 << 20
 export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler =>
   ({ messageBytesMax: batchBytesMax, serve: stream => { stream.receive(new BatchStream(env, commands, points, stream)) } })
 
-interface Waiting extends UnparsedCommand { readonly arrivedAtMs: number }
-
 interface Answer {
-  readonly id: bigint
+  readonly id: CommandId
   readonly response: CommandResponse
   readonly claim: ResponseClaim
 }
@@ -64,7 +62,7 @@ class BatchStream implements MessageReceiver {
   #running = 0
   #requestBytes = 0
   /** Received commands, of which the first `#started` have been started. */
-  readonly #waiting: Waiting[] = []
+  readonly #waiting: UnparsedCommand[] = []
   #started = 0
   #answers: Answer[] = []
   #isWriting = false
@@ -79,8 +77,7 @@ class BatchStream implements MessageReceiver {
   }
 
   onMessage(message: Uint8Array): void {
-    const arrivedAtMs = this.#env.clock.monotonicMs()
-    for (const { id, bytes } of commandsOf(message)) this.#waiting.push({ id, bytes, arrivedAtMs })
+    for (const command of commandsOf(message, this.#env.clock.monotonicMs())) this.#waiting.push(command)
     this.#goOn()
   }
 
@@ -106,7 +103,7 @@ class BatchStream implements MessageReceiver {
   }
 
   // hot path: client-go raw get
-  #run({ id, bytes, arrivedAtMs }: Waiting): void {
+  #run({ id, bytes, arrivedAtMs }: UnparsedCommand): void {
     const call = this.#stream
     const claim = call.claim()
     const caller = { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call }

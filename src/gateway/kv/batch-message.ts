@@ -1,5 +1,6 @@
 import protobuf from 'protobufjs/light.js'
 import type { BatchCommandsResponse, BatchedResponse, UnsupportedResponse } from '../generated/tikvpb.js'
+import { BackwardWriter } from '../grpc/backward-writer.js'
 import { CallError, decoded, Status } from '../grpc/call.js'
 import { codecOf, WideReader } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
@@ -8,8 +9,11 @@ import { inRegionError } from './store-calls.js'
 /** Commands in one BatchCommands message. client-go sends at most `max-batch-size`, 128 by default. */
 export const messageCommandsMax = 65_536
 
+export type CommandId = number | bigint
+
 export interface UnparsedCommand {
-  readonly id: bigint
+  readonly id: CommandId
+  readonly arrivedAtMs: number
   /** A tikvpb.BatchedRequest; shares the memory of the message. */
   readonly bytes: Uint8Array
 }
@@ -22,32 +26,34 @@ const tags = { request: 1 << 3 | 2, response: 1 << 3 | 2, ids: 2 << 3 | 2, id: 2
  * all of it at once would take heap in proportion.
  * @throws CallError
  */
-export function commandsOf(message: Uint8Array): readonly UnparsedCommand[] {
-  const { requests, ids } = decoded({ decode: split }, message)
+export function commandsOf(message: Uint8Array, arrivedAtMs: number): readonly UnparsedCommand[] {
+  // Views of a plain array are much cheaper than those of a Buffer.
+  const { requests, ids } = decoded(splitter, new Uint8Array(message.buffer, message.byteOffset, message.length))
   if (requests.length > messageCommandsMax || ids.length > messageCommandsMax) {
     throw new CallError(Status.RESOURCE_EXHAUSTED, `a message has more than ${messageCommandsMax} commands: lower max-batch-size`)
   }
   if (requests.length !== ids.length) {
     throw new CallError(Status.INVALID_ARGUMENT, `${ids.length} request_ids for ${requests.length} requests: send one for each`)
   }
-  return requests.map((bytes, at) => ({ id: ids[at]!, bytes }))
+  return requests.map((bytes, at) => ({ id: ids[at]!, arrivedAtMs, bytes }))
 }
 
 /** Stops as soon as either list is over the limit. */
-function split(message: Uint8Array): { readonly requests: readonly Uint8Array[]; readonly ids: readonly bigint[] } {
+function split(message: Uint8Array): { readonly requests: readonly Uint8Array[]; readonly ids: readonly CommandId[] } {
   const reader = new WideReader(message)
   const requests: Uint8Array[] = []
-  const ids: bigint[] = []
-  const readId = (): void => { ids.push(reader.uint64() as unknown as bigint) }
+  const ids: CommandId[] = []
   while (reader.pos < reader.len && Math.max(requests.length, ids.length) <= messageCommandsMax) {
     const tag = reader.uint32()
     if (tag === tags.request) requests.push(reader.bytes())
-    else if (tag === tags.id) readId()
+    else if (tag === tags.id) ids.push(reader.wide())
     else if (tag !== tags.ids) reader.skipType(tag & 7)
-    else for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax;) readId()
+    else for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax;) ids.push(reader.wide())
   }
   return { requests, ids }
 }
+
+const splitter = { decode: split }
 
 /** Bytes are a BatchCommandsResponse that holds one response and no id. */
 export type CommandResponse = Sent<BatchedResponse> | Uint8Array
@@ -57,12 +63,21 @@ const refusals = codecOf<UnsupportedResponse>('tikvpb.UnsupportedResponse')
 
 const isDeclared = (response: CommandResponse): response is Sent<BatchedResponse> => !(response instanceof Uint8Array)
 
-export function encodeAnswers(answers: readonly { readonly id: bigint; readonly response: CommandResponse }[]): Buffer {
-  const [all, requestIds] = [answers.map(({ response }) => response), answers.map(({ id }) => id)]
-  if (all.every(isDeclared)) return responses.encode({ responses: all, requestIds })
-  // Concatenated protobuf messages parse as one, with their repeated fields joined.
+/** At most, for an id and for the header of all ids. */
+const varintBytes = 10
+
+/** Concatenated protobuf messages parse as one, with their repeated fields joined. */
+// hot path: client-go raw get
+export function encodeAnswers(answers: readonly { readonly id: CommandId; readonly response: CommandResponse }[]): Uint8Array {
+  const all = answers.map(({ response }) => response)
+  // Large responses are declared ones, and are not copied again.
+  if (all.every(isDeclared)) return responses.encode({ responses: all, requestIds: answers.map(({ id }) => BigInt(id)) })
   const parts = all.map(response => isDeclared(response) ? responses.encode({ responses: [response] }) : response)
-  return Buffer.concat([...parts, responses.encode({ requestIds })])
+  const writer = new BackwardWriter(parts.reduce((sum, part) => sum + part.length + varintBytes, varintBytes))
+  for (let at = answers.length - 1; at >= 0; at--) writer.varint(answers[at]!.id)
+  writer.wrap(tags.ids >>> 3, writer.bytesMax)
+  for (let at = parts.length - 1; at >= 0; at--) writer.encoded(parts[at]!)
+  return writer.written
 }
 
 /**

@@ -1,22 +1,19 @@
 import type { Ts } from '../../common/ids.js'
 import { APIVersion } from '../generated/kvrpcpb.js'
-import type { BatchedResponse } from '../generated/tikvpb.js'
 import type { Caller } from '../grpc/call.js'
-import type { Sent } from '../grpc/proto-codec.js'
 import type { CommandResponse } from './batch-message.js'
+import { rawRead, rawWritten, read } from './fast-responses.js'
 import { pointRequestOf } from './point-requests.js'
 import type { Addressee, PointRequest } from './point-requests.js'
 import type { RunningRequests } from './running-requests.js'
 import { rpcOf } from './store-calls.js'
-import type { StoreCalls, StoreCallsOptions } from './store-calls.js'
+import type { StoreCallsOptions } from './store-calls.js'
 import { TxnCommands } from './txn-commands.js'
 
 /** undefined: the command had no effect, and the general path has to run it. */
 type Done = (response: CommandResponse | undefined) => void
 
 const [rawMode, txnMode, tidbMeta, tidbTable] = Buffer.from('rxmt')
-const written: Sent<BatchedResponse> = { RawPut: {} }
-const notFound: Sent<BatchedResponse> = { RawGet: { notFound: true } }
 const noLocks: readonly Ts[] = []
 
 /**
@@ -25,13 +22,11 @@ const noLocks: readonly Ts[] = []
  */
 export class PointCommands {
   readonly #options: StoreCallsOptions
-  readonly #calls: StoreCalls
   readonly #running: RunningRequests
   readonly #txns: TxnCommands
 
-  constructor(options: StoreCallsOptions, calls: StoreCalls, running: RunningRequests) {
+  constructor(options: StoreCallsOptions, running: RunningRequests) {
     this.#options = options
-    this.#calls = calls
     this.#running = running
     this.#txns = new TxnCommands({
       options, running, storedKey: (key, apiVersion) => this.#storedKey(true, key, apiVersion),
@@ -77,7 +72,7 @@ export class PointCommands {
     handler({ context: context!, key }, result => {
       if (!result.ok) return done(undefined)
       const { value } = result.value
-      done(value === undefined ? notFound : caller.claim?.reach(value.length) === false ? undefined : { RawGet: { value } })
+      done(caller.claim?.reach(value?.length ?? 0) === false ? undefined : rawRead(value))
     }, rpcOf(caller))
   }
 
@@ -86,7 +81,7 @@ export class PointCommands {
     if (handler === undefined) return done(undefined)
     handler({ context: context!, key, value, ttlSeconds: 0 }, result => {
       // A write of unknown outcome must not run again. An empty response tells the client that it may have happened.
-      done(result.ok ? written : result.error.kind === 'Undetermined' ? {} : undefined)
+      done(result.ok ? rawWritten : result.error.kind === 'Undetermined' ? {} : undefined)
     }, rpcOf(caller))
   }
 
@@ -100,9 +95,7 @@ export class PointCommands {
       if (!result.ok || result.value.errors.length > 0 || caller.claim?.reach(result.value.rows.bytes.length) === false) {
         return done(undefined)
       }
-      const [row] = result.value.rows.unpack()
-      const execDetailsV2 = this.#calls.execDetails(caller, result.value.statistics)
-      done({ Get: row === undefined ? { notFound: true, execDetailsV2 } : { value: row.value, execDetailsV2 } })
+      done(read(result.value, Math.round((this.#options.env.clock.monotonicMs() - caller.arrivedAtMs) * 1e6)))
     }, rpcOf(caller))
   }
 }

@@ -62,13 +62,9 @@ export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
 
 const endOf = (reader: WideReader): number => reader.uint32() + reader.pos
 
-/** Without a bigint for the usual small number. An unsafe integer becomes 0, as in StoreCalls. */
+/** An unsafe integer becomes 0, as in StoreCalls. */
 function idOf(reader: WideReader): number {
-  const start = reader.pos
-  const small = reader.uint32()
-  if (reader.pos - start <= 4) return small
-  reader.pos = start
-  const id = Number(reader.uint64())
+  const id = Number(reader.wide())
   return Number.isSafeInteger(id) ? id : 0
 }
 
@@ -86,7 +82,8 @@ function readPair(reader: WideReader): readonly [number, number] | undefined {
 
 /** @returns false: the context is unusual */
 export function readContext(reader: WideReader, request: Addressee): boolean {
-  let [regionId, askedMs] = [0, 0]
+  let regionId = 0
+  let askedMs = 0
   let epoch: readonly [number, number] | undefined
   let peer: readonly [number, number] | undefined
   const end = endOf(reader)
@@ -95,7 +92,7 @@ export function readContext(reader: WideReader, request: Addressee): boolean {
     if (tag === varint(1)) regionId = idOf(reader)
     else if (tag === delimited(2)) epoch = readPair(reader)
     else if (tag === delimited(3)) peer = readPair(reader)
-    else if (tag === varint(14)) askedMs = Number(reader.uint64())
+    else if (tag === varint(14)) askedMs = Number(reader.wide())
     else if (tag === varint(20)) request.isRetry = reader.bool()
     else if (tag === varint(21)) request.apiVersion = reader.int32()
     else if (tag === varint(35)) request.clusterId = reader.uint64() as unknown as bigint

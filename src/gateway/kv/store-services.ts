@@ -47,7 +47,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
   const running = new RunningRequests(requestBytesMax)
   const commands = bounded(checkedCommands(mapped, calls), running)
-  const points = new PointCommands(options, calls, running)
+  const points = new PointCommands(options, running)
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) })
   if (options.uploads !== undefined) addImportService(server, calls, options.uploads)

@@ -9,7 +9,7 @@ import { rpcOf } from './store-calls.js'
 import type { StoreCallsOptions } from './store-calls.js'
 import { TxnCommand, TxnRequest } from './txn-requests.js'
 import type { StoredKey } from './txn-requests.js'
-import { batchRead, committed, locked, prewritten } from './txn-responses.js'
+import { batchRead, committed, locked, prewritten } from './fast-responses.js'
 
 /** undefined: the command had no effect, and the general path has to run it. */
 type Done = (response: CommandResponse | undefined) => void
