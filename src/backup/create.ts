@@ -38,7 +38,7 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
   const now = await link.pd.tso(1)
   const clusterId = String(link.pd.clusterId)
   // The etcd keys are read last. Without the role for that, fail before any work or GC barrier.
-  await link.callPd('PdExport', {})
+  await link.callPd('PdExport', { after: new Uint8Array() })
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
   const barrier = new Barrier(link, storage)
   try {
