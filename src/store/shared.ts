@@ -136,7 +136,10 @@ export class StoreShared {
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.safePoint = new SafePoint(this.log)
-    this.applier = new Applier({ engine, evaluator, fateOf, diskTimes, guarded: run => { this.guarded(run) } })
+    this.applier = new Applier({
+      engine, evaluator, fateOf, diskTimes, guarded: run => { this.guarded(run) },
+      onClearing: range => { this.reclaimer.onClearing(range) },
+    })
   }
 
   /** Runs store code that somebody else calls. Whatever it throws is a broken invariant or disk: the store stops. */

@@ -97,6 +97,8 @@ export interface ApplierPorts {
   readonly evaluator: ApplyEvaluator
   readonly fateOf: (child: Region) => ChildFate
   readonly diskTimes?: DiskTimes | undefined
+  /** Called before the rows of a range are deleted, while their size can still be measured. */
+  readonly onClearing?: (range: Pick<Region, 'startKey' | 'endKey'>) => void
   /** Around what the engine calls. */
   readonly guarded: (run: () => void) => void
 }
@@ -203,6 +205,7 @@ export class Applier {
   /** All rows of a range that a replica gives up. The caller writes the batch before it returns. */
   deleteRows(writer: BatchWriter, range: Pick<Region, 'startKey' | 'endKey'>): void {
     this.#rangesCleared++
+    this.#ports.onClearing?.(range)
     for (const cf of rowFamilies) writer.deleteRange(cf, range.startKey, range.endKey)
   }
 

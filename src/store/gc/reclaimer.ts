@@ -24,6 +24,8 @@ const regionsPerRun = 256
 const smallValueBytesMax = 16 << 10
 const largeValueBytesMin = 64 << 10
 
+type Range = Pick<Region, 'startKey' | 'endKey'>
+
 interface Span {
   readonly cf: Cf
   readonly start: Uint8Array
@@ -53,6 +55,9 @@ class Dead {
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
   readonly #due = new Set<Peer>()
+  /** Ranges that a replica has given up: since the last run, and before it. */
+  readonly #clearing: Range[] = []
+  #cleared: Range[] = []
 
   constructor(readonly engine: Engine, readonly config: { readonly regionSplitBytes: number }) {}
 
@@ -85,7 +90,17 @@ export class Reclaimer {
     return dead
   }
 
+  /** A replica has moved away, or a snapshot replaces its rows. Nobody writes there again, so no automatic compaction would come. */
+  onClearing({ startKey, endKey }: Range): void {
+    const bytes = dataFamilies.reduce<number>((sum, cf) => sum + this.engine.approximateBytes(cf, startKey, endKey), 0)
+    if (bytes >= this.config.regionSplitBytes / splitShare) this.#clearing.push({ startKey, endKey })
+  }
+
+  #compact({ startKey, endKey }: Range): boolean { return dataFamilies.every(cf => this.engine.compact(cf, startKey, endKey)) }
+
   run(): void {
+    // A new range waits for one run, by which time its tombstone has reached the engine.
+    this.#cleared = [...this.#cleared.filter(range => !this.#compact(range)), ...this.#clearing.splice(0)]
     let measurements = 0
     for (const peer of [...this.#due].slice(0, regionsPerRun)) {
       if (measurements >= measurementsPerRun) return
@@ -127,7 +142,7 @@ export class Reclaimer {
     // `size.keys` counts a tombstone as a row, beside the one that it hides.
     const bytesByRows = size.bytes * rows / Math.max(1, rows, size.keys - tombstones)
     if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare))) return !isGoingOn
-    if (!dataFamilies.every(cf => engine.compact(cf, region.startKey, region.endKey))) return false
+    if (!this.#compact(region)) return false
     dead.tombstones = dead.rangeRows = dead.bytes = dead.largeBytes = 0
     return true
   }
