@@ -12,6 +12,14 @@ constexpr size_t kPrefetchBytes = 512;
 Slice WithoutTs(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
 std::string AboveVersions(const Slice& engineKey) { return engineKey.ToString().append(kTimestampBytes + 1, '\xff'); }
 
+/** Neighbouring keys nearly always differ in their last two groups, which saves a call. */
+bool IsSameKey(const Slice& left, const Slice& right) {
+  const size_t size = left.size();
+  if (size != right.size()) return false;
+  const auto isSameWord = [&](size_t back) { return Load<uint64_t>(left.data() + size - back) == Load<uint64_t>(right.data() + size - back); };
+  return (size < 18 || (isSameWord(9) && isSameWord(18))) && left == right;
+}
+
 bool IsShortPut(const Slice& record, WriteRecord* write) {
   return write->Parse(record) && write->type() == WriteRecord::kPut && write->hasShortValue() && write->gcFence() == nullptr;
 }
@@ -86,41 +94,50 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
 
 /**
  * The fast path of a forward scan: unlocked keys below `to` whose newest version is a visible Put that holds its value. It stops before
- * any other key. Each call on the iterator passes through three virtual layers, so it makes each only once per row.
+ * any other key. Each call on the iterator passes through virtual layers, so it makes each only once per row.
  */
 void RangeScan::ReadPlainRows(const Slice& to) {
-  const bool endsBeforeIterator = to != Slice(high_);
-  bool mayHaveVersionsLeft = false;
-  while (out_.rows() < rowsMax_ && steps_ < request_.keysMax && writes_.valid()) {
-    const Slice key = WithoutTs(writes_.key());
-    if (mayHaveVersionsLeft && key == Slice(key_)) {
-      SkipVersions();
-      mayHaveVersionsLeft = false;
-      continue;
+  if (!writes_.valid()) return;
+  const size_t rowsBefore = out_.rows();
+  writes_.Walk([&](rocksdb::Iterator& it) {
+    const bool endsBeforeIterator = to != Slice(high_);
+    uint32_t moves = 0;
+    for (int olderVersions = 0; out_.rows() < rowsMax_ && steps_ < request_.keysMax && it.Valid(); it.Next(), moves++) {
+      const Slice key = WithoutTs(it.key());
+      if (moves > 0 && IsSameKey(key, key_)) {
+        if (++olderVersions > kVersionStepsMax) break;
+        continue;
+      }
+      if (key.empty() || (endsBeforeIterator && key.compare(to) >= 0) || !ReadPlainRow(key, it.value())) break;
+      olderVersions = 0;
     }
-    if (key.empty() || (endsBeforeIterator && key.compare(to) >= 0) || IsNewer(key.data() + key.size(), request_.ts)) break;
-    const Slice record = writes_.value();
-    // The following rows lie behind this one in its block.
-    __builtin_prefetch(record.data() + kPrefetchBytes);
-    __builtin_prefetch(record.data() + kPrefetchBytes + 64);
-    WriteRecord write;
-    if (!IsShortPut(record, &write)) break;
-    if (!decoder_.Decode(key, write.shortValue(), out_) || out_.isOverflowing()) {
-      out_.DropRow();
-      break;
-    }
-    key_.assign(key.data(), key.size());
-    value_ = write.shortValue();
-    reader_.totalVersions++;
-    steps_++;
-    EndRow();
-    writes_.Next();
-    mayHaveVersionsLeft = true;
-  }
-  if (mayHaveVersionsLeft) SkipVersions();
+    return moves;
+  });
+  if (out_.rows() > rowsBefore) SkipVersions();
 }
 
-void RangeScan::EndRow() {
+/** @param key  is followed by the version's timestamp */
+inline bool RangeScan::ReadPlainRow(const Slice& key, const Slice& record) {
+  // The following rows lie behind this one in its block.
+  __builtin_prefetch(record.data() + kPrefetchBytes);
+  __builtin_prefetch(record.data() + kPrefetchBytes + 64);
+  WriteRecord write;
+  // Timestamps are stored inverted.
+  if (LoadBig64(key.data() + key.size()) < LoadBig64(request_.ts) || !IsShortPut(record, &write)) return false;
+  if (!decoder_.Decode(key, write.shortValue(), out_) || out_.isOverflowing()) {
+    out_.DropRow();
+    return false;
+  }
+  if (key_.size() != key.size()) key_.resize(key.size());
+  std::memcpy(key_.data(), key.data(), key.size());
+  value_ = write.shortValue();
+  reader_.totalVersions++;
+  steps_++;
+  EndRow();
+  return true;
+}
+
+inline void RangeScan::EndRow() {
   out_.EndRow();
   processedBytes_ += key_.size() + value_.size();
   // Long values take time even if few of their columns are copied.

@@ -61,6 +61,7 @@ class RangeScan {
   std::optional<Status> Stop(Status status, const Slice& reason);
 
   void ReadPlainRows(const Slice& to);
+  bool ReadPlainRow(const Slice& key, const Slice& record);
   void EndRow();
   void SeekTo(const Slice& from);
   void FindLock(const Slice& from);

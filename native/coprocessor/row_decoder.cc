@@ -13,6 +13,9 @@ constexpr size_t kKeyColumnsMax = 8192;
 constexpr size_t kTablePrefixBytes = 11;
 constexpr size_t kIdBytes = 8;
 
+constexpr uint8_t kIntegerFlag = 0x03;
+constexpr uint8_t kRealFlag = 0x05;
+
 /** An index value up to this length has no options. */
 constexpr size_t kPlainIndexValueMax = 9;
 constexpr uint8_t kVersionOption = 0x7d;
@@ -39,8 +42,18 @@ bool TakePartitionId(Slice* input, Slice* id) {
   return Take(input, kIdBytes, id);
 }
 
+/** Most columns of keys are signed integers or reals, which need no call. */
+bool TakeKeyDatum(Slice* input, Datum* datum) {
+  const bool isInteger = StartsWith(*input, kIntegerFlag);
+  if (input->size() < 9 || !(isInteger || StartsWith(*input, kRealFlag))) return TakeDatum(input, datum);
+  datum->type = isInteger ? Datum::kInteger : Datum::kReal;
+  datum->bits = LoadBig64(input->data() + 1) ^ (isInteger ? kSignBit : 0);
+  input->remove_prefix(9);
+  return true;
+}
+
 bool TakeDatums(Slice* input, Datum* datums, size_t count) {
-  return std::all_of(datums, datums + count, [input](Datum& datum) { return TakeDatum(input, &datum); });
+  return std::all_of(datums, datums + count, [input](Datum& datum) { return TakeKeyDatum(input, &datum); });
 }
 
 }  // namespace
@@ -79,7 +92,7 @@ bool RowDecoder::Decode(const Slice& engineKey, const Slice& value, ColumnWriter
   return true;
 }
 
-bool RowDecoder::DecodeKey(const Slice& engineKey) {
+inline bool RowDecoder::DecodeKey(const Slice& engineKey) {
   if (keyBuffer_.size() < engineKey.size()) keyBuffer_.resize(engineKey.size());
   char* const buffer = keyBuffer_.data();
   ptrdiff_t length = DecodeComparable(engineKey, buffer) - static_cast<ptrdiff_t>(keyPrefixBytes_);
@@ -91,7 +104,7 @@ bool RowDecoder::DecodeKey(const Slice& engineKey) {
   return true;
 }
 
-bool RowDecoder::DecodeTableRow(const Slice& value, ColumnWriter& out) {
+inline bool RowDecoder::DecodeTableRow(const Slice& value, ColumnWriter& out) {
   if (!HasTablePrefix(key_, 'r')) return Fail("the key is not a row key");
   if (needsIntHandle_ && key_.size() != kTablePrefixBytes + kIdBytes) return Fail("the key has no integer handle");
   CompactRow row;
@@ -122,7 +135,7 @@ bool RowDecoder::SplitDatumRow(Slice value) {
 }
 
 /** The row's copy of a primary key column takes precedence: the key may hold only its prefix or its collation key. */
-bool RowDecoder::PutStored(Column& column, const CompactRow* row, ColumnWriter& out) {
+inline bool RowDecoder::PutStored(Column& column, const CompactRow* row, ColumnWriter& out) {
   if (row != nullptr) {
     Slice value;
     const CompactRow::Found found = row->Find(column.id, &column.hint, &value);
@@ -152,7 +165,7 @@ bool RowDecoder::PutAbsent(const Column& column, ColumnWriter& out) {
   return (TakeDatum(&encoded, &datum) && out.PutDatum(column.cell, datum)) || Fail(column, "has a default of another type");
 }
 
-bool RowDecoder::SplitIndexValue(Slice value, IndexValue* parts) {
+inline bool RowDecoder::SplitIndexValue(Slice value, IndexValue* parts) {
   if (value.size() <= kPlainIndexValueMax) {
     if (value.size() >= kIdBytes) parts->intHandle = Slice(value.data(), kIdBytes);
     return true;
@@ -173,7 +186,7 @@ bool RowDecoder::SplitIndexValue(Slice value, IndexValue* parts) {
   return value.empty() || StartsWith(value, CompactRow::kVersion);
 }
 
-bool RowDecoder::DecodeIndexEntry(const Slice& value, ColumnWriter& out) {
+inline bool RowDecoder::DecodeIndexEntry(const Slice& value, ColumnWriter& out) {
   if (!HasTablePrefix(key_, 'i') || key_.size() < kTablePrefixBytes + kIdBytes) return Fail("the key is not an index key");
   IndexValue parts;
   CompactRow restored;
@@ -205,7 +218,7 @@ bool RowDecoder::DecodeIndexEntry(const Slice& value, ColumnWriter& out) {
 }
 
 /** A key holds the collation key of a string. The restored data has the string, or in version 1 possibly only its trailing spaces. */
-bool RowDecoder::PutIndexed(Column& column, const Datum& datum, const CompactRow* restored, bool isVersion1, ColumnWriter& out) {
+inline bool RowDecoder::PutIndexed(Column& column, const Datum& datum, const CompactRow* restored, bool isVersion1, ColumnWriter& out) {
   Slice original;
   const bool mayBeRestored = restored != nullptr && datum.type != Datum::kNull && column.cell.kind == Kind::kBytes;
   const CompactRow::Found found = mayBeRestored ? restored->Find(column.id, &column.hint, &original) : CompactRow::kAbsent;

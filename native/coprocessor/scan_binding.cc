@@ -1,5 +1,8 @@
 // The coprocessor's exported functions.
+#include <rocksdb/perf_level.h>
+#include <sched.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -118,6 +121,9 @@ std::string Replay(const CachedBatch& batch, const RowDecoder& decoder, Span hea
   return bytes;
 }
 
+/** RocksDB's thread-local counters cost a tenth of a scan, and nothing reads those of a worker. */
+void StopCounting() { rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable); }
+
 bool IsBatchSize(int32_t rows, Span heap) { return rows >= 1 && static_cast<size_t>(rows) <= kBatchRows && heap.size <= UINT32_MAX; }
 
 /**
@@ -151,6 +157,7 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
     return BytesOf(env, Replay(*batch, decoder, heap, rangesBefore));
   }
   static_assert(sizeof(std::atomic<bool>) == 1);
+  StopCounting();
   RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data));
   ColumnWriter out(heap);
   RangeScan scan(source, request, ranges, decoder, out);
@@ -205,10 +212,17 @@ napi_value CountVersions(napi_env env, napi_callback_info info) {
   const std::string start = SliceOf(args.Bytes(2)).ToString();
   const std::string end = SliceOf(args.Bytes(3)).ToString();
   const std::atomic<bool> cancelled = false;
+  StopCounting();
   RecordSource source(*reader.engine, reader.options, &cancelled);
   Rows versions(source, kFamilyWrite, start, end);
   double count = 0;
-  for (versions.Seek(start); versions.valid(); versions.Next()) count += versions.value().empty() ? 0 : 1;
+  for (versions.Seek(start); versions.valid();) {
+    versions.Walk([&count](rocksdb::Iterator& it) {
+      uint32_t moves = 0;
+      for (; moves < kBatchRows && it.Valid(); it.Next(), moves++) count += it.value().empty() ? 0 : 1;
+      return moves;
+    });
+  }
   int32_t unused = 0;
   if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
   return Number(env, count);
@@ -230,11 +244,30 @@ napi_value ColumnCacheFigures(napi_env env, napi_callback_info info) {
   return Bytes(env, &figures, sizeof figures);
 }
 
-/** lowerThreadPriority(steps): adds to the nice value of the calling thread alone. */
+/** The kernel's `sched_attr`, which older C libraries do not declare. */
+struct SchedulingAttributes {
+  uint32_t size = sizeof(SchedulingAttributes);
+  uint32_t policy = 0;
+  uint64_t flags = 0;
+  int32_t nice = 0;
+  uint32_t priority = 0;
+  uint64_t sliceNanos = 0;
+  uint64_t deadline = 0;
+  uint64_t period = 0;
+};
+
+/** A thread that wakes up may wait for the end of the running thread's time slice, whatever their nice values. This is the shortest. */
+constexpr uint64_t kSliceNanos = 100'000;
+
+/** lowerThreadPriority(steps): adds to the nice value of the calling thread alone, and from Linux 6.12 on shortens its time slice. */
 napi_value LowerThreadPriority(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   const auto thread = static_cast<id_t>(gettid());
   setpriority(PRIO_PROCESS, thread, getpriority(PRIO_PROCESS, thread) + std::clamp(args.Int(0), 0, 39));
+  SchedulingAttributes attributes;
+  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0 || attributes.policy != SCHED_OTHER) return nullptr;
+  attributes.sliceNanos = kSliceNanos;
+  syscall(SYS_sched_setattr, 0, &attributes, 0);
   return nullptr;
 }
 

@@ -43,6 +43,7 @@ class CheckedIterator final : public rocksdb::Iterator {
   void SeekForPrev(const rocksdb::Slice& at) override { Check([&] { it_->SeekForPrev(at); }); }
   void Next() override { Check([&] { it_->Next(); }); }
   void Prev() override { Check([&] { it_->Prev(); }); }
+  void Run(const std::function<void(rocksdb::Iterator&)>& steps) { Check([&] { steps(*it_); }); }
 
   bool Valid() const override { return !hasMissed_ && it_->Valid(); }
   rocksdb::Slice key() const override { return it_->key(); }
@@ -78,6 +79,11 @@ std::unique_ptr<rocksdb::Iterator> NewCheckedIterator(rocksdb::DB* db, rocksdb::
   if (!kForgetsStatus) return std::unique_ptr<rocksdb::Iterator>(db->NewIterator(options, family));
   options.fill_cache = true;
   return std::make_unique<CheckedIterator>(db, options, family);
+}
+
+void CheckTogether(rocksdb::Iterator& checked, const std::function<void(rocksdb::Iterator&)>& steps) {
+  if (kForgetsStatus) static_cast<CheckedIterator&>(checked).Run(steps);
+  else steps(checked);
 }
 
 }  // namespace karst

@@ -7,6 +7,7 @@
 #include <rocksdb/db.h>
 #include <rocksdb/statistics.h>
 
+#include <functional>
 #include <memory>
 
 namespace karst {
@@ -16,5 +17,11 @@ std::shared_ptr<rocksdb::Statistics> NewUnreadCounter();
 
 /** In place of DB::NewIterator. Where it checks, it fills the cache whatever the options say, and after a failure it stays failed. */
 std::unique_ptr<rocksdb::Iterator> NewCheckedIterator(rocksdb::DB* db, rocksdb::ReadOptions options, rocksdb::ColumnFamilyHandle* family);
+
+/**
+ * Runs many steps on the iterator inside `checked`, which is from NewCheckedIterator, and checks them once. What they saw is void if
+ * `checked` has failed afterwards.
+ */
+void CheckTogether(rocksdb::Iterator& checked, const std::function<void(rocksdb::Iterator&)>& steps);
 
 }  // namespace karst

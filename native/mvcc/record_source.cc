@@ -100,6 +100,12 @@ void Rows::Previous() {
   Settle(false);
 }
 
+void Rows::Walk(const std::function<uint32_t(rocksdb::Iterator&)>& walk) {
+  uint32_t steps = 0;
+  CheckTogether(*it_, [&](rocksdb::Iterator& it) { steps = walk(it); });
+  if (source_.Spend(steps)) Settle(true);
+}
+
 void Rows::GoOn() {
   const std::string at = stoppedAt_;
   if (isUpwards_) it_->Seek(at);

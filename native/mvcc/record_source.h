@@ -4,6 +4,7 @@
 #include <rocksdb/options.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -67,6 +68,8 @@ class Rows {
   void SeekBelow(const rocksdb::Slice& end);
   void Next();
   void Previous();
+  /** Many `Next` calls on the bare iterator, which must be valid. `walk` returns their number. */
+  void Walk(const std::function<uint32_t(rocksdb::Iterator&)>& walk);
   /** From where it stopped. */
   void GoOn();
   /** A new walk begins. */
