@@ -14,7 +14,6 @@ import type { Work } from './data.js'
 import { cpuMs, LoadedStore, patient } from './loaded-store.js'
 import { findPostgres, Postgres } from './postgres.js'
 
-const warmUpRuns = 3
 const runsPerRound = 3
 const [peer, cached, inClient, bare] = ['postgres', 'karst, cached', 'karst, scan in the client', 'RocksDB, bare iteration']
 
@@ -47,10 +46,17 @@ function contendersOf(work: Work, store: LoadedStore, postgres: Postgres | undef
 }
 
 /** Runs the contenders in turn, and checks that their results are equal. */
-async function measure(work: string, contenders: readonly Contender[], rounds: number, signal: AbortSignal): Promise<Measurement[]> {
+async function measure(work: string, contenders: readonly Contender[], options: BenchOptions, signal: AbortSignal): Promise<Measurement[]> {
   const measurements: Measurement[] = []
-  for (let round = 0, first = 0; round <= rounds; round++) {
-    const runs = Array.from({ length: round === 0 ? warmUpRuns : runsPerRound }, () => first++)
+  let first = 0
+  // A short query needs more runs than a long one until its code is compiled.
+  for (const { run } of contenders) {
+    const untilMs = performance.now() + 1_000 * options.warmUp
+    do await run(first++)
+    while (performance.now() < untilMs && !signal.aborted)
+  }
+  for (let round = 1; round <= options.rounds; round++) {
+    const runs = Array.from({ length: runsPerRound }, () => first++)
     const expected = new Map<number, string>()
     for (const { system, pid, run } of contenders) {
       const [times, serverMs, clientMs] = [[] as number[], [] as number[], [] as number[]]
@@ -68,7 +74,6 @@ async function measure(work: string, contenders: readonly Contender[], rounds: n
         expected.set(at, result)
       }
       const [seconds, slowest] = [times.reduce((sum, ms) => sum + ms) / 1_000, Math.max(...times)]
-      if (round === 0) continue
       measurements.push({
         system, client: 'one query at a time', sharing: 'shared', work, inFlight: 1, rate: 0, round, operations: times.length, failed: 0, seconds,
         perSecond: times.length / seconds, p50: median(times), p99: slowest, p999: slowest, firstError: undefined,
@@ -107,7 +112,7 @@ function report(measurements: readonly Measurement[], notes: string[], machine: 
 }
 
 export async function runQueries(options: BenchOptions, context: RunContext): Promise<void> {
-  const [{ rows, rounds, vs }, { signal }] = [options, context]
+  const [{ rows, vs }, { signal }] = [options, context]
   if (vs !== undefined && vs !== peer) throw new BenchError('coprocessor can be compared only with postgres')
   if (vs === peer) findPostgres()
   const machine = machineFacts(resolve(options.dir))
@@ -118,13 +123,14 @@ export async function runQueries(options: BenchOptions, context: RunContext): Pr
     const loadedBytes = residentBytes(store.pid)
     try {
       await postgres?.send(loadSql(rows))
-      for (const work of works) measurements.push(...await measure(work.name, contendersOf(work, store, postgres), rounds, signal))
+      for (const work of works) measurements.push(...await measure(work.name, contendersOf(work, store, postgres), options, signal))
     } finally {
       await postgres?.stop()
     }
     const mib = (bytes: number): number => Math.round(bytes / 2 ** 20)
     const notes = [
       `${rows.toLocaleString('en')} rows on one store; constants change with each run; the index range covers a tenth of the rows`,
+      'karst divides the region among its workers, except to group; "by CPU" compares the CPU time of all threads',
       'karst bypasses the column cache, and "karst, cached" uses it; the results of all systems were equal',
       ...postgres === undefined ? [] : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`],
       `the store had ${mib(loadedBytes)} MiB resident after loading, and ${mib(residentBytes(store.pid))} MiB after the queries`,
@@ -135,7 +141,7 @@ export async function runQueries(options: BenchOptions, context: RunContext): Pr
         if (found < rows) throw new BenchError(`the bare iteration found ${found} of ${rows} rows`)
         return Promise.resolve({ lines: () => [] })
       }
-      measurements.push(...await measure(filterSum.name, [{ system: bare, pid: undefined, run }], rounds, signal))
+      measurements.push(...await measure(filterSum.name, [{ system: bare, pid: undefined, run }], options, signal))
     })
     report(measurements, notes, machine, options, context)
   })
