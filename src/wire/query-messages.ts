@@ -36,6 +36,7 @@ export interface QueryPlan {
   readonly steps: readonly PlanStep[]
   readonly scanRowsMax: number
   readonly partsMax?: number | undefined
+  readonly isPart?: boolean | undefined
 }
 
 export interface ResultColumn { readonly numbers?: Uint8Array | undefined; readonly ends: Uint8Array; readonly data: Uint8Array }

@@ -116,7 +116,8 @@ function pagesOfParts(
   if (others.length > 0 || parts.length < 2 || parts.length > partsMax || parts.some(({ start, end }) => compareBytes(start, end) >= 0)) {
     throw new RefusedError('its split keys do not divide the range of the request')
   }
-  return fanOut(parts.values(), part => pagesOf(run, plan, [part]), { concurrency: parts.length, keepsOrder: false, startsSmall: false })
+  const open = (part: EngineRange) => pagesOf(run, { ...plan, isPart: true }, [part])
+  return fanOut(parts.values(), open, { concurrency: parts.length, keepsOrder: false, startsSmall: false })
 }
 
 /** The result for rows that are not stored. Any store can compute it; `place` chooses one. */

@@ -14,6 +14,8 @@ export interface TaskEnvironment {
   readonly pagingSize: number
   /** Keys that divide the task's range into parts for several workers, if that pays. */
   readonly splitKeys?: (partsMax: number) => readonly Uint8Array[]
+  /** The task is known to read much. This may throw, to start the task again on another worker. */
+  readonly expectLongScan?: () => void
 }
 
 export interface TaskResult {

@@ -56,6 +56,7 @@ export class TaskRun {
     this.#task = worker.programs[program.format](program.type, program.bytes, {
       openSource: (scan, context) => this.#open(scan, context), host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
       nowMs: () => performance.now(), memoryBytesMax, pagingSize, splitKeys: partsMax => this.#splitKeys(partsMax),
+      expectLongScan: () => { if (worker.lane === 'short') throw new Interrupted('tooLong') },
     })
   }
 

@@ -54,7 +54,8 @@ export function* runQuery(_type: number, bytes: Uint8Array, environment: TaskEnv
   const decoded = decodePlan(bytes)
   if (!decoded.ok) throw new PlanError(`the plan is malformed: ${decoded.error}`)
   const [plan, page] = [planOf(decoded.value), new Page(decoded.value, environment)]
-  const { partsMax = 1 } = decoded.value
+  const { partsMax = 1, isPart } = decoded.value
+  if (isPart === true) environment.expectLongScan?.()
   const splitKeys = partsMax > 1 ? environment.splitKeys?.(partsMax) ?? [] : []
   if (splitKeys.length > 0) return finished({ chunks: [], splitKeys })
   const writer = new ResultWriter(plan.outputOffsets, resultBytesMax)

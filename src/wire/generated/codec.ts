@@ -2212,6 +2212,8 @@ export function writeQueryPlan(w: FrameWriter, v: QueryPlan): number {
   w.setU32(t + 12, v.scanRowsMax)
   if (v.partsMax === undefined) w.absent(t, 14)
   else w.setU32(t + 16, v.partsMax)
+  if (v.isPart === undefined) w.absent(t, 16)
+  else w.setU8(t + 22, v.isPart ? 1 : 0)
   return t
 }
 
@@ -2224,6 +2226,7 @@ export function readQueryPlan(r: BodyReader, t: number): QueryPlan {
     steps: r.tables(t, vt, 10, readPlanStep),
     scanRowsMax: r.fieldU32(t, vt, 12),
     partsMax: r.fieldU32OrNone(t, vt, 14),
+    isPart: r.fieldU8(t, vt, 16) !== 0,
   }
 }
 

@@ -1296,7 +1296,7 @@ export const planStepLayout: Layout = {
 }
 
 export const queryPlanLayout: Layout = {
-  name: 'QueryPlan', isResponse: false, tableBytes: 24, vtable: [16, 24, 20, 21, 4, 8, 12, 16],
+  name: 'QueryPlan', isResponse: false, tableBytes: 24, vtable: [18, 24, 20, 21, 4, 8, 12, 16, 22],
   fields: [
     { path: 'isIndex', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'descending', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1304,6 +1304,7 @@ export const queryPlanLayout: Layout = {
     { path: 'steps', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => planStepLayout },
     { path: 'scanRowsMax', slot: 12, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'partsMax', slot: 14, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isPart', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

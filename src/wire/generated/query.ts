@@ -476,8 +476,13 @@ partsMax():number|null {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
 }
 
+isPart():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startQueryPlan(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(7);
 }
 
 static addIsIndex(builder:flatbuffers.Builder, isIndex:boolean) {
@@ -528,12 +533,16 @@ static addPartsMax(builder:flatbuffers.Builder, partsMax:number) {
   builder.addFieldInt32(5, partsMax, 0);
 }
 
+static addIsPart(builder:flatbuffers.Builder, isPart:boolean) {
+  builder.addFieldInt8(6, +isPart, 0);
+}
+
 static endQueryPlan(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
 }
 
-static createQueryPlan(builder:flatbuffers.Builder, isIndex:boolean, descending:boolean, columnsOffset:flatbuffers.Offset, stepsOffset:flatbuffers.Offset, scanRowsMax:number, partsMax:number|null):flatbuffers.Offset {
+static createQueryPlan(builder:flatbuffers.Builder, isIndex:boolean, descending:boolean, columnsOffset:flatbuffers.Offset, stepsOffset:flatbuffers.Offset, scanRowsMax:number, partsMax:number|null, isPart:boolean|null):flatbuffers.Offset {
   QueryPlan.startQueryPlan(builder);
   QueryPlan.addIsIndex(builder, isIndex);
   QueryPlan.addDescending(builder, descending);
@@ -542,6 +551,8 @@ static createQueryPlan(builder:flatbuffers.Builder, isIndex:boolean, descending:
   QueryPlan.addScanRowsMax(builder, scanRowsMax);
   if (partsMax !== null)
     QueryPlan.addPartsMax(builder, partsMax);
+  if (isPart !== null)
+    QueryPlan.addIsPart(builder, isPart);
   return QueryPlan.endQueryPlan(builder);
 }
 

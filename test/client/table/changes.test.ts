@@ -158,6 +158,9 @@ void t.test('a large region is divided among the workers if the result is small'
   }
   await eventually(async () => (await withRequests(() => sums.toArray()))[1] === 3)
   t.equal(observed.inFlightMax, 2)
+  const longBefore = await regions.metric('coprocessor_long_tasks_total')
+  t.same(await sums.toArray(), wanted)
+  t.equal(await regions.metric('coprocessor_long_tasks_total'), longBefore + 2, 'the parts run on the long lane')
   t.same(await withRequests(() => sums.toArray({ concurrency: 1 })), [wanted, 1])
   const top = wide.query().orderBy('text').orderBy('id', 'desc').select('id').limit(2)
   t.same(await withRequests(() => top.toArray()), [[{ id: rows - 1 }, { id: rows - 2 }], 3])
