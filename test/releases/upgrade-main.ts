@@ -7,7 +7,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { KarstClient } from '../../src/index.js'
-import { patientStops } from '../e2e/kit.js'
 import { Nodes, runCli } from './nodes.js'
 import type { Node } from './nodes.js'
 import { buildRelease, currentRoot, libraryOf, manifestOf } from './releases.js'
@@ -60,7 +59,7 @@ async function useFirstClient({ raw }: KarstClient): Promise<Map<string, string>
 
 async function run(home: string): Promise<void> {
   const [first, second] = [buildRelease('e87673d'), buildRelease('290b2f5')]
-  const nodes = await Nodes.plan(home, { pd: 3, stores: 3, storeArgs: patientStops })
+  const nodes = await Nodes.plan(home, { pd: 3, stores: 3 })
   const connect = async (root: string): Promise<KarstClient> => await (await libraryOf(root)).connect({ pd: [...nodes.pdAddresses], timeoutMs })
   try {
     await nodes.start(second)
