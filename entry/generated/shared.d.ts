@@ -984,6 +984,8 @@ interface BulkRequests {
         readonly commitTs: Ts;
         readonly rows: PackedRows;
         readonly deletes: readonly Uint8Array[];
+        /** The rows are ascending, and no client uses their range, so the store takes no latches and reads nothing. */
+        readonly isRangeUnused?: boolean;
     };
     /** Writes rows as RawExport returns them. */
     RawIngest: {
@@ -996,9 +998,9 @@ interface BulkRequests {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
     };
-    /** The keys of PD's etcd store that a backup keeps. */
+    /** A page of the keys of PD's etcd store that a backup keeps. The last page is empty. */
     PdExport: {
-        readonly kind?: undefined;
+        readonly after: Uint8Array;
     };
     /** Puts etcd keys, and makes the leader move its timestamps above `afterTs`. A new leader may not know of that: check with Tso. */
     PdIngest: {
@@ -1881,8 +1883,10 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, UpkeepRequ
         readonly region: Region;
         readonly count: number;
     };
+    /** isAutomatic: the store split the region because of its size or load, not on request. */
     ReportSplit: {
         readonly regions: readonly Region[];
+        readonly isAutomatic?: boolean;
     };
     GetRegion: {
         readonly key: Uint8Array;
@@ -2167,7 +2171,7 @@ interface PdClient {
     /** Fetches the operators for the regions that the calling store leads. */
     pollOperators(): Promise<Responses['PollOperators']>;
     askSplit(region: Region, count: number): Promise<readonly SplitIds[]>;
-    reportSplit(regions: readonly Region[]): Promise<void>;
+    reportSplit(regions: readonly Region[], isAutomatic?: boolean): Promise<void>;
     /** The region that contains the engine key `key`. */
     getRegion(key: Uint8Array): Promise<RegionRoute | undefined>;
     /** The region that contains the greatest key below `key`, for reverse scans. */
@@ -2335,6 +2339,8 @@ declare class Route {
     misses: number;
     constructor(region: Region, leader: PeerRef | undefined);
     get leader(): PeerRef | undefined;
+    /** Whether the region contains a wire key. It saves encoding the key. */
+    holds(key: Uint8Array): boolean;
     setLeader(leader: PeerRef | undefined): void;
     /**
      * The peer to send to: the leader if it is known, otherwise each voter in turn.
@@ -2848,6 +2854,8 @@ declare class TxnCalls {
     timestamp(deadline: Deadline): Promise<Ts>;
     /** The GC safe point. No store has collected versions above it. */
     safePoint(deadline: Deadline): Promise<Ts>;
+    /** See Waits.within. */
+    within<T>(work: Promise<T>, deadline: Deadline, obstacle: string): Promise<T>;
     backoff(): Backoff;
     /** @param obstacle  what the caller waits for, reported if the deadline expires */
     pause(ms: number, deadline: Deadline, obstacle: string): Promise<void>;
@@ -2958,7 +2966,7 @@ declare class SnapshotReads implements Passes {
     constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn, readFrom }?: SnapshotSource);
     get(key: Uint8Array, deadline: Deadline, isExplained?: boolean): Promise<Explained<Uint8Array | undefined>>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;
     /** Rows of a range, page by page; keys without their prefix. No page is empty. */
     pages(range: PageRange, deadline: () => Deadline): AsyncGenerator<Row[], void, undefined>;
     /** The settings of a read that another module sends. */
