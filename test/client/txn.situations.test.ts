@@ -98,6 +98,8 @@ test('a commit that was repeated after others had ended it is told as they ended
     const other = healthy.begin({ pessimistic: true })
     // It is repeated: so it was carried out.
     while (prewrites < 3) await pause(10)
+    // The primary's prewrite may still be on its way, and would then commit above the read.
+    await pause(100)
     t.equal(text(await healthy.snapshot().get(keys[1]!, { timeoutMs: 20_000 })), 'mine', 'all keys were prewritten: so it is committed')
     if (fate !== 'free') await other.getForUpdate(keys[1]!)
     if (fate === 'changed') other.put(keys[1]!, 'theirs')

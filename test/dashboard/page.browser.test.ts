@@ -162,7 +162,9 @@ t.test('split here, scatter here; operators and explanations are those of ctl', 
 t.test('karst top has the same facts, and no byte of a key steers the terminal', async t => {
   await agree(t, 'one screen', async () => {
     const { out } = await karst(['top', '--status-addr', ground.dashboard])
-    return [[hotRange, `store ${third}`, 'txn seat', '\x1b'].map(text => out.includes(text)), [true, true, true, false]]
+    // The CLI spells this key in hex, and a cell holds 64 characters.
+    const range = `raw k4 … x'${Buffer.from(hostile).toString('hex')}`.slice(0, 63)
+    return [[range, `store ${third}`, 'txn seat', '\x1b'].map(text => out.includes(text)), [true, true, true, false]]
   })
 })
 
