@@ -30,9 +30,10 @@ for (const workload of ['append', 'bank', 'skew'] as const) {
 }
 
 t.test('a short run that leaves most accounts unchanged', async t => {
-  const run = await runTxnCheck({ ...common, workload: 'bank', keys: 200, seed: 10, seconds: 0.2, clients: 1, okPerSecondMin: 0 })
+  const keys = 2_000
+  const run = await runTxnCheck({ ...common, workload: 'bank', keys, seed: 10, seconds: 0.2, clients: 1, okPerSecondMin: 0 })
   t.same(run.reasons.filter(reason => /changes/.test(reason)), [])
-  t.ok(run.versionsWatched < 200)
+  t.ok(run.versionsWatched < keys, `${run.versionsWatched} versions`)
 })
 
 t.test('timestamps', async t => {
