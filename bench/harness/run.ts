@@ -30,7 +30,7 @@ const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 type Variant = Pick<SystemOptions, 'flags' | 'pdFlags' | 'regions'>
 
 /** Under ten seconds of load a region would be cut, and the native client loads one. */
-const unsplit = ['--set', 'split.qps-threshold=100000000']
+export const unsplit = ['--set', 'split.qps-threshold=100000000']
 
 /** This karst beside itself with another setting. */
 const variants: Readonly<Record<string, { readonly own: Variant; readonly other: Variant }>> = {

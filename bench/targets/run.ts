@@ -8,7 +8,7 @@ import { residentBytes } from '../harness/processes.js'
 import { Progress } from '../harness/progress.js'
 import { asTable, markdownTable, type Measurement } from '../harness/report.js'
 import type { RunContext } from '../harness/run-context.js'
-import { preload } from '../harness/run.js'
+import { preload, unsplit } from '../harness/run.js'
 import { hasCommand, missingForEtcd } from '../harness/tools.js'
 import { EtcdSystem } from '../systems/etcd-system.js'
 import { buildGoLoader } from '../systems/go-load.js'
@@ -100,8 +100,11 @@ async function measure(setUp: SetUp, rows: readonly Target[], options: BenchOpti
 async function startersOf(setUp: SetUp, options: BenchOptions, signal: AbortSignal): Promise<(() => Promise<Subject>)[]> {
   const { vs, pd, keyspace, api, set = [] } = options
   const folder = (name: string): string => join(resolve(options.dir), `${setUp}-${name}-${process.pid}`)
+  // The guards measure one region, which a store would split after ten seconds of their load.
+  const flags = setUp === 'one-region' ? unsplit : []
   const cluster = (name: string): KarstOptions => ({
-    pd: [], folder: folder(name), keyspace, ...name === 'before' ? { program: programOf(vs!) } : { flags: set.flatMap(one => ['--set', one]) },
+    pd: [], folder: folder(name), keyspace,
+    ...name === 'before' ? { program: programOf(vs!), flags } : { flags: [...flags, ...set.flatMap(one => ['--set', one])] },
   })
   const versions = vs === undefined ? ['karst'] : ['karst', 'before']
   if (setUp === 'client-go') {
