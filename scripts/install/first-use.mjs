@@ -75,7 +75,8 @@ export function entryPath(entry) {
 
 /**
  * The module that runs a command line: the bundle (bundle-cli.mjs), which starts faster, if it is current. A manual build removes the
- * stamp. `bench`, `verify` and `sim` are not in the bundle, and a process must not load a module twice.
+ * stamp. `bench`, `verify` and `sim` are not in the bundle, and a process must not load a module twice. A store serves
+ * transactions faster from the separate modules.
  * @param {readonly string[]} args
  * @throws SetupError
  */
@@ -83,7 +84,7 @@ export function commandPath(args) {
   const path = entryPath('cli')
   const bundle = join(path, '../bundle/main.js')
   const isCurrent = existsSync(bundle) && (!isCheckout() || existsSync(join(packageRoot, 'dist/.karst-stamp')))
-  return isCurrent && !args.some(word => ['bench', 'verify', 'sim'].includes(word)) ? bundle : path
+  return isCurrent && args[0] !== 'store' && !args.some(word => ['bench', 'verify', 'sim'].includes(word)) ? bundle : path
 }
 
 /** @param {keyof typeof entryPoints} entry @throws SetupError */

@@ -45,7 +45,7 @@ t.test('a command runs from the bundle only if the bundle has it and is current'
   writeFiles(folder, { 'dist/src/cli/main.js': 'console.log("modules")' })
   t.equal(ran('kv'), 'modules', 'a git install has no bundle')
   writeFiles(folder, { 'dist/src/cli/bundle/main.js': 'console.log("bundle")' })
-  t.same([ran('kv'), ran('help', 'sim')], ['bundle', 'modules'])
+  t.same([ran('kv'), ran('help', 'sim'), ran('store'), ran('ctl', 'store')], ['bundle', 'modules', 'modules', 'bundle'])
   writeFiles(folder, { 'package-lock.json': '{}' })
   t.equal(ran('kv'), 'modules', 'a checkout that was built by hand')
   writeFiles(folder, { 'dist/.karst-stamp': '' })
