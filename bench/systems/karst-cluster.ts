@@ -226,6 +226,7 @@ export class KarstCluster {
     this.connection.close()
     if (processes === undefined) return
     await Promise.all([...processes.stores, processes.pd].map(node => processes.stop(node, stopMsMax)))
+    await processes.close()
     this.#data?.remove()
   }
 }
