@@ -38,8 +38,8 @@ type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' 
 /** One member of PD, put together: its sockets, and the node behind them. Production and simulator use this one. */
 export class PdAssembly {
   readonly #place: PdPlace
-  readonly #door: RpcEndpoint
-  readonly #peerDoor: RpcEndpoint
+  readonly #clients: RpcEndpoint
+  readonly #members: RpcEndpoint
   readonly #bearers = new Incarnations()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
@@ -53,13 +53,13 @@ export class PdAssembly {
   constructor(place: PdPlace) {
     this.#place = place
     this.timings = new RequestTimings(place.env.clock)
-    this.#door = new RpcEndpoint(pdRequests, this.timings.timed)
-    this.#peerDoor = new RpcEndpoint(memberRequests, this.timings.timed)
+    this.#clients = new RpcEndpoint(pdRequests, this.timings.timed)
+    this.#members = new RpcEndpoint(memberRequests, this.timings.timed)
   }
 
   get clusterId(): bigint { return this.node?.clusterId ?? 0n }
   /** Of the client ports. */
-  get handlers(): RpcHandlers { return this.#door.handlers }
+  get handlers(): RpcHandlers { return this.#clients.handlers }
 
   readonly hello = (): Hello => ({
     ...spoken, features: ownFeatures, clusterId: this.clusterId, role: 'pd', nodeId: this.memberId, incarnation: this.incarnation,
@@ -68,17 +68,17 @@ export class PdAssembly {
 
   /** Clients, stores and tools; until `serve` they are asked to come again. */
   listen(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
-    return this.#listen({ address, network: this.#place.clientNetwork, handlers: { ...this.#door.handlers, ...more } })
+    return this.#listen({ address, network: this.#place.clientNetwork, handlers: { ...this.#clients.handlers, ...more } })
   }
 
   /** Clients and members at one address. */
   listenToAll(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
-    return this.listenToPeers(address, { ...this.#door.handlers, ...more }, this.#place.clientNetwork)
+    return this.listenToPeers(address, { ...this.#clients.handlers, ...more }, this.#place.clientNetwork)
   }
 
   /** The other members. */
   listenToPeers(address: string, more: RpcHandlers = {}, network?: PdPlace['clientNetwork']): Promise<RpcServer> {
-    const handlers = { ...this.#peerDoor.handlers, ...more }
+    const handlers = { ...this.#members.handlers, ...more }
     return this.#listen({ address, network, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })
   }
 
@@ -120,7 +120,7 @@ export class PdAssembly {
     const SetGcBarrier: RpcHandlers['SetGcBarrier'] = (request, respond, context) => {
       handlers.SetGcBarrier!({ ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner }, respond, context)
     }
-    for (const door of [this.#door, this.#peerDoor]) door.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
+    for (const one of [this.#clients, this.#members]) one.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
   }
 
   /** A client of this cluster that resolves locks. The caller closes it. */
