@@ -1,17 +1,14 @@
 import type { Ts } from '../../common/ids.js'
 import { APIVersion } from '../generated/kvrpcpb.js'
 import type { Caller } from '../grpc/call.js'
-import type { CommandResponse } from './batch-message.js'
 import { rawRead, rawWritten, read } from './fast-responses.js'
 import { pointRequestOf } from './point-requests.js'
 import type { Addressee, PointRequest } from './point-requests.js'
 import type { RunningRequests } from './running-requests.js'
-import { rpcOf } from './store-calls.js'
+import { elapsedNs, rpcOf } from './store-calls.js'
 import type { StoreCallsOptions } from './store-calls.js'
 import { TxnCommands } from './txn-commands.js'
-
-/** undefined: the command had no effect, and the general path has to run it. */
-type Done = (response: CommandResponse | undefined) => void
+import type { Done } from './txn-commands.js'
 
 const [rawMode, txnMode, tidbMeta, tidbTable] = Buffer.from('rxmt')
 const noLocks: readonly Ts[] = []
@@ -95,7 +92,7 @@ export class PointCommands {
       if (!result.ok || result.value.errors.length > 0 || caller.claim?.reach(result.value.rows.bytes.length) === false) {
         return done(undefined)
       }
-      done(read(result.value, Math.round((this.#options.env.clock.monotonicMs() - caller.arrivedAtMs) * 1e6)))
+      done(read(result.value, elapsedNs(this.#options.env, caller)))
     }, rpcOf(caller))
   }
 }

@@ -43,6 +43,9 @@ export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutM
 export const rpcOf = ({ remote, arrivedAtMs }: Caller): RpcHandlerContext =>
   ({ remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true })
 
+/** Since the request arrived. */
+export const elapsedNs = ({ clock }: Env, { arrivedAtMs }: Caller): number => Math.round((clock.monotonicMs() - arrivedAtMs) * 1e6)
+
 const idOf = (id: bigint | undefined): number => id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
 
 /** The API version and the term of a context are checked before the command runs (request-checks.ts). */
@@ -130,8 +133,8 @@ export class StoreCalls {
   }
 
   /** For TiDB's EXPLAIN ANALYZE and slow log. All time since the request arrived counts as processing. */
-  execDetails({ arrivedAtMs }: Caller, statistics?: ReadStatistics): Sent<kvrpcpb.ExecDetailsV2> {
-    const ns = BigInt(Math.round((this.#nowMs - arrivedAtMs) * 1e6))
+  execDetails(caller: Caller, statistics?: ReadStatistics): Sent<kvrpcpb.ExecDetailsV2> {
+    const ns = BigInt(elapsedNs(this.#options.env, caller))
     return {
       timeDetailV2: { processWallTimeNs: ns, totalRpcWallTimeNs: ns },
       scanDetailV2: statistics && {

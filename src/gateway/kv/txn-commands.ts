@@ -5,14 +5,14 @@ import type { Caller } from '../grpc/call.js'
 import type { CommandResponse } from './batch-message.js'
 import type { Addressee } from './point-requests.js'
 import type { RunningRequests } from './running-requests.js'
-import { rpcOf } from './store-calls.js'
+import { elapsedNs, rpcOf } from './store-calls.js'
 import type { StoreCallsOptions } from './store-calls.js'
 import { TxnCommand, TxnRequest } from './txn-requests.js'
 import type { StoredKey } from './txn-requests.js'
 import { batchRead, committed, locked, prewritten } from './fast-responses.js'
 
 /** undefined: the command had no effect, and the general path has to run it. */
-type Done = (response: CommandResponse | undefined) => void
+export type Done = (response: CommandResponse | undefined) => void
 
 /** @param ns  the time since the command arrived */
 type Encode<N extends Name> = (value: Responses[N], ns: number) => Uint8Array | undefined
@@ -47,7 +47,7 @@ export class TxnCommands {
       // An empty response tells the client that the write may have happened.
       if (!result.ok) return done(result.error.kind === 'Undetermined' ? {} : undefined)
       if ((result.value.errors as readonly KeyError[]).length > 0) return done(undefined)
-      done((call.encode as Encode<Name>)(result.value, Math.round((env.clock.monotonicMs() - caller.arrivedAtMs) * 1e6)))
+      done((call.encode as Encode<Name>)(result.value, elapsedNs(env, caller)))
     }, rpcOf(caller))
   }
 
