@@ -40,6 +40,10 @@ export const knownDifferences: readonly KnownDifference[] = [
     why: 'TiDB fails with an internal error when it takes MAX of such a BIT(64) itself',
     title: /^(if|coalesce)\(.* over bit\(64\), bit\(64\)/, args: () => true,
   },
+  {
+    why: 'TiDB cannot encode the value of a correlated JSON column, and fails the query before it sends a request to any store',
+    title: /no_decorrelate.* over json, json$/, args: () => true, isOnlyLive: true,
+  },
 ]
 
 export const knownDifference = (title: string, args: Args): KnownDifference | undefined =>
