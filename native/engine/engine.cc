@@ -61,7 +61,7 @@ constexpr size_t kDeletionsInWindow = 16384;
 /** Of the memory for caches, one part in so many is for single rows. */
 constexpr uint64_t kRowsPart = 4;
 /** One part in so many of that is for the newest commit records. */
-constexpr uint64_t kNewestVersionsPart = 16;
+constexpr uint64_t kNewestVersionsPart = 8;
 
 const char* const kNever = "1000000000";
 
@@ -242,7 +242,7 @@ rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
   rocksdb::WriteBatch batch(size + size / 8 + 64);
   uint32_t tombstones = 0;
   RowCache::Writing rows(*rows_);
-  RowCache::Writing newestVersions(*newestVersions_);
+  NewestVersions::Writing newestVersions(*newestVersions_);
   LiveLocks::Writing locks(locks_);
   rocksdb::Status status = ParseBatch(*this, data, size, &batch, &rows, &newestVersions, &locks, &tombstones);
   if (!status.ok()) return status;
@@ -250,8 +250,11 @@ rocksdb::Status Engine::Write(const uint8_t* data, size_t size, bool mayStall) {
   options.disableWAL = true;
   options.no_slowdown = !mayStall;
   status = db_->Write(options, &batch);
-  if (status.ok()) locks.Done(db_->GetLatestSequenceNumber());
-  if (!status.ok() || tombstones == 0) return status;
+  if (!status.ok()) return status;
+  const uint64_t sequence = db_->GetLatestSequenceNumber();
+  locks.Done(sequence);
+  newestVersions.Done(sequence);
+  if (tombstones == 0) return status;
   if (damage_->rangeTombstones.fetch_add(tombstones, std::memory_order_relaxed) + tombstones < kRangeTombstonesMax) return status;
   // The batch is written, whatever becomes of the flush. If it cannot start, the next range tombstone tries again; if the disk has failed,
   // the next write says so.

@@ -42,6 +42,7 @@ RowCache::Writing::Writing(RowCache& rows) : rows_(rows) {
   const std::lock_guard<std::mutex> lock(rows_.mutex_);
   rows_.writers_++;
   rows_.version_++;
+  aloneAt_ = rows_.writers_ == 1 ? rows_.version_ : 0;
   // Nothing is added while somebody writes.
   isEmpty_ = rows_.head_ == rows_.floor_;
 }
@@ -57,6 +58,22 @@ void RowCache::Writing::Forget(const rocksdb::Slice& key) {
   const uint64_t hash = HashOf(key);
   const std::lock_guard<std::mutex> lock(rows_.mutex_);
   if (Slot* slot = rows_.SlotOf(hash, key); slot != nullptr) slot->word = 0;
+}
+
+void RowCache::Writing::Change(const rocksdb::Slice& key, const std::function<bool(std::string*)>& change) {
+  if (isEmpty_) return;
+  const uint64_t hash = HashOf(key);
+  const std::lock_guard<std::mutex> lock(rows_.mutex_);
+  Slot* slot = rows_.SlotOf(hash, key);
+  if (slot == nullptr) return;
+  const Row* row = rows_.RowAt(PositionOf(slot->word));
+  const bool isKept = aloneAt_ == rows_.version_ && change(&value_.assign(row->value(), row->valueBytes));
+  if (isKept && value_.size() == row->valueBytes) {
+    value_.copy(const_cast<char*>(row->value()), value_.size());
+    return;
+  }
+  slot->word = 0;
+  if (isKept) rows_.Add(key, value_);
 }
 
 void RowCache::Writing::ForgetRange(const rocksdb::Slice& start, const rocksdb::Slice& end) {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <cstdlib>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -34,10 +35,18 @@ class RowCache {
     /** [start, end); an empty end is no bound. */
     void ForgetRange(const rocksdb::Slice& start, const rocksdb::Slice& end);
     void ForgetAll();
+    /**
+     * Lets `change` edit the key's value, if it is cached. The key is forgotten instead if `change` returns false, or if another write has
+     * overlapped with this one. Readers see the new value at once.
+     */
+    void Change(const rocksdb::Slice& key, const std::function<bool(std::string*)>& change);
 
    private:
     RowCache& rows_;
     bool isEmpty_;
+    /** The cache's version when this write began. 0: another one was under way. */
+    uint64_t aloneAt_;
+    std::string value_;
   };
 
   static constexpr int32_t kUnknown = -1;

@@ -101,7 +101,7 @@ std::vector<bool> ShortLivedLocks(const Engine& engine, const uint8_t* data, siz
 }  // namespace
 
 rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch, RowCache::Writing* rowCache,
-                           RowCache::Writing* newestVersions, LiveLocks::Writing* locks, uint32_t* tombstones) {
+                           NewestVersions::Writing* newestVersions, LiveLocks::Writing* locks, uint32_t* tombstones) {
   // Of the puts so far: views of `data`.
   rocksdb::Slice first[kFamilies];
   rocksdb::Slice last[kFamilies];
@@ -127,8 +127,9 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
     const bool isCached = cf == kFamilyDefault;
     if (isCached && op != kDeleteRange) rowCache->Forget(key);
     if (cf == kFamilyWrite) {
-      if (op == kDeleteRange) newestVersions->ForgetAll();
-      else if (key.size() >= kTimestampBytes) newestVersions->Forget({key.data(), key.size() - kTimestampBytes});
+      if (op == kPut) newestVersions->Put(key, value);
+      else if (op == kDeleteRange) newestVersions->DeleteRange();
+      else newestVersions->Delete(key);
     }
     const bool isLock = cf == kFamilyLock;
     if (isLock && !isLockSkipped.empty() && isLockSkipped[lockRecords++]) continue;

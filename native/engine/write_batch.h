@@ -3,6 +3,7 @@
 
 #include <cstdint>
 
+#include "../mvcc/newest_versions.h"
 #include "engine.h"
 
 namespace karst {
@@ -14,12 +15,13 @@ enum BatchOp : uint8_t { kPut = 1, kDelete = 2, kDeleteRange = 3 };
  * Turns a packed batch (LAYOUT.md) into RocksDB's. Any thread; reads the DB for a DeleteRange: its caches, and the disk
  * only when it has no end. A range of few rows becomes deletes of rows.
  *
- * @param rowCache    forgets what the batch changes in CF default, and `newestVersions` in CF write
+ * @param rowCache    forgets what the batch changes in CF default; `newestVersions` follows CF write
  * @param locks       hears what changes in CF lock
  * @param tombstones  range tombstones in the batch
  * Malformed bytes give InvalidArgument and leave nothing written.
  */
 rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch,
-                           RowCache::Writing* rowCache, RowCache::Writing* newestVersions, LiveLocks::Writing* locks, uint32_t* tombstones);
+                           RowCache::Writing* rowCache, NewestVersions::Writing* newestVersions, LiveLocks::Writing* locks,
+                           uint32_t* tombstones);
 
 }  // namespace karst

@@ -60,6 +60,10 @@ const put = (): BatchWriter => commit(WriteType.Put, utf8(`value ${now}`))
 
 const batches: readonly (() => BatchWriter)[] = [
   put, put, put, put,
+  // Several changes of one key in a batch.
+  () => Array.from({ length: 8 }, () => batches[random.below(4) + random.below(2) * (5 + random.below(4))]!().finish())
+    .reduce((batch, records) => batch.append(records, 1), new BatchWriter()),
+  () => new BatchWriter().put(Cf.Write, versionKey(anyKey(), recent()), encodeWrite(newWrite(WriteType.Put, ts(1n), utf8('late'), unknownChange, 0n))),
   () => commit(WriteType.Delete, undefined),
   () => commit(WriteType.Lock, undefined),
   () => commit(WriteType.Put, utf8('fenced'), anyKey(), { hasOverlappedRollback: true, gcFence: ts(BigInt(now + 3)) }),
