@@ -61,8 +61,9 @@ export class ConcurrencyManager {
 
   /** When the engine has the lock, or nobody ever will. */
   unlock(lock: MemoryLock): void {
-    const at = this.#indexOf(lock.engineKey)
-    assert(this.#locks[at] === lock, 'the lock is held')
+    // The splice is linear anyway, and comparing references is much cheaper than comparing keys.
+    const at = this.#locks.indexOf(lock)
+    assert(at >= 0, 'the lock is held')
     this.#locks.splice(at, 1)
   }
 
@@ -103,13 +104,26 @@ export class ConcurrencyManager {
     return found !== undefined && compareBytes(found.engineKey, engineKey) === 0
   }
 
+  /** Binary search. Keys have long common prefixes, and what the key shares with both bounds is not compared again. */
+  // hot path: bench txn-10
   #indexOf(engineKey: Uint8Array): number {
     let low = 0
     let high = this.#locks.length
+    let sharedLow = 0
+    let sharedHigh = 0
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (compareBytes(this.#locks[middle]!.engineKey, engineKey) < 0) low = middle + 1
-      else high = middle
+      const other = this.#locks[middle]!.engineKey
+      const length = Math.min(other.length, engineKey.length)
+      let shared = Math.min(sharedLow, sharedHigh)
+      while (shared < length && other[shared] === engineKey[shared]) shared++
+      if (shared < length ? other[shared]! < engineKey[shared]! : other.length < engineKey.length) {
+        low = middle + 1
+        sharedLow = shared
+      } else {
+        high = middle
+        sharedHigh = shared
+      }
     }
     return low
   }

@@ -48,6 +48,8 @@ export interface RpcHandlerContext {
   readonly isWrittenAtOnce?: boolean
   /** While max_ts is not synced, async commit and 1PC fail with MaxTimestampNotSynced instead of falling back to two-phase commit. */
   readonly takesNoFallback?: boolean
+  /** For KvGet: the read waits briefly for an async commit in progress instead of returning its lock. */
+  readonly waitsForCommits?: boolean
   /** For Query. `stop` runs if the client cancels the request or disconnects before the response, and must lead to one. */
   readonly onAbandoned?: (stop: () => void) => void
 }

@@ -6,6 +6,7 @@ import type { ServerError } from '../common/errors.js'
 import { peerId } from '../common/ids.js'
 import type { RegionId, Term } from '../common/ids.js'
 import { rangeOfKeys, singleKey } from '../common/key-range.js'
+import type { KeyRange } from '../common/key-range.js'
 import { endWithin } from '../common/region.js'
 import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
@@ -61,6 +62,8 @@ export interface SchedulerPorts {
 /** What a running command has to release. */
 interface Held {
   readonly latch: Latch
+  /** Of the latched keys. */
+  readonly range: KeyRange
   memoryLocks: Decision<unknown>['memoryLocks']
   /** The command has ended, or its write will end it. */
   isDecided: boolean
@@ -119,16 +122,16 @@ export class Scheduler {
       return command.done(err(failed(reportException(this.#ports.env, thrown))))
     }
     command.context.trace?.enter(Stage.latch)
-    this.#latches.acquire(reads.map(read => read.engineKey), latch => {
-      this.#begin(command, reads, { latch, memoryLocks: [], isDecided: false })
+    const keys = reads.map(read => read.engineKey)
+    this.#latches.acquire(keys, latch => {
+      this.#begin(command, reads, { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false })
     }, command.isWoken)
   }
 
   #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], held: Held): void {
     if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
-    const range = rangeOfKeys(reads.map(read => read.engineKey))
-    store.read(command.context, range, viewed => {
+    store.read(command.context, held.range, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
       if (deletes === undefined) return this.#end(command, held, emptied)
@@ -172,7 +175,8 @@ export class Scheduler {
     const { context, isRelief } = command
     const { modifies } = decision
     const isVoid = (): boolean => this.#deletes.count(region.regionId) !== deletes
-    const write = { context, term, modifies, isRelief, isVoid, ...this.#pack(modifies) }
+    // Record keys begin with the engine key, so they lie in the same region.
+    const write = { context, term, modifies, records: this.#pack(modifies), range: held.range, isRelief, isVoid }
     held.isDecided = true
     this.#propose(write, {
       free: () => {
@@ -224,7 +228,8 @@ export class Scheduler {
       }
       const { region: { regionId, epoch }, term } = unsaved
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 0 }
-      this.#propose({ context, term, modifies, isRelief: true, ...this.#pack(modifies) }, { free, done })
+      const range = rangeOfKeys(modifies.map(({ key }) => key))
+      this.#propose({ context, term, modifies, records: this.#pack(modifies), range, isRelief: true }, { free, done })
     })
   }
 
@@ -271,14 +276,13 @@ export class Scheduler {
     new TermWrite({ store, locks, patience: this.#patience }, write, ends).run()
   }
 
-  #pack(modifies: readonly Modify[]): Pick<Decided, 'records' | 'range'> {
+  #pack(modifies: readonly Modify[]): Uint8Array {
     try {
       for (const { cf, key, value } of modifies) {
         if (value === undefined) this.#writer.del(cf, key)
         else this.#writer.put(cf, key, value)
       }
-      // Record keys begin with the engine key, so they lie in the same region.
-      return { records: this.#slab.copy(this.#writer.view()), range: rangeOfKeys(modifies.map(({ key }) => key)) }
+      return this.#slab.copy(this.#writer.view())
     } finally {
       this.#writer.clear()
     }

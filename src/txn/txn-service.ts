@@ -37,6 +37,7 @@ import type { ChannelTo } from './read/leader-queries.js'
 import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax } from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
+import { readWaitMsMax, ReadWaits } from './read/read-waits.js'
 import { ReplicaReads } from './read/replica-reads.js'
 import { ResolvedTs } from './resolved-ts/resolved-ts.js'
 import { SafeTs } from './resolved-ts/safe-ts.js'
@@ -114,7 +115,7 @@ function handlersOf(service: TxnService): RpcHandlers {
       const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
       service.inTime(latest, respond, () => { service.reads.readIndex(request, respond) })
     },
-    KvGet: (request, respond) => { service.read(request.at, respond, () => { service.readsOf(request).get(request, respond) }) },
+    KvGet: (request, respond, rpc) => { service.get(request, respond, rpc) },
     KvScan: (request, respond) => { service.read(request.at, respond, () => { service.readsOf(request).scan(request, respond) }) },
     KvScanLock: (request, respond) => { service.inTime(request.maxTs, respond, () => { service.reads.scanLock(request, respond) }) },
     KvBufferGet: (request, respond) => { service.reads.bufferGet(request, respond) },
@@ -166,6 +167,7 @@ class TxnService {
   readonly #scheduler: Scheduler
   readonly #locks: LockRequests
   readonly #replicaReads: ReplicaReads
+  readonly #readWaits: ReadWaits
   readonly waits: LockWaits
   readonly detector: DeadlockDetector
   readonly safe: SafeTs
@@ -191,9 +193,14 @@ class TxnService {
     this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
     this.rounds = new SafeTsRounds({ env, storeId: own, timestamps: this.#timestamps, resolved, safe: this.safe, channelTo, advanceMs })
     this.#replicaReads = new ReplicaReads(store, this.reads, this.safe, new LeaderQueries(env, store, channelTo))
-    this.#scheduler = new Scheduler({
-      env, store, concurrency: this.#concurrency, locks, onReleased: keys => { for (const key of keys) waits.next(key) },
-    })
+    this.#readWaits = new ReadWaits(env, issued => this.#timestamps.ageMs(issued))
+    const onReleased = (keys: readonly Uint8Array[]): void => {
+      for (const key of keys) {
+        waits.next(key)
+        this.#readWaits.onReleased(key)
+      }
+    }
+    this.#scheduler = new Scheduler({ env, store, concurrency: this.#concurrency, locks, onReleased })
     const wakeAll = (regionId: RegionId): void => { env.defer(() => { waits.wakeAll(regionId) }) }
     this.reads.unwritten = (view, scan) => locks.within(view, scan)
     store.observe(locks)
@@ -214,6 +221,15 @@ class TxnService {
   observe(issued: Ts): void { this.#timestamps.observe(issued) }
 
   read(at: ReadAt, refuse: Refuse, then: () => void): void { this.inTime(latestOf(at), refuse, then) }
+
+  get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
+    const reads = this.readsOf(request)
+    this.read(request.at, respond, () => {
+      if (rpc.waitsForCommits !== true || reads !== this.reads) return reads.get(request, respond)
+      const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
+      this.#readWaits.run(done => { reads.get(request, done) }, respond, rpc.arrivedAtMs + waitMs)
+    })
+  }
 
   readsOf({ context: { extras } }: { readonly context: RequestContext }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
     return extras === undefined || extras.readMode === 'leader' ? this.reads : this.#replicaReads

@@ -50,6 +50,7 @@ export class TxnStores {
 
   /** As clients of TiKV, which take what they asked for as done. */
   takesNoFallback = false
+  waitsForCommits = false
   /** So long PD takes to tell the time. */
   timestampMs = 1
   /** And so long what it said is on its way. */
@@ -117,8 +118,9 @@ export class TxnStores {
     const asked: Asked<N> = {}
     const handler = this.#handlersOf(machine)[name] as RpcHandler<N>
     const arrivedAtMs = machine.env.clock.monotonicMs()
-    const { takesNoFallback } = this
-    handler(request, result => { asked.result = result }, { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback })
+    const { takesNoFallback, waitsForCommits } = this
+    handler(request, result => { asked.result = result },
+      { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback, waitsForCommits })
     return asked
   }
 

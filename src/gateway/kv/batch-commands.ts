@@ -62,7 +62,7 @@ class BatchStream implements MessageReceiver {
   #running = 0
   #requestBytes = 0
   /** Received commands, of which the first `#started` have been started. */
-  readonly #waiting: UnparsedCommand[] = []
+  #waiting: UnparsedCommand[] = []
   #started = 0
   #answers: Answer[] = []
   #isWriting = false
@@ -95,7 +95,8 @@ class BatchStream implements MessageReceiver {
   #goOn(): void {
     while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) this.#run(this.#waiting[this.#started++]!)
     if (this.#started === this.#waiting.length) {
-      this.#started = this.#waiting.length = 0
+      if (this.#started > 0) this.#waiting = []
+      this.#started = 0
       this.#stream.release()
     }
     this.#stream.setPaused(this.#isFull)
