@@ -85,6 +85,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitSystem(env, exports);
   karst::InitNotify(env, exports);
   karst::InitTurnClock(env, exports);
+  karst::InitScheduling(env, exports);
   karst::InitEngine(env, exports);
   karst::InitScan(env, exports);
   karst::InitRange(env, exports);

@@ -265,7 +265,8 @@ napi_value LowerThreadPriority(napi_env env, napi_callback_info info) {
   const auto thread = static_cast<id_t>(gettid());
   setpriority(PRIO_PROCESS, thread, getpriority(PRIO_PROCESS, thread) + std::clamp(args.Int(0), 0, 39));
   SchedulingAttributes attributes;
-  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0 || attributes.policy != SCHED_OTHER) return nullptr;
+  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0) return nullptr;
+  if (attributes.policy != SCHED_OTHER && attributes.policy != SCHED_BATCH) return nullptr;
   attributes.sliceNanos = kSliceNanos;
   syscall(SYS_sched_setattr, 0, &attributes, 0);
   return nullptr;

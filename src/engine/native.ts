@@ -14,6 +14,7 @@ export interface Addon {
   diskFreeBytes(path: string): number
   turnCpu(): number[]
   threadCpuMs(): number
+  setBatchScheduling(isOn: 0 | 1): void
   notify(address: string, message: string): number
 
   engineOpen(path: string, memtableBytes: number, blockCacheBytes: number, backgroundJobs: number,

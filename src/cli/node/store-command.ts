@@ -3,7 +3,8 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { growHeapAs, shrinkHeapWhenIdle } from '../../server/process/heap-growth.js'
+import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
+import { growHeapAs, optimizeEarly, shrinkHeapWhenIdle } from '../../server/process/v8-tuning.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -53,6 +54,8 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
   growHeapAs('store')
   shrinkHeapWhenIdle()
+  optimizeEarly()
+  yieldOnSharedCores()
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({

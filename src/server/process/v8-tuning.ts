@@ -12,11 +12,19 @@ const growingPercent = {
 /** For the whole process. */
 export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`) }
 
+/**
+ * Node 20 lacks the middle tier of later versions, so a function is several times slower until it is optimized. This optimizes after a
+ * third of the usual calls, and keeps the code when a collection finds no instance of a short-lived class. For the whole process.
+ */
+export function optimizeEarly(): void {
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=20000 --retain-maps-for-n-gc=1000')
+}
+
 const lookMs = 2_000
 /** Share of the time in which the event loop of an idle process works, at most. */
 const idleShareMax = 0.05
-/** In a row. A shrunken heap slows the next load down, so a pause between two is no reason. */
-const idleLooksMin = 5
+/** In a row. Shrinking discards optimized code, which halves the next load's rate for seconds, so a short pause is no reason. */
+const idleLooksMin = 18
 const grownBytesMin = 16 << 20
 /** V8's memory reducer asks every 8 s whether it should begin. */
 const shrinkLooks = 6

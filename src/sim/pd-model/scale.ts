@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { growHeapAs } from '../../server/process/heap-growth.js'
+import { growHeapAs } from '../../server/process/v8-tuning.js'
 import { caseMsMax, figuresOf, isBalanced } from './cases.js'
 import type { CaseFigures, ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
