@@ -115,6 +115,7 @@ export class MemRaftLog implements RaftLog {
   /** All entries are in memory. */
   firstCached(regionId: RegionId): LogIndex { return logIndex((this.region(regionId)?.truncatedIndex ?? 0) + 1) }
   cache(): void {}
+  uncache(): void {}
 
   oldestRegions(limit: number): readonly RegionId[] { return this.#visibleSpace.oldestRegions(limit) }
   get space(): LogSpace { return this.#visibleSpace.figures }

@@ -140,6 +140,7 @@ export class NativeRaftLog implements RaftLog {
 
   firstCached(regionId: RegionId): LogIndex { return logIndex(this.#index.firstCached(regionId)) }
   cache(regionId: RegionId, entries: readonly Entry[]): void { this.#index.cache(regionId, entries) }
+  uncache(regionId: RegionId, index: LogIndex): void { this.#index.uncache(regionId, index) }
 
   oldestRegions(limit: number): readonly RegionId[] {
     this.#assertOpen()

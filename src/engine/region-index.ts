@@ -151,6 +151,11 @@ export class RegionIndex {
     this.#evict()
   }
 
+  uncache(regionId: RegionId, index: number): void {
+    const region = this.#regions.get(regionId)
+    if (region !== undefined) this.#dropCachedThrough(region, index)
+  }
+
   assertHas(regionId: RegionId, low: number, high: number): void {
     const region = this.#regions.get(regionId)
     assert(region !== undefined && low > region.truncatedIndex && low < high && high <= region.lastIndex + 1,

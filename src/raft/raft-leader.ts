@@ -8,7 +8,7 @@ import { renewTerm } from './raft-election.js'
 import { withCheckedConfChanges } from './raft-confchange.js'
 import { answerRead, answerConfirmedReads, onReadIndex } from './raft-reads.js'
 import {
-  appendEntries, broadcastAppend, broadcastHeartbeat, maybeCommit, maybeSendAppend, sendAppend,
+  appendEntries, broadcastAppend, broadcastHeartbeat, maybeCommit, maybeSendAppend, sendAppend, sendWithheld,
 } from './raft-replication.js'
 
 export function tickLeader(raft: Raft): void {
@@ -128,9 +128,10 @@ function onSnapshotStatus(_raft: Raft, answer: Message, from: Progress): void {
   from.flowPaused = true
 }
 
-function onUnreachable(_raft: Raft, _answer: Message, from: Progress): void {
+function onUnreachable(raft: Raft, _answer: Message, from: Progress): void {
   // What was streamed ahead is probably lost.
   if (from.state === 'replicate') from.becomeProbe()
+  sendWithheld(raft)
 }
 
 /** Ongaro §3.10. `from` is the one that shall lead. */
@@ -140,6 +141,7 @@ function onTransferLeader(raft: Raft, _asked: Message, to: Progress): void {
   if (to.id === raft.id) return
   raft.electionSince = raft.ticks.now
   raft.leadTransferee = to.id
+  sendWithheld(raft)
   if (to.match === raft.log.lastIndex()) sendTimeoutNow(raft, to)
   else sendAppend(raft, to)
 }

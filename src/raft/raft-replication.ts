@@ -3,9 +3,10 @@ import { emptyBytes } from '../common/bytes.js'
 import { draft, entry, noEntries, payloadBytes } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import { MessageType } from './types.js'
-import type { Entry } from './types.js'
+import type { Entry, NodeId } from './types.js'
 import type { Raft } from './raft.js'
 import type { Progress } from './tracker/progress.js'
+import { isJoint } from './tracker/tracker.js'
 
 /**
  * Sends the next append to one follower, unless its stream is paused. Falls back to a snapshot when the log
@@ -14,7 +15,7 @@ import type { Progress } from './tracker/progress.js'
  * @returns was anything sent?
  */
 export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean): boolean {
-  if (to.paused || (!sendIfEmpty && to.next === raft.log.lastIndex() + 1)) return false
+  if (to.paused || to.isWithheld || (!sendIfEmpty && to.next === raft.log.lastIndex() + 1)) return false
   const previous = to.next - 1
   const previousTerm = raft.log.term(previous)
   if (typeof previousTerm !== 'number') return maybeSendSnapshot(raft, to)
@@ -53,6 +54,22 @@ function maybeSendSnapshot(raft: Raft, to: Progress): boolean {
 
 export function broadcastAppend(raft: Raft): void {
   for (const progress of raft.tracker.members) if (progress.id !== raft.id) sendAppend(raft, progress)
+}
+
+/** Does nothing unless the other voters are all replicating, and neither the members nor the leader are about to change. */
+export function withhold(raft: Raft, ids: readonly NodeId[]): void {
+  const { members, config } = raft.tracker
+  if (raft.role !== 'leader' || raft.leadTransferee !== 0 || raft.pendingConfIndex > raft.log.applied || isJoint(config)) return
+  for (const { id, state, isLearner, paused } of members) if (!isLearner && !ids.includes(id) && (state !== 'replicate' || paused)) return
+  for (const progress of members) if (progress.state === 'replicate' && ids.includes(progress.id)) progress.isWithheld = true
+}
+
+export function sendWithheld(raft: Raft): void {
+  for (const progress of raft.tracker.members) {
+    if (!progress.isWithheld) continue
+    progress.isWithheld = false
+    while (maybeSendAppend(raft, progress, false)) continue
+  }
 }
 
 /** The context is there only while reads wait to be confirmed. */

@@ -10,6 +10,7 @@ import { asIndex, asTerm } from './numbers.js'
 import { implausibility } from './outside.js'
 import { applyConfChange, confChangeRefusal } from './raft-confchange.js'
 import type { ConfChangeRefusal } from './raft-confchange.js'
+import { sendWithheld, withhold } from './raft-replication.js'
 import { dueTick, resume, step, tick } from './raft-step.js'
 import { Raft } from './raft.js'
 import type { ReadState, StepResult } from './raft.js'
@@ -225,9 +226,32 @@ export class RawNode {
 
   /**
    * For who expects more entries soon: followers hear of a commit with the next append or heartbeat, not by a message of its own
-   * (raft-rs: skip_bcast_commit).
+   * (raft-rs: skip_bcast_commit). Turning it off also sends what was withheld.
    */
-  deferCommits(isDeferred: boolean): void { this.#raft.defersCommits = isDeferred }
+  deferCommits(isDeferred: boolean): void {
+    this.#raft.defersCommits = isDeferred
+    if (!isDeferred) sendWithheld(this.#raft)
+  }
+
+  get defersCommits(): boolean { return this.#raft.defersCommits }
+
+  /**
+   * The leader sends no appends to these followers until `sendWithheld`, a leader transfer or a report of an unreachable node. To Raft
+   * that is a delayed message. The other voters must be a quorum, or nothing commits meanwhile.
+   */
+  withhold(ids: readonly NodeId[]): void { withhold(this.#raft, ids) }
+  sendWithheld(): void { sendWithheld(this.#raft) }
+
+  /** On a leader: the last index that this member has acknowledged. */
+  matchOf(id: NodeId): number { return this.#raft.tracker.get(id)?.match ?? 0 }
+
+  /** Entries up to here are applied, and a leader has no follower that lacks them. Raft will not read them again in this role. */
+  get unneededIndex(): LogIndex {
+    const { role, log, tracker } = this.#raft
+    let index = log.applied
+    if (role === 'leader') for (const { match } of tracker.members) if (match < index) index = match
+    return asIndex(index)
+  }
 
   status(): Status { return statusOf(this.#raft) }
 

@@ -318,6 +318,7 @@ class WatchedLog implements RaftLog {
   }
   firstCached(regionId: RegionId): LogIndex { return this.#inner.firstCached(regionId) }
   cache(): void { this.#inner.cache() }
+  uncache(): void { this.#inner.uncache() }
   oldestRegions(limit: number): readonly RegionId[] { return this.#inner.oldestRegions(limit) }
   get space(): LogSpace { return this.#inner.space }
   close(): Promise<void> { return this.#inner.close() }

@@ -374,6 +374,8 @@ export interface StoreConfig {
   readonly leaseMs: number
   readonly raftMessageBytesMax: number
   readonly raftInflightMessagesMax: number
+  /** How long entries may be withheld from followers that the quorum does not need. 0: they never are. */
+  readonly lazyAppendMs: number
   readonly uncommittedBytesMax: number
   readonly proposalsPendingMax: number
   /** Limit on committed bytes, over all regions, that are waiting for the engine. Above it, no more entries are taken from Raft. */

@@ -10,6 +10,7 @@ export const defaultStoreConfig: StoreConfig = {
   leaseMs: 500,
   raftMessageBytesMax: mebibyte,
   raftInflightMessagesMax: 256,
+  lazyAppendMs: 50,
   uncommittedBytesMax: 64 * mebibyte,
   proposalsPendingMax: 65_536,
   applyPendingBytesMax: 64 * mebibyte,
@@ -49,7 +50,7 @@ export function storeConfigMistakes(config: StoreConfig): readonly string[] {
   const check = (good: boolean, text: string): void => { if (!good) mistakes.push(text) }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
-    const least = name === 'reserveDiskBytes' ? 0 : 1
+    const least = name === 'reserveDiskBytes' || name === 'lazyAppendMs' ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }
   check(electionTicksMin > heartbeatTicks, `electionTicksMin (${electionTicksMin}) must exceed heartbeatTicks (${heartbeatTicks})`)
@@ -81,6 +82,9 @@ export const storeLimits = {
   /** A follower of a busy region lets this much wait before it applies it (apply-deferral.ts). Below `replicaLagEntriesMax`. */
   deferredApplyEntriesMax: 32,
   deferredApplyBytesMax: 64 << 10,
+  /** What a leader withholds from a lazy follower at most. With the deferred entries, below `replicaLagEntriesMax`. */
+  withheldProposalsMax: 64,
+  withheldBytesMax: 256 << 10,
   /** Entries applied in one turn, over all regions; the rest waits for the next. */
   applyTurnBytes: 2 << 20,
   /** After so long a turn applies no further conditional entries. */

@@ -71,6 +71,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
     'memory_budget_bytes{of="store_write_bytes_pending"}': shared.config.writesPendingBytesMax,
     'memory_budget_bytes{of="store_apply_bytes_pending"}': shared.config.applyPendingBytesMax,
     'memory_budget_bytes{of="engine_memtable_bytes"}': shared.config.memtableBytesMax,
+    raft_followers_demoted_total: counters.followersDemoted,
     store_disk_full: disk.isFull ? 1 : 0, raft_appends_refused_disk_full_total: counters.appendsRefused,
     snapshots_refused_disk_full_total: counters.snapshotsRefused, snapshots_sending: sender.count,
     snapshots_receiving: receiver.count,

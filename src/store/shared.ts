@@ -54,6 +54,7 @@ export interface StoreCounters {
   elections: number
   /** Entries of others that a full disk had no room for. */
   appendsRefused: number
+  followersDemoted: number
   snapshotsRefused: number
 }
 
@@ -96,12 +97,14 @@ export class StoreShared {
     turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
     messagesRefused: 0,
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
-    elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0,
+    elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0,
   }
   /** Replicas whose own records cannot be read: silent, so that they break no promise, until the region has others instead. */
   readonly lost = new Map<RegionId, PeerId>()
   /** Leaders that somebody has asked lately: those that have a `load`. */
   readonly asked = new Set<Peer>()
+  /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
+  readonly warmedLogs = new Set<RegionId>()
   readonly traffic: TrafficMeter
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch

@@ -427,9 +427,12 @@ class Store implements StoreApi {
     const damaged = peer.damaged.size
     this.#hibernation.disturb(peer, envelope.message)
     const mistake = peer.step(envelope)
-    if (mistake === undefined) this.#hibernation.heard(peer, envelope)
-    if (peer.damaged.size > damaged) this.#beats.changed(peer)
-    if (mistake === undefined) return
+    if (mistake === undefined) {
+      this.#hibernation.heard(peer, envelope)
+      this.#turn.lazyFollowers.onMessage(peer, envelope.message)
+      if (peer.damaged.size > damaged) this.#beats.changed(peer)
+      return
+    }
     const { counters, env } = this.#shared
     const { from, message } = envelope
     if (counters.messagesRefused++ % 1_000 > 0) return

@@ -11,6 +11,7 @@ import { slowMsMin } from '../wire/schedule-messages.js'
 import type { Applied } from './apply/applier.js'
 import { ApplyPump } from './apply/apply-pump.js'
 import type { PumpEvents } from './apply/apply-pump.js'
+import { LazyFollowers } from './peer/lazy-followers.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
@@ -61,6 +62,7 @@ export class Turn {
   /** The end of the turn under way answers what becomes visible in it. */
   #isGathering = false
   readonly pump: ApplyPump
+  readonly lazyFollowers: LazyFollowers
   /** Peers that have committed entries which the pump has no room for. */
   readonly #held = new Set<Peer>()
 
@@ -76,6 +78,7 @@ export class Turn {
       onUnreadable: (peer, error) => { events.onUnreadable(peer, error) },
       onVisible: (peer, responses) => { this.#onVisible(peer, responses) },
     })
+    this.lazyFollowers = new LazyFollowers(shared, peer => { this.markDirty(peer) })
     shared.applier.onVisible = () => { if (!this.#isGathering) this.schedule() }
   }
 
@@ -144,7 +147,10 @@ export class Turn {
   }
 
   #gather(peer: Peer, work: Gathered): void {
-    if (peer.queue.length > 0) peer.proposeQueued(this.#answers)
+    if (peer.queue.length > 0) {
+      this.lazyFollowers.beforeProposing(peer)
+      peer.proposeQueued(this.#answers)
+    }
     if (peer.driver.rounds.hasQueued) this.#startReads(peer)
     while (peer.held.length > 0 && !peer.isInstalling) {
       const { asked, mustSync } = peer.held.shift()!
@@ -299,6 +305,8 @@ export class Turn {
   #onVisible(peer: Peer, responses: readonly Message[]): void {
     if (peer.isRemoved) return
     for (const response of responses) peer.node.step(response)
+    // Entries that leave the cache within a few rounds never reach the heap's old generation.
+    if (!this.#shared.warmedLogs.has(peer.regionId)) this.#shared.log.uncache(peer.regionId, peer.node.unneededIndex)
     const { term } = peer.node
     if (peer.isLeader && peer.state?.visibleTerm === term && peer.knownTerm !== term) {
       peer.knownTerm = term

@@ -223,8 +223,8 @@ export class RaftTarget implements LinkOwner {
   }
 
   #clearQueue(): void {
-    this.#queue.length = 0
-    this.#sizes.length = 0
+    this.#queue = []
+    this.#sizes = []
     this.#queueBytes = 0
   }
 

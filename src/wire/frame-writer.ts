@@ -163,8 +163,7 @@ export class FrameWriter {
   }
 
   u64s(slot: number, values: readonly number[]): void {
-    const list = this.inlineVector(slot, values.length, 8)
-    for (let i = 0; i < values.length; i++) this.setU64(list + i * 8, values[i]!)
+    this.setU64s(this.inlineVector(slot, values.length, 8), values)
   }
 
   // ---- raw
@@ -195,6 +194,8 @@ export class FrameWriter {
     view.setUint32(at + 4, value >>> 0 === value ? 0 : upperHalf(value), true)
     view.setUint32(at, value, true)
   }
+
+  setU64s(at: number, values: readonly number[]): void { for (let i = 0; i < values.length; i++) this.setU64(at + i * 8, values[i]!) }
 
   #vector(slot: number, count: number, itemBytes: number): number {
     const at = this.reserve(4 + count * itemBytes)

@@ -382,6 +382,8 @@ void t.test('entries that are cached again push out those of others, unless they
   t.same([log.firstCached(one), log.firstCached(other)], [11, 1])
   log.cache(one, log.entries(one, at(3), at(12), Infinity))
   t.same([log.firstCached(one), log.firstCached(other)], [3, 21])
+  log.uncache(one, at(7))
+  t.equal(log.firstCached(one), 8)
   t.equal(describeLog(log), before)
   await subject.end()
 })

@@ -31,6 +31,8 @@ export class Progress {
   recentActive = false
   /** The stream waits for a heartbeat response or an acknowledgement before the next append. */
   flowPaused = false
+  /** In state replicate: no appends until the owner says so (RawNode.withhold). */
+  isWithheld = false
   isLearner = false
   /** Highest commit index sent. Goes back when an append is lost or refused. */
   sentCommit = 0
@@ -63,14 +65,14 @@ export class Progress {
     this.state = 'probe'
     this.pendingSnapshot = 0
     this.recentActive = false
-    this.flowPaused = false
+    this.flowPaused = this.isWithheld = false
     this.sentCommit = 0
     this.inflights.reset()
   }
 
   #enter(state: ProgressState): void {
     this.state = state
-    this.flowPaused = false
+    this.flowPaused = this.isWithheld = false
     this.pendingSnapshot = 0
     this.inflights.reset()
   }

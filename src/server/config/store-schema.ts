@@ -187,6 +187,11 @@ const raftFields: readonly Field[] = [
     doc: 'Maximum size of the entries in one append message.',
   },
   {
+    key: 'raftstore.lazy-append-interval', kind: 'duration', default: initial.lazyAppendMs, min: 0, max: second,
+    doc: 'Under a stream of writes, followers that the quorum does not need get their entries in batches at this interval. '
+      + 'A follower that stalls delays writes by this long, for about three intervals. With 0s, all followers get each entry at once.',
+  },
+  {
     key: 'raftstore.raft-max-inflight-msgs', kind: 'integer', default: initial.raftInflightMessagesMax, min: 1, max: 16_384,
     doc: 'Maximum append messages in flight to one follower.',
   },
@@ -419,6 +424,7 @@ function raftConfig(values: ConfigValues): StoreConfig {
     electionTicksMin: raftstore('raft-election-timeout-ticks'), leaseTicks: raftstore('vote-guard-ticks'),
     leaseMs: raftstore('raft-store-max-leader-lease'), raftMessageBytesMax: raftstore('raft-max-size-per-msg'),
     raftInflightMessagesMax: raftstore('raft-max-inflight-msgs'), uncommittedBytesMax: raftstore('raft-max-uncommitted-size'),
+    lazyAppendMs: raftstore('lazy-append-interval'),
     proposalsPendingMax: raftstore('proposals-pending-max'), applyPendingBytesMax: raftstore('apply-pending-size-limit'),
     writesPendingBytesMax: values.number('storage.scheduler-pending-write-threshold'),
     memtableBytesMax: values.number('storage.flow-control.memtables-size-limit'),

@@ -61,6 +61,8 @@ export class HandOver {
    * @returns false when it would only stop writes: the other is too far behind, or members are changing
    */
   handOver(peer: Peer, to: PeerRef, { isUrgent = false } = {}): boolean {
+    peer.node.sendWithheld()
+    if (peer.hasWork) this.#turn.markDirty(peer)
     const progress = peer.node.status().progress.get(to.peerId)
     const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
     if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false

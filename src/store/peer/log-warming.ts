@@ -6,10 +6,11 @@ import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/region.js'
 import type { Entry } from '../../raft/types.js'
+import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
-/** A follower that lacks fewer entries lacks new ones, which every replica has in memory. */
+/** Fewer entries are new, and quick to read from the page cache. */
 const lagEntriesMin = 64
 /** A transfer waits no longer for it. */
 const warmMsMax = 1_000
@@ -42,9 +43,10 @@ export class LogWarming {
 
   /** On the target. Any region and index will do: what is not here is not read. */
   warm(regionId: RegionId, fromIndex: number, done: () => void): void {
-    const { log } = this.#shared
+    const { log, warmedLogs } = this.#shared
     if (this.#regions.has(regionId)) return done()
     this.#regions.add(regionId)
+    warmedLogs.add(regionId)
     const entries: Entry[] = []
     let bytes = 0
     const step = (from: LogIndex): void => {
@@ -57,6 +59,7 @@ export class LogWarming {
       log.cache(regionId, entries)
       this.#heldBytes -= bytes
       this.#regions.delete(regionId)
+      this.#shared.later(storeLimits.transferTimeoutMs, () => { if (!this.#regions.has(regionId)) warmedLogs.delete(regionId) })
       done()
     }
     step(logIndex(Math.max(fromIndex, (log.region(regionId)?.truncatedIndex ?? 0) + 1)))

@@ -21,6 +21,7 @@ import { storeLimits } from '../config.js'
 import { endsEpoch } from '../apply/entry.js'
 import { confStateOf, membersEntry } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
+import type { FollowerChoice } from './lazy-followers.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
 import type { AdminDone } from './proposals.js'
@@ -123,6 +124,7 @@ export class Peer {
   lastReadMs = -Infinity
   /** What it is asked; absent: nothing lately. */
   load: RegionLoad | undefined
+  followers: FollowerChoice | undefined
   /** Proposed here since its size was looked at. */
   writtenBytes = 0
   lastPatrolMs = -Infinity
@@ -366,9 +368,7 @@ export class Peer {
   }
 
   /** Who leads knows. */
-  hasEntry(id: PeerId, index: LogIndex): boolean {
-    return id === this.peerId || (this.node.status().progress.get(id)?.match ?? 0) >= index
-  }
+  hasEntry(id: PeerId, index: LogIndex): boolean { return id === this.peerId || this.node.matchOf(id) >= index }
 
   dropReason(): ServerError {
     if (!this.isLeader) return this.notLeader()

@@ -6,10 +6,16 @@ import { dataFamilies } from './region-size.js'
 import type { StoreShared } from '../shared.js'
 import type { Splits } from './splits.js'
 
+/** Writes a second that count as a stream: to one region, or to all regions of a store. */
+const streamWritesMin = { region: 20, store: 200 }
+
 /** Cuts regions that are asked too much, so that others can lead a part of them. */
 export class LoadSplits {
   readonly #shared: StoreShared
   readonly #splits: Splits
+  /** In the current second. */
+  #writes = 0
+  #regionWritesMin = streamWritesMin.region
 
   constructor(shared: StoreShared, splits: Splits) {
     this.#shared = shared
@@ -24,12 +30,15 @@ export class LoadSplits {
       peer.load = load = new RegionLoad()
       this.#shared.asked.add(peer)
     }
-    const wasStreaming = load.isStreaming
+    const wasStreaming = load.isStreaming(this.#regionWritesMin)
     load.count(key, this.#shared.env.random, writtenBytes)
     // Reads are metered where their bytes are known (RegionView.countRead).
     if (writtenBytes === 0) return
     this.#shared.traffic.write(peer.regionId, writtenBytes)
-    if (load.isStreaming && !wasStreaming) paceCommits(peer)
+    if (++this.#writes === streamWritesMin.store && this.#regionWritesMin > 1) {
+      this.#regionWritesMin = 1
+      for (const one of this.#shared.asked) this.#paceCommits(one)
+    } else if (!wasStreaming && load.isStreaming(this.#regionWritesMin)) this.#paceCommits(peer)
   }
 
   /** A read of a whole region is the store's own work, or a follower's request for a read index: the follower counts those reads. */
@@ -39,16 +48,23 @@ export class LoadSplits {
   run(): void {
     const { splitRequestsMin, splitDetectSeconds } = this.#shared.config
     const nowMs = this.#shared.env.clock.monotonicMs()
+    this.#regionWritesMin = this.#writes >= streamWritesMin.store ? 1 : streamWritesMin.region
+    this.#writes = 0
     for (const peer of this.#shared.asked) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
       const key = peer.load?.endSecond(splitRequestsMin, splitDetectSeconds)
-      paceCommits(peer)
+      this.#paceCommits(peer)
       if (key !== undefined) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {
         peer.load = undefined
         this.#shared.asked.delete(peer)
       }
     }
+  }
+
+  /** In a stream the next append carries the commit index, which halves the messages of an entry. */
+  #paceCommits(peer: Peer): void {
+    peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming(this.#regionWritesMin) === true)
   }
 
   #cut(peer: Peer, sampled: Uint8Array): void {
@@ -81,6 +97,3 @@ export class LoadSplits {
     })
   }
 }
-
-/** In a stream the next append tells of a commit, which halves the messages of an entry. */
-function paceCommits(peer: Peer): void { peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming === true) }

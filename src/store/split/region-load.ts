@@ -8,8 +8,6 @@ const samplesMax = 20
 const imbalanceMax = 0.25
 /** The flow is the average of so many seconds. */
 const flowSeconds = 5
-/** So many writes a second are a stream. */
-const streamWritesMin = 20
 
 /**
  * What is asked of one region that is led here: how often, and where. A region that is asked too much for long is cut where about half of
@@ -88,8 +86,8 @@ export class RegionLoad {
   /** A follower has asked which entry it needs for a read. */
   onReplicaRead(): void { this.#replicaReadSeconds = flowSeconds }
 
-  /** The next write comes within milliseconds, and no follower waits to hear of a commit. */
-  get isStreaming(): boolean { return Math.max(this.#writes, this.#writesBefore) >= streamWritesMin && this.#replicaReadSeconds === 0 }
+  /** It has `writesMin` writes a second, and no follower is waiting for a commit. */
+  isStreaming(writesMin: number): boolean { return Math.max(this.#writes, this.#writesBefore) >= writesMin && this.#replicaReadSeconds === 0 }
   get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }
 }
 

@@ -1,0 +1,110 @@
+import type { PeerId, StoreId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+import { MessageType } from '../../raft/types.js'
+import type { Message } from '../../raft/types.js'
+import { storeLimits } from '../config.js'
+import type { StoreShared } from '../shared.js'
+import type { Peer } from './peer.js'
+
+/** On a busy machine any follower is overtaken now and then. It is demoted when that happens in this many intervals in a row. */
+const overtakesMin = 3
+
+/** How a leader has divided its voting followers. */
+export interface FollowerChoice {
+  readonly region: Region
+  /** The store's count of demotions when the choice was made. */
+  readonly demotions: number
+  /** With the leader, these are a quorum. */
+  readonly eager: readonly PeerId[]
+  readonly lazy: readonly PeerId[]
+  /** Withheld from the lazy followers. 0 proposals: nothing is. */
+  proposals: number
+  bytes: number
+}
+
+/**
+ * Under a stream of writes, a leader sends new entries at once only to the followers that it needs for a quorum. The others get the
+ * entries of all regions together, every `lazyAppendMs`: one frame and one sync instead of one for each entry. Commits need a majority
+ * as before. A follower that a lazy one keeps overtaking becomes lazy itself. Until then it delays each write by at most one interval.
+ */
+export class LazyFollowers {
+  readonly #shared: StoreShared
+  readonly #markDirty: (peer: Peer) => void
+  readonly #withholding: Peer[] = []
+  /** For each store that was overtaken, the number of its last demotion. */
+  readonly #demoted = new Map<StoreId, number>()
+  readonly #overtaken = new Map<StoreId, { readonly interval: number; readonly inARow: number }>()
+  #intervals = 0
+  #isTimerSet = false
+
+  constructor(shared: StoreShared, markDirty: (peer: Peer) => void) {
+    this.#shared = shared
+    this.#markDirty = markDirty
+  }
+
+  /** Call it before the peer's queue is proposed. */
+  // hot path: bench targets put-100
+  beforeProposing(peer: Peer): void {
+    const { node, region, queue } = peer
+    const { lazyAppendMs } = this.#shared.config
+    if (!node.defersCommits || lazyAppendMs === 0 || region === undefined || peer.isPreparing) return
+    let choice = peer.followers
+    if (choice === undefined || choice.region !== region || choice.demotions !== this.#shared.counters.followersDemoted) {
+      node.sendWithheld()
+      peer.followers = choice = this.#choose(peer, region)
+    }
+    if (choice.lazy.length === 0) return
+    for (let at = 0; at < queue.length; at++) choice.bytes += queue[at]!.bytes
+    if (choice.bytes > storeLimits.withheldBytesMax || choice.proposals === storeLimits.withheldProposalsMax) return release(peer)
+    if (choice.proposals++ > 0) return
+    node.withhold(choice.lazy)
+    this.#withholding.push(peer)
+    if (this.#isTimerSet) return
+    this.#isTimerSet = true
+    this.#shared.later(lazyAppendMs, () => {
+      this.#isTimerSet = false
+      this.#intervals++
+      this.#releaseAll()
+    })
+  }
+
+  /** Call it after `message` has been stepped. */
+  onMessage({ followers, node, isLeader }: Peer, { type, from, index, reject, term }: Message): void {
+    if (type !== MessageType.AppendResponse || followers === undefined || !followers.lazy.includes(from)) return
+    const { counters } = this.#shared
+    if (reject || !isLeader || term !== node.term || !node.defersCommits || followers.demotions !== counters.followersDemoted) return
+    const overtaken = followers.region.peers.find(({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < index)
+    if (overtaken === undefined) return
+    const last = this.#overtaken.get(overtaken.storeId)
+    if (last?.interval === this.#intervals) return
+    const inARow = last?.interval === this.#intervals - 1 ? last.inARow + 1 : 1
+    this.#overtaken.set(overtaken.storeId, { interval: this.#intervals, inARow: inARow % overtakesMin })
+    if (inARow < overtakesMin) return
+    this.#demoted.set(overtaken.storeId, ++counters.followersDemoted)
+    this.#releaseAll()
+  }
+
+  #releaseAll(): void {
+    for (const peer of this.#withholding.splice(0)) {
+      release(peer)
+      if (peer.hasWork) this.#markDirty(peer)
+    }
+  }
+
+  /** Stores that were never overtaken come first, beginning with the next id after ours, so that each has an equal share. */
+  #choose(peer: Peer, region: Region): FollowerChoice {
+    const { deps: { storeId: own }, counters } = this.#shared
+    const demotion = (storeId: StoreId): number => this.#demoted.get(storeId) ?? 0
+    const voters = region.peers.filter(one => one.role === 'voter' && one.peerId !== peer.peerId)
+      .sort(({ storeId: left }, { storeId: right }) =>
+        demotion(left) - demotion(right) || Number(left < own) - Number(right < own) || left - right)
+      .map(one => one.peerId)
+    const needed = (voters.length + 1) >> 1
+    return { region, demotions: counters.followersDemoted, eager: voters.slice(0, needed), lazy: voters.slice(needed), proposals: 0, bytes: 0 }
+  }
+}
+
+function release({ node, followers }: Peer): void {
+  node.sendWithheld()
+  if (followers !== undefined) followers.proposals = followers.bytes = 0
+}
