@@ -16,6 +16,8 @@ export interface Plan {
   readonly clients: readonly string[]
 }
 
+const warmUpSliceSecondsMax = 4
+
 type Settings = Omit<RunSettings, 'stamp' | 'seconds'>
 
 interface Turn {
@@ -36,18 +38,19 @@ export class Comparison {
     for (const cell of this.plan.cells) {
       if (this.settings.signal.aborted) return
       const turns = turnsOf(this.plan, cell, text => this.notes.add(text))
-      for (const turn of turns) await this.#one(cell, turn, 0)
+      // In slices: V8 discards optimized code when a process has been idle for about 20 s, which would undo the first system's warm-up.
+      const slices = Math.ceil(this.plan.warmUpSeconds / warmUpSliceSecondsMax)
+      for (let slice = 0; slice < slices; slice++) for (const turn of turns) await this.#one(cell, turn, 0, this.plan.warmUpSeconds / slices)
       for (let round = 1; round <= this.plan.rounds; round++) {
         // Every other round runs backwards: who comes first has no advantage.
-        for (const turn of round % 2 === 1 ? turns : [...turns].reverse()) await this.#one(cell, turn, round)
+        for (const turn of round % 2 === 1 ? turns : [...turns].reverse()) await this.#one(cell, turn, round, this.plan.seconds)
       }
     }
   }
 
   /** @param round 0 warms up and is not kept */
-  async #one(cell: Cell, { system, driver }: Turn, round: number): Promise<void> {
+  async #one(cell: Cell, { system, driver }: Turn, round: number, seconds: number): Promise<void> {
     const { signal } = this.settings
-    const seconds = round === 0 ? this.plan.warmUpSeconds : this.plan.seconds
     if (signal.aborted || seconds === 0) return
     const label = `${cell.work.name} ×${cell.inFlight}  ${system.name}, ${driver.client}`
     this.progress.begin(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`, seconds)
