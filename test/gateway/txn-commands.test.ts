@@ -28,6 +28,7 @@ const mutation = (): object => ({ op: mostly(pick([0, 1, 2, 4, 6]), 3, 5, 7, -1)
 
 const requests = {
   BatchGet: () => ({ keys: some(key), version: wide(), ...mostly({}, { needCommitTs: true }) }),
+  BatchRollback: () => ({ keys: some(key), startVersion: wide() }),
   Commit: () => ({
     keys: some(key), startVersion: wide(), commitVersion: wide(), commitRole: random.below(3), primaryKey: key(), useAsyncCommit: flag(),
     ...mostly({}, { isTxnFile: true }),
@@ -84,14 +85,14 @@ for (const api of [undefined, '1'] as const) {
       asked.push(request)
       done(respond(request, seed, 'waitMs' in request) as never)
     }
-    const handlers: RpcHandlers = { KvGet: handler, KvPrewrite: handler, KvCommit: handler, KvPessimisticLock: handler }
+    const handlers: RpcHandlers = { KvGet: handler, KvPrewrite: handler, KvCommit: handler, KvBatchRollback: handler, KvPessimisticLock: handler }
     const client = new RawGrpc(t, await listen(t, storeServices({
       env, handlers, bareKeys: api && new BareKeys(api), storeId: () => storeId(1), clusterId: () => 5n, destroyRange: () => Promise.resolve(),
     })))
     const differences: string[] = []
     let askedOnce = 0
     for (; seed < rounds(250, 10_000); seed++, clock.nowMs++) {
-      const cmd = pick(['BatchGet', 'Commit', 'Prewrite', 'PessimisticLock'] as const)
+      const cmd = pick(['BatchGet', 'Commit', 'BatchRollback', 'Prewrite', 'PessimisticLock'] as const)
       const method = methodsOf('tikvpb.Tikv').find(({ name }) => name === `Kv${cmd}`)!
       const context = { regionId: 7n, regionEpoch: { confVer: 2n, version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion: api ? 0 : 2 }
       const request = { context: { ...context, ...pick([{}, {}, pick(oddContexts)]) }, ...requests[cmd]() }

@@ -46,6 +46,19 @@ export function endStream(stream: ServerHttp2Stream, status: CallError | Outgoin
   else stream.respond({ ...responseHeaders, ...trailers }, { endStream: true })
 }
 
+/**
+ * Like a `data` listener. While the stream flows, chunks skip Readable's bookkeeping and the tick that it schedules for each, which cost
+ * as much as a cached get. A paused stream buffers as usual.
+ */
+function onChunks(stream: ServerHttp2Stream, take: (chunk: Buffer) => void): void {
+  const buffer = stream.on('data', take).push.bind(stream)
+  stream.push = (chunk: Buffer | null): boolean => {
+    if (chunk === null || stream.readableFlowing !== true || stream.readableLength > 0) return buffer(chunk)
+    take(chunk)
+    return true
+  }
+}
+
 /** One gRPC call on a stream of node:http2. */
 export class Http2Call implements MessageStream {
   readonly deadlineAtMs: number
@@ -98,13 +111,14 @@ export class Http2Call implements MessageStream {
 
   receive(receiver: MessageReceiver): void {
     this.#receiver = receiver
-    this.#stream.on('data', (chunk: Buffer) => {
+    onChunks(this.#stream, chunk => {
       try {
         if (!this.isEnded) this.#reader.push(chunk)
       } catch (error) {
         this.finish(error)
       }
-    }).on('end', () => {
+    })
+    this.#stream.on('end', () => {
       if (this.isEnded) return
       try {
         if (this.#reader.isInsideMessage) throw new CallError(Status.INVALID_ARGUMENT, 'the request ends in the middle of a message')

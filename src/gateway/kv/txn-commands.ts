@@ -9,14 +9,14 @@ import { elapsedNs, rpcOf } from './store-calls.js'
 import type { StoreCallsOptions } from './store-calls.js'
 import { TxnCommand, TxnRequest } from './txn-requests.js'
 import type { StoredKey } from './txn-requests.js'
-import { batchRead, committed, locked, prewritten } from './fast-responses.js'
+import { batchRead, committed, locked, prewritten, rolledBack } from './fast-responses.js'
 
 /** undefined: the command had no effect, and the general path has to run it. */
 export type Done = (response: CommandResponse | undefined) => void
 
 /** @param ns  the time since the command arrived */
 type Encode<N extends Name> = (value: Responses[N], ns: number) => Uint8Array | undefined
-type Name = 'KvGet' | 'KvPrewrite' | 'KvCommit' | 'KvPessimisticLock'
+type Name = 'KvGet' | 'KvPrewrite' | 'KvCommit' | 'KvBatchRollback' | 'KvPessimisticLock'
 type Call = { [N in Name]: { readonly name: N; readonly request: Requests[N]; readonly encode: Encode<N> } }[Name]
 
 export interface TxnCommandPorts {
@@ -27,8 +27,8 @@ export interface TxnCommandPorts {
 }
 
 /**
- * The fast path for BatchGet, Prewrite, Commit and PessimisticLock in a batch. Like PointCommands it handles only success: a transactional
- * command that fails has changed nothing, so the general path can run it again.
+ * The fast path for BatchGet, Prewrite, Commit, BatchRollback and PessimisticLock in a batch. Like PointCommands it handles only success:
+ * a transactional command that fails has changed nothing, so the general path can run it again.
  */
 // hot path: client-go transactions
 export class TxnCommands {
@@ -56,6 +56,9 @@ export class TxnCommands {
       const parsed = TxnRequest.parse(bytes, this.#ports.storedKey)
       if (parsed === undefined || !this.#ports.isForThisStore(parsed)) return undefined
       if (parsed.command === TxnCommand.Prewrite) return { name: 'KvPrewrite', request: parsed.prewrite(), encode: prewritten }
+      if (parsed.command === TxnCommand.BatchRollback) {
+        return parsed.keys.length === 0 ? undefined : { name: 'KvBatchRollback', request: parsed.rollback(), encode: () => rolledBack }
+      }
       if (parsed.command === TxnCommand.Commit) {
         const request = parsed.commit()
         return { name: 'KvCommit', request, encode: (_, ns) => committed(request, ns) }

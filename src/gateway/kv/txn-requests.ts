@@ -14,7 +14,7 @@ import type { Addressee } from './point-requests.js'
 import { assertionLevels, assertions, ops, pessimisticActions } from './txn-writing.js'
 
 /** By their field numbers in tikvpb.BatchedRequest and BatchedResponse. */
-export const TxnCommand = { Prewrite: 3, Commit: 4, BatchGet: 7, PessimisticLock: 23 } as const
+export const TxnCommand = { Prewrite: 3, Commit: 4, BatchGet: 7, BatchRollback: 8, PessimisticLock: 23 } as const
 export type TxnCommand = (typeof TxnCommand)[keyof typeof TxnCommand]
 
 /** The stored form of a client's key, or undefined if the fast path does not serve that key. */
@@ -26,6 +26,7 @@ const shapes = new Map<number, { readonly wide: number; readonly small: number; 
   [TxnCommand.Prewrite, { wide: bits(4, 5, 8, 9, 10, 14), small: bits(6, 11, 13, 15), keys: 12, primary: 3 }],
   [TxnCommand.Commit, { wide: bits(2, 4), small: bits(6, 8), keys: 3, primary: 7 }],
   [TxnCommand.BatchGet, { wide: bits(3), small: 0, keys: 2, primary: -1 }],
+  [TxnCommand.BatchRollback, { wide: bits(2), small: 0, keys: 3, primary: -1 }],
   [TxnCommand.PessimisticLock, { wide: bits(4, 5, 6, 8, 11), small: bits(7, 10, 12, 13, 14), keys: -1, primary: 3 }],
 ])
 
@@ -48,7 +49,7 @@ export class TxnRequest implements Addressee {
   clusterId = 0n
   apiVersion = 0
   isRetry = false
-  /** The keys of a BatchGet or Commit, or the secondaries of a Prewrite, as the client sent them. */
+  /** The keys of a BatchGet, Commit or BatchRollback, or the secondaries of a Prewrite, as the client sent them. */
   readonly keys: Uint8Array[] = []
   readonly #mutations: ParsedMutation[] = []
   readonly #actions: number[] = []
@@ -96,6 +97,8 @@ export class TxnRequest implements Addressee {
   commit(): Requests['KvCommit'] {
     return { context: this.context!, keys: this.#storedKeys(), startTs: this.#ts(2), commitTs: this.#ts(4) }
   }
+
+  rollback(): Requests['KvBatchRollback'] { return { context: this.context!, startTs: this.#ts(2), keys: this.#storedKeys() } }
 
   prewrite(): Requests['KvPrewrite'] {
     const forUpdateTs = this.#ts(9)
