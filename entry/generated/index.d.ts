@@ -71,6 +71,8 @@ interface RaftLog {
     firstCached(regionId: RegionId): LogIndex;
     /** Adds consecutive entries to the cache, if they are still in the log and reach up to `firstCached`. */
     cache(regionId: RegionId, entries: readonly Entry[]): void;
+    /** Drops the region's entries up to `index` from the cache. They stay in the log. */
+    uncache(regionId: RegionId, index: LogIndex): void;
     /** Regions whose entries keep the oldest segments alive, oldest first: for log GC. */
     oldestRegions(limit: number): readonly RegionId[];
     readonly space: LogSpace;

@@ -56,7 +56,8 @@ export class StoreFaults {
       append: (batch, sync, onDurable) => { real.append(batch, sync, () => { report(onDurable) }) },
       batch: real.batch.bind(real), regions: real.regions.bind(real), region: real.region.bind(real), state: real.state.bind(real),
       term: real.term.bind(real), entries: real.entries.bind(real), oldestRegions: real.oldestRegions.bind(real),
-      firstCached: real.firstCached.bind(real), cache: real.cache.bind(real), uncache: real.uncache.bind(real), close: real.close.bind(real),
+      firstCached: real.firstCached.bind(real), cache: real.cache.bind(real), uncache: real.uncache.bind(real),
+      close: real.close.bind(real),
       get space() { return real.space },
     }
   }

@@ -1,26 +1,14 @@
-import type { PeerId, StoreId } from '../../common/ids.js'
+import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 import type { StoreShared } from '../shared.js'
+import type { FollowerChoice } from './follower-choice.js'
 import type { Peer } from './peer.js'
 
 /** On a busy machine any follower is overtaken now and then. It is demoted when that happens in this many intervals in a row. */
 const overtakesMin = 3
-
-/** How a leader has divided its voting followers. */
-export interface FollowerChoice {
-  readonly region: Region
-  /** The store's count of demotions when the choice was made. */
-  readonly demotions: number
-  /** With the leader, these are a quorum. */
-  readonly eager: readonly PeerId[]
-  readonly lazy: readonly PeerId[]
-  /** Withheld from the lazy followers. 0 proposals: nothing is. */
-  proposals: number
-  bytes: number
-}
 
 /**
  * Under a stream of writes, a leader sends new entries at once only to the followers that it needs for a quorum. The others get the
@@ -100,7 +88,8 @@ export class LazyFollowers {
         demotion(left) - demotion(right) || Number(left < own) - Number(right < own) || left - right)
       .map(one => one.peerId)
     const needed = (voters.length + 1) >> 1
-    return { region, demotions: counters.followersDemoted, eager: voters.slice(0, needed), lazy: voters.slice(needed), proposals: 0, bytes: 0 }
+    const [eager, lazy] = [voters.slice(0, needed), voters.slice(needed)]
+    return { region, demotions: counters.followersDemoted, eager, lazy, proposals: 0, bytes: 0 }
   }
 }
 

@@ -87,7 +87,10 @@ export class RegionLoad {
   onReplicaRead(): void { this.#replicaReadSeconds = flowSeconds }
 
   /** It has `writesMin` writes a second, and no follower is waiting for a commit. */
-  isStreaming(writesMin: number): boolean { return Math.max(this.#writes, this.#writesBefore) >= writesMin && this.#replicaReadSeconds === 0 }
+  isStreaming(writesMin: number): boolean {
+    return Math.max(this.#writes, this.#writesBefore) >= writesMin && this.#replicaReadSeconds === 0
+  }
+
   get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }
 }
 

@@ -1,0 +1,15 @@
+import type { PeerId } from '../../common/ids.js'
+import type { Region } from '../../common/region.js'
+
+/** How a leader has divided its voting followers; see LazyFollowers. */
+export interface FollowerChoice {
+  readonly region: Region
+  /** The store's count of demotions when the choice was made. */
+  readonly demotions: number
+  /** With the leader, these are a quorum. */
+  readonly eager: readonly PeerId[]
+  readonly lazy: readonly PeerId[]
+  /** Withheld from the lazy followers. 0 proposals: nothing is. */
+  proposals: number
+  bytes: number
+}
