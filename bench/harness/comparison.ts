@@ -39,8 +39,9 @@ export class Comparison {
       if (this.settings.signal.aborted) return
       const turns = turnsOf(this.plan, cell, text => this.notes.add(text))
       // In slices: V8 discards optimized code when a process has been idle for about 20 s, which would undo the first system's warm-up.
-      const slices = Math.ceil(this.plan.warmUpSeconds / warmUpSliceSecondsMax)
-      for (let slice = 0; slice < slices; slice++) for (const turn of turns) await this.#one(cell, turn, 0, this.plan.warmUpSeconds / slices)
+      for (let left = this.plan.warmUpSeconds; left > 0; left -= warmUpSliceSecondsMax) {
+        for (const turn of turns) await this.#one(cell, turn, 0, Math.min(left, warmUpSliceSecondsMax))
+      }
       for (let round = 1; round <= this.plan.rounds; round++) {
         // Every other round runs backwards: who comes first has no advantage.
         for (const turn of round % 2 === 1 ? turns : [...turns].reverse()) await this.#one(cell, turn, round, this.plan.seconds)

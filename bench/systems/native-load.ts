@@ -122,7 +122,7 @@ export async function runLoader(
 
 export function run(program: string, args: readonly string[], secondsMax: number, signal?: AbortSignal): Promise<string> {
   return new Promise((resolve, reject) => {
-    execFile(program, [...args], { timeout: secondsMax * 1_000, maxBuffer: 1 << 26, ...(signal && { signal }) }, (error, stdout, stderr) => {
+    execFile(program, [...args], { timeout: Math.ceil(secondsMax * 1_000), maxBuffer: 1 << 26, ...(signal && { signal }) }, (error, stdout, stderr) => {
       if (!error) resolve(stdout)
       else if (signal?.aborted) reject(new BenchError('stopped'))
       else reject(new BenchError(`${program.split('/').at(-1)}: ${stderr.trim() || error.message}`))
