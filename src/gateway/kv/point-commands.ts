@@ -93,6 +93,6 @@ export class PointCommands {
         return done(undefined)
       }
       done(read(result.value, elapsedNs(this.#options.env, caller)))
-    }, rpcOf(caller, true))
+    }, rpcOf(caller))
   }
 }

@@ -48,7 +48,7 @@ export class TxnCommands {
       if (!result.ok) return done(result.error.kind === 'Undetermined' ? {} : undefined)
       if ((result.value.errors as readonly KeyError[]).length > 0) return done(undefined)
       done((call.encode as Encode<Name>)(result.value, elapsedNs(env, caller)))
-    }, rpcOf(caller, true))
+    }, rpcOf(caller))
   }
 
   #callOf(bytes: Uint8Array, { claim }: Caller): Call | undefined {
