@@ -70,8 +70,7 @@ export class Hibernation {
     if (region === undefined || state?.visibleIndex !== node.lastIndex || isJoint(region.peers)) return false
     if (peer.isUnsettled || node.timeoutNowSent) return false
     if (!region.peers.every(one => one.peerId === peer.peerId || this.#linked.has(one.storeId))) return false
-    const { progress } = node.status()
-    return region.peers.every(one => progress.get(one.peerId)?.match === node.lastIndex)
+    return region.peers.every(one => node.matchOf(one.peerId) === node.lastIndex)
   }
 
   // --- messages -----------------------------------------------------------------------------------------------------
