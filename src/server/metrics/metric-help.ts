@@ -110,7 +110,7 @@ const sentences: Readonly<Record<string, string>> = {
   process_heap_used_bytes: 'Memory of the JavaScript heap that is in use.',
   process_resident_memory_bytes: 'Resident memory of this process.',
   process_uptime_seconds: 'Seconds since this process started.',
-  raft_followers_demoted_total: 'Times that a follower which gets entries at once was overtaken by one that gets them in batches.',
+  raft_followers_demoted_total: 'Times that a slow follower was switched from getting each entry at once to getting batches.',
   raft_appends_refused_disk_full_total: 'Raft append messages rejected because the disk is nearly full.',
   raft_elections_waiting: 'Leaderless replicas queued to start an election. If it stays above 0, look for stores that are down.',
   raft_elections_total: 'Region elections won by this store.',
