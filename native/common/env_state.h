@@ -11,6 +11,7 @@
 namespace karst {
 
 class EngineSession;
+class Http2Loop;
 class LogSession;
 
 struct EnvState {
@@ -23,6 +24,8 @@ struct EnvState {
   /** Handle = index + 1. A closed slot is null and never used again. */
   std::vector<std::shared_ptr<EngineSession>> engines;
   std::vector<std::shared_ptr<LogSession>> logs;
+  /** Deletes itself when the environment ends, after which no exported function runs. */
+  Http2Loop* http2 = nullptr;
 
   EnvState();
   ~EnvState();

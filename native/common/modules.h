@@ -18,5 +18,6 @@ void InitRange(napi_env env, napi_value exports);
 void InitRecords(napi_env env, napi_value exports);
 void InitCoprocessor(napi_env env, napi_value exports);
 void InitRaftLog(napi_env env, napi_value exports);
+void InitHttp2(napi_env env, napi_value exports);
 
 }  // namespace karst

@@ -9,9 +9,12 @@ const foldersIn = variable => (process.env[variable] ?? '').split(':').filter(fo
 /** @param {string} name */
 export const hasCommand = name => foldersIn('PATH').some(folder => existsSync(join(folder, name)))
 
+/** @param {string} name */
+const findHeader = name => [...foldersIn('CPATH'), ...foldersIn('CPLUS_INCLUDE_PATH'), '/usr/local/include', '/usr/include']
+  .map(folder => join(folder, name)).find(existsSync)
+
 /** The path of RocksDB's version.h, if the headers are installed. */
-export const rocksdbHeader = () => [...foldersIn('CPATH'), ...foldersIn('CPLUS_INCLUDE_PATH'), '/usr/local/include', '/usr/include']
-  .map(folder => join(folder, 'rocksdb/version.h')).find(existsSync)
+export const rocksdbHeader = () => findHeader('rocksdb/version.h')
 
 /** Real paths of the installed RocksDB shared libraries. They stay the same when only the development package is removed. */
 export function rocksdbLibraries() {
@@ -24,8 +27,8 @@ export function rocksdbLibraries() {
 /** Debian names of the packages that are required and not installed. */
 export function missingBuildPackages() {
   const isPresent = {
-    'librocksdb-dev': rocksdbHeader() !== undefined, 'g++': Boolean(process.env['CXX']) || hasCommand('g++'),
-    make: hasCommand('make'), python3: hasCommand('python3'),
+    'librocksdb-dev': rocksdbHeader() !== undefined, 'libnghttp2-dev': findHeader('nghttp2/nghttp2.h') !== undefined,
+    'g++': Boolean(process.env['CXX']) || hasCommand('g++'), make: hasCommand('make'), python3: hasCommand('python3'),
   }
   return Object.entries(isPresent).filter(([, present]) => !present).map(([name]) => name)
 }
@@ -33,7 +36,7 @@ export function missingBuildPackages() {
 /** @param {readonly string[]} missing  Debian names */
 export function installCommand(missing) {
   /** @type {Record<string, string>} */
-  const fedoraNames = { 'librocksdb-dev': 'rocksdb-devel', 'g++': 'gcc-c++' }
+  const fedoraNames = { 'librocksdb-dev': 'rocksdb-devel', 'libnghttp2-dev': 'libnghttp2-devel', 'g++': 'gcc-c++' }
   return !hasCommand('apt-get') && hasCommand('dnf') ? `dnf install -y ${missing.map(name => fedoraNames[name] ?? name).join(' ')}`
     : `apt-get update && apt-get install -y ${missing.join(' ')}`
 }

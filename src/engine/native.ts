@@ -74,6 +74,21 @@ export interface Addon {
   logStats(log: number): number[]
   logWaitsMs(): number
   crc32c(bytes: Uint8Array, seed?: number): number
+
+  /** Once for each thread. The events lie between `start` and `end` of the last buffer that was passed. */
+  http2Start(onEvents: (start: number, end: number, buffer: Buffer | undefined) => void): void
+  /** @param fd  is duplicated. -1: use http2Receive, `output` events and http2Drained. @returns a connection; 0: `fd` cannot be used */
+  http2Open(fd: number, windowBytes: number, streamsMax: number): number
+  http2Receive(connection: number, bytes: Uint8Array): void
+  http2Drained(connection: number): void
+  http2Respond(connection: number, stream: number, fields: string, isLast: 0 | 1): void
+  /** @returns 1: the bytes are queued, and a `written` event follows unless the stream closes first */
+  http2Write(connection: number, stream: number, bytes: Uint8Array, flags: number): number
+  http2End(connection: number, stream: number, trailers: string): void
+  http2Consume(connection: number, stream: number, bytes: number): void
+  http2Ping(connection: number): void
+  http2BytesRead(connection: number): number
+  http2Close(connection: number): void
 }
 
 /** Importing this module compiles the addon if no build exists yet, so client code must never import it. */

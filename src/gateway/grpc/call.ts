@@ -85,6 +85,10 @@ export interface MessageStream extends CallContext {
   claim(): ResponseClaim
   /** @param onWritten  called when the message has left; possibly never, if the call ends first */
   write(message: Uint8Array, onWritten?: () => void): void
+  /** Sends without waiting for other output. @returns true: the message has left, and `onWritten` will not be called */
+  writeNow(message: Uint8Array, onWritten: () => void): boolean
+  /** Runs `run` after the other input of this event-loop iteration has been handled. */
+  defer(run: () => void): void
   /** Ends the call after the queued messages. @param error  absent: OK. Anything but a CallError is logged as a bug. */
   finish(error?: unknown): void
 }

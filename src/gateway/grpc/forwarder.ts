@@ -1,6 +1,7 @@
 import { connect, constants } from 'node:http2'
-import type { ClientHttp2Session, IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
 import { connect as connectTcp } from 'node:net'
+import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import type { ConnectionOptions } from 'node:tls'
 import type { Env } from '../../common/env.js'
@@ -8,6 +9,8 @@ import { isRole } from '../../common/roles.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status } from './call.js'
 import { endStream } from './http2-call.js'
+import { packFields } from './http2-stream.js'
+import type { Fields, Http2Stream, StreamListener } from './http2-stream.js'
 import { keepAlive } from './keep-alive.js'
 
 /** A client that cannot reach a store sends the call to another one, with the first one's address in this header. */
@@ -20,9 +23,10 @@ export const forwardedHostHeader = 'tikv-forwarded-host'
 const callerHeader = 'karst-forwarded-caller'
 
 /** The header can only lower a role. */
-export function callerOf(sender: Identity, headers: IncomingHttpHeaders): Identity {
-  if (headers[callerHeader] === undefined) return sender
-  const [role = '', name = ''] = String(headers[callerHeader]).split(' ')
+export function callerOf(sender: Identity, headers: Fields): Identity {
+  const caller = headers.get(callerHeader)
+  if (caller === undefined) return sender
+  const [role = '', name = ''] = caller.split(' ')
   return sender.actingFor(Buffer.from(name, 'base64').toString(), isRole(role) ? role : 'read-only')
 }
 
@@ -58,12 +62,12 @@ export class Forwarder {
   }
 
   /** Never rejects. */
-  async forward(stream: ServerHttp2Stream, received: IncomingHttpHeaders, caller?: Identity): Promise<void> {
-    const { [forwardedHostHeader]: host, ...headers } = received
+  async forward(stream: Http2Stream, received: Fields, caller?: Identity): Promise<void> {
+    const { [forwardedHostHeader]: host, ...headers } = Object.fromEntries(received)
     headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
     if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
     this.#calls++
-    stream.on('error', () => {}).once('close', () => { this.#calls-- })
+    const relay = new Relay(stream, () => { this.#calls-- })
     const address = String(host)
     try {
       if (this.#calls > callsMax) {
@@ -73,7 +77,7 @@ export class Forwarder {
         throw new CallError(Status.PERMISSION_DENIED,
           `${forwardedHostHeader} "${address}" is not a store of this cluster: use an address that PD returns`)
       }
-      if (!stream.destroyed && !stream.closed) relay(stream, headers, this.#sessionTo(address), address)
+      if (!stream.isEnded) relay.start(this.#sessionTo(address).request({ ...headers, ':authority': address }), address)
     } catch (error) {
       endStream(stream, error instanceof CallError ? error : unavailable(address, error))
     }
@@ -101,9 +105,18 @@ export class Forwarder {
       socket.once('error', error => { this.#env.log('warn', 'gateway.forward-failed', { remote: address, reason: tls.problemOf(error) }) })
     }
     const session = connect(`http://${address}`, { createConnection: () => socket, maxSessionMemory: Number.MAX_SAFE_INTEGER })
+    const ping = (): void => { if (!session.destroyed) session.ping(() => {}) }
+    const stopPinging = keepAlive({ get bytesRead() { return socket.bytesRead }, ping }, this.#keepAliveMs, () => {
+      this.#env.log('info', 'gateway.ping-timeout', { remote: address })
+      // The session alone would wait for its socket to drain.
+      session.destroy()
+      socket.destroy()
+    })
     // Its streams report the error.
-    session.on('error', () => {}).once('close', () => { if (this.#sessions.get(address) === session) this.#sessions.delete(address) })
-    keepAlive(session, socket, this.#keepAliveMs, () => { this.#env.log('info', 'gateway.ping-timeout', { remote: address }) })
+    session.on('error', () => {}).once('close', () => {
+      stopPinging()
+      if (this.#sessions.get(address) === session) this.#sessions.delete(address)
+    })
     this.#sessions.set(address, session)
     return session
   }
@@ -114,21 +127,39 @@ export class Forwarder {
 const unavailable = (address: string, cause: unknown): CallError =>
   new CallError(Status.UNAVAILABLE, `cannot forward to ${address}: ${cause instanceof Error ? cause.message : 'the connection was closed'}`)
 
-function relay(client: ServerHttp2Stream, headers: IncomingHttpHeaders, session: ClientHttp2Session, address: string): void {
-  const store = session.request({ ...headers, ':authority': address })
-  let trailers: OutgoingHttpHeaders | undefined
-  let failure: unknown
-  const end = (): void => {
-    client.unpipe(store)
-    endStream(client, trailers ?? unavailable(address, failure))
+/** Joins a client's stream to one that leads to the target store, with backpressure in both directions. */
+class Relay implements StreamListener {
+  readonly #client: Http2Stream
+  readonly #onClosed: () => void
+  /** Holds the start of the request until the target is known. */
+  readonly #request = new PassThrough()
+  #store: ClientHttp2Stream | undefined
+
+  constructor(client: Http2Stream, onClosed: () => void) {
+    this.#client = client
+    this.#onClosed = onClosed
+    this.#request.on('drain', () => { client.setPaused(false) })
+    client.listener = this
   }
-  store.on('response', (response, flags) => {
-    if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) trailers = response
-    else if (!client.destroyed && !client.closed) client.respond(response, { waitForTrailers: true })
-  })
-  store.on('trailers', (received: IncomingHttpHeaders) => { trailers = received }).on('error', error => { failure = error })
-  store.once('end', end).once('close', end).pipe(client, { end: false })
-  client.pipe(store)
-  const cancel = (): void => { store.destroy() }
-  client.once('aborted', cancel).once('close', cancel)
+
+  start(store: ClientHttp2Stream, address: string): void {
+    const client = this.#client
+    let trailers: string | undefined
+    let failure: unknown
+    const end = (): void => { endStream(client, trailers ?? unavailable(address, failure)) }
+    store.on('response', (response, flags) => { client.respond(packFields(response), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) })
+    store.on('trailers', (received: IncomingHttpHeaders) => { trailers = packFields(received) }).on('error', error => { failure = error })
+    store.on('data', (chunk: Buffer) => { if (client.write(chunk, 0)) store.pause() }).once('end', end).once('close', end)
+    this.#store = this.#request.pipe(store)
+  }
+
+  // The copy keeps a small chunk from holding the whole event buffer.
+  onData(chunk: Buffer): void { if (!this.#request.write(Buffer.from(chunk))) this.#client.setPaused(true) }
+  onEnd(): void { this.#request.end() }
+  onWritten(): void { this.#store?.resume() }
+
+  onClose(): void {
+    this.#store?.destroy()
+    this.#onClosed()
+  }
 }

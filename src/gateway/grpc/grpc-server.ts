@@ -1,5 +1,3 @@
-import { createServer } from 'node:http2'
-import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
@@ -12,7 +10,10 @@ import { callerOf, forwardedHostHeader, Forwarder } from './forwarder.js'
 import type { ForwarderTls } from './forwarder.js'
 import { endStream, Http2Call } from './http2-call.js'
 import type { CallConnection } from './http2-call.js'
-import { disconnect, keepAlive } from './keep-alive.js'
+import { Http2Connection } from './http2-connection.js'
+import { packFields } from './http2-stream.js'
+import type { Fields, Http2Stream } from './http2-stream.js'
+import { keepAlive } from './keep-alive.js'
 import type { RequestBudgets } from './message-reader.js'
 import { methodsOf } from './proto-codec.js'
 import type { Method } from './proto-codec.js'
@@ -23,10 +24,6 @@ import type { StreamHandler, UnaryHandler } from './typed-calls.js'
 
 export { CallError, Status } from './call.js'
 export type { Caller, StreamCalls, UnaryCalls } from './call.js'
-
-const windowBytes = 1 << 20
-/** Per connection, as in TiKV. */
-const streamsMax = 1_024
 
 export interface GrpcServerOptions {
   readonly responses?: ResponseBudget
@@ -40,18 +37,14 @@ export interface GrpcServerOptions {
   readonly tls?: ForwarderTls | undefined
 }
 
-/** A gRPC server on node:http2. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
+/** A gRPC server. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
 export class GrpcServer {
   readonly responses: ResponseBudget
   readonly requests: RequestBudgets
   readonly #env: Env
   readonly #keepAliveMs: number
   readonly #forwarder: Forwarder | undefined
-  // The budgets limit memory. Node's own limit would reset streams while a large response is queued.
-  readonly #http2 = createServer({
-    maxSessionMemory: Number.MAX_SAFE_INTEGER, settings: { initialWindowSize: windowBytes, maxConcurrentStreams: streamsMax },
-  })
-  readonly #sessions = new Set<ServerHttp2Session>()
+  readonly #connections = new Set<Http2Connection>()
   readonly #services = new Set([''])
   readonly #handlers = new Map<string, EncodedHandler>()
   #isClosed = false
@@ -88,37 +81,33 @@ export class GrpcServer {
   /** @param socket  whose next bytes are the HTTP/2 preface */
   accept(socket: Socket): void {
     if (this.#isClosed || socket.destroyed) return void socket.destroy()
-    // The preface decides. A client that also offers HTTP/1.1 has negotiated that, and node:http2 would refuse it.
-    if ('alpnProtocol' in socket) socket.alpnProtocol = 'h2'
-    this.#http2.once('session', session => { this.#open(session, socket) }).emit('connection', socket)
-  }
-
-  #open(session: ServerHttp2Session, socket: Socket): void {
     const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
-    const responses = this.responses.open(remote, () => { disconnect(session, socket) })
+    const responses = this.responses.open(remote, () => { http2.close() })
     const connection = { env: this.#env, remote, identity: identityOf(socket), requests: this.requests, responses }
-    keepAlive(session, socket, this.#keepAliveMs, () => { this.#env.log('info', 'gateway.ping-timeout', { remote }) })
-    this.#sessions.add(session)
-    session.on('stream', (stream, headers) => { this.#serve(connection, stream, headers) })
-    session.once('connect', () => { if (!session.destroyed) session.setLocalWindowSize(windowBytes) })
-    session.once('close', () => {
-      responses.close()
-      this.#sessions.delete(session)
+    const http2: Http2Connection = new Http2Connection(socket, {
+      onRequest: (stream, headers) => { this.#serve(connection, stream, headers) },
+      onClose: () => {
+        stopPinging()
+        responses.close()
+        this.#connections.delete(http2)
+      },
     })
+    const stopPinging = keepAlive(http2, this.#keepAliveMs, () => {
+      this.#env.log('info', 'gateway.ping-timeout', { remote })
+      http2.close()
+    })
+    this.#connections.add(http2)
   }
 
-  #serve(connection: CallConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    if (stream.destroyed || stream.closed) return void stream.on('error', () => {}).resume()
-    if (headers['content-type']?.startsWith('application/grpc') !== true) {
-      return stream.on('error', () => {}).respond({ ':status': 415 }, { endStream: true })
-    }
-    const path = headers[':path'] ?? ''
+  #serve(connection: CallConnection, stream: Http2Stream, headers: Fields): void {
+    if (headers.get('content-type')?.startsWith('application/grpc') !== true) return stream.respond(packFields({ ':status': 415 }), true)
+    const path = headers.get(':path') ?? ''
     const handler = this.#handlers.get(path)
-    const forwarder = (headers[forwardedHostHeader] ?? '') === '' ? undefined : this.#forwarder
+    const forwarder = (headers.get(forwardedHostHeader) ?? '') === '' ? undefined : this.#forwarder
     const identity = connection.identity && callerOf(connection.identity, headers)
     // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.
     const denial = handler === undefined && forwarder === undefined ? undefined : identity?.denial(path)
-    if (denial !== undefined) return endStream(stream.on('error', () => {}), new CallError(Status.PERMISSION_DENIED, denial))
+    if (denial !== undefined) return endStream(stream, new CallError(Status.PERMISSION_DENIED, denial))
     if (forwarder !== undefined) return void forwarder.forward(stream, headers, identity)
     const from = identity === connection.identity ? connection : { ...connection, identity }
     const call = new Http2Call(from, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
@@ -133,6 +122,6 @@ export class GrpcServer {
   close(): void {
     this.#isClosed = true
     this.#forwarder?.close()
-    for (const session of this.#sessions) session.destroy()
+    for (const connection of this.#connections) connection.close()
   }
 }

@@ -5,7 +5,7 @@ import { smallMessageBytes } from './request-budget.js'
 import type { BudgetedCall, RequestBudget } from './request-budget.js'
 
 /** A compression flag and a 32-bit length. */
-export const prefixBytes = 5
+const prefixBytes = 5
 const noBytes = Buffer.alloc(0)
 
 export interface RequestBudgets {

@@ -154,26 +154,39 @@ class BatchStream implements MessageReceiver {
     // Writing at once would cost more system calls than it saves: a client's messages often arrive together.
     if (this.#isFlushDue) return
     this.#isFlushDue = true
-    this.#env.defer(() => {
-      this.#isFlushDue = false
-      this.#flush()
-      this.#goOn()
-    })
+    this.#stream.defer(this.#onFlushDue)
+  }
+
+  readonly #onFlushDue = (): void => {
+    this.#isFlushDue = false
+    this.#flush()
+  }
+
+  readonly #onWritten = (): void => {
+    this.#isWriting = false
+    this.#flush()
   }
 
   #flush(): void {
-    if (this.#isOver || this.#isWriting || this.#answers.length === 0) return
-    let total = 0
-    const over = this.#answers.findIndex(({ claim }) => (total += claim.bytes) > responseBytesMax)
-    const answers = this.#answers.splice(0, over < 0 ? this.#answers.length : Math.max(1, over))
-    const bytes = encodeAnswers(answers)
-    for (const { claim } of answers) claim.end()
-    this.#running -= answers.length
-    this.#isWriting = true
-    this.#stream.write(bytes, () => {
-      this.#isWriting = false
-      this.#flush()
-    })
+    while (!this.#isOver && !this.#isWriting && this.#answers.length > 0) {
+      const answers = this.#takeAnswers()
+      const bytes = encodeAnswers(answers)
+      for (const { claim } of answers) claim.end()
+      this.#running -= answers.length
+      this.#isWriting = !this.#stream.writeNow(bytes, this.#onWritten)
+    }
     this.#goOn()
+  }
+
+  /** Those of the next message. */
+  #takeAnswers(): Answer[] {
+    const answers = this.#answers
+    let count = 1
+    for (let total = answers[0]!.claim.bytes; count < answers.length; count++) {
+      total += answers[count]!.claim.bytes
+      if (total > responseBytesMax) break
+    }
+    this.#answers = count === answers.length ? [] : answers.splice(count)
+    return answers
   }
 }

@@ -27,7 +27,7 @@ import { scatterCalls, scatterRegions } from './pd-scatter.js'
 import { splitRegions } from './pd-split.js'
 import { regionQueries } from './pd-regions.js'
 import type { Sent } from '../grpc/proto-codec.js'
-import { serveTso } from './tso-stream.js'
+import { tsoStream } from './tso-stream.js'
 
 export interface PdGrpcOptions {
   readonly env: Env
@@ -64,7 +64,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
     ...barePdCalls(regionCalls(options, port), () => api.keys()),
     ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
   }, {
-    Tso: stream => serveTso({ env, pd, ownTso: options.ownTso }, stream), ...globalConfigStreams(access),
+    Tso: tsoStream({ env, pd, ownTso: options.ownTso }), ...globalConfigStreams(access),
   })
   const noNamespaces = (): { readonly header: Header } =>
     ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })

@@ -4,12 +4,15 @@ import type { Ts } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { TsoRequest, TsoResponse } from '../generated/pdpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { BidiStream } from '../grpc/call.js'
-import { callErrorOf, checkCluster } from './pd-calls.js'
+import { CallError, decoded, Status } from '../grpc/call.js'
+import type { EncodedHandler, MessageReceiver, MessageStream } from '../grpc/call.js'
+import { codecOf } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
+import { callErrorOf, checkCluster } from './pd-calls.js'
 
 const logicalMask = (1n << tsLogicalBits) - 1n
+const requests = codecOf<TsoRequest>('pdpb.TsoRequest')
+const responses = codecOf<TsoResponse>('pdpb.TsoResponse')
 
 export interface TsoSources {
   readonly env: Env
@@ -21,34 +24,86 @@ export interface TsoSources {
 /** The last timestamp of a batch. */
 type Last = NonNullable<Sent<TsoResponse>['timestamp']>
 
-/** Responds in request order, one at a time: clients already merge the requests of many callers into one. */
-// hot path: client-go transactions
-export async function serveTso(sources: TsoSources, stream: BidiStream<TsoRequest, TsoResponse>): Promise<void> {
-  const { pd } = sources
-  try {
-    for await (const { header, count, dcLocation } of stream) {
-      if (count === 0) throw new CallError(Status.INVALID_ARGUMENT, 'tso count should be positive')
-      if (dcLocation !== '' && dcLocation !== 'global') {
-        throw new CallError(Status.INVALID_ARGUMENT, `local timestamps (dc_location "${dcLocation}") are not supported: use "global"`)
-      }
-      const timestamp = await fromThisMember(sources, count, stream.call.remote) ?? await fromLeader(pd, count)
-      checkCluster(pd, header)
-      await stream.send({ header: { clusterId: pd.clusterId }, count, timestamp })
-    }
-    stream.finish()
-  } catch (error) {
-    stream.finish(callErrorOf(error))
-  }
-}
+export const tsoStream = (sources: TsoSources): EncodedHandler => ({ serve: call => { call.receive(new TsoStream(sources, call)) } })
 
-/** @returns undefined if this member does not lead or refuses, or if `pd` has yet to learn the cluster's id */
-function fromThisMember({ env, pd, ownTso }: TsoSources, count: number, remote: string): Promise<Last | undefined> | undefined {
-  if (ownTso === undefined || pd.clusterId === 0n) return undefined
-  return new Promise(resolve => {
+/** Responds in request order, one at a time: clients already merge the requests of many callers into one. */
+class TsoStream implements MessageReceiver {
+  readonly #sources: TsoSources
+  readonly #call: MessageStream
+  readonly #waiting: Buffer[] = []
+  /** A request is running, or its response has not left. */
+  #isBusy = false
+  #isServing = false
+  #isHalfClosed = false
+
+  constructor(sources: TsoSources, call: MessageStream) {
+    this.#sources = sources
+    this.#call = call
+  }
+
+  onMessage(message: Buffer): void {
+    this.#waiting.push(message)
+    this.#serve()
+  }
+
+  onEnd(): void {
+    this.#isHalfClosed = true
+    this.#serve()
+  }
+
+  onClose(): void { this.#waiting.length = 0 }
+
+  // hot path: client-go transactions
+  #serve(): void {
+    if (this.#isServing) return
+    this.#isServing = true
+    try {
+      while (!this.#isBusy && this.#waiting.length > 0) this.#start(decoded(requests, this.#waiting.shift()!))
+    } catch (error) {
+      this.#fail(error)
+    }
+    this.#isServing = false
+    this.#call.setPaused(this.#waiting.length > 0)
+    if (this.#waiting.length === 0) this.#call.release()
+    if (this.#isHalfClosed && !this.#isBusy) this.#call.finish()
+  }
+
+  #start(request: TsoRequest): void {
+    const { env, pd, ownTso } = this.#sources
+    const { count, dcLocation } = request
+    if (count === 0) throw new CallError(Status.INVALID_ARGUMENT, 'tso count should be positive')
+    if (dcLocation !== '' && dcLocation !== 'global') {
+      throw new CallError(Status.INVALID_ARGUMENT, `local timestamps (dc_location "${dcLocation}") are not supported: use "global"`)
+    }
+    this.#isBusy = true
+    // The client learns the cluster's id with its first request to the leader.
+    if (ownTso === undefined || pd.clusterId === 0n) return this.#forward(request)
     ownTso({ count }, result => {
-      resolve(result.ok ? { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) } : undefined)
-    }, { remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() })
-  })
+      if (result.ok) this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
+      else this.#forward(request)
+    }, { remote: this.#call.remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() })
+  }
+
+  #forward(request: TsoRequest): void {
+    fromLeader(this.#sources.pd, request.count).then(last => { this.#respond(request, last) }, (error: unknown) => { this.#fail(error) })
+  }
+
+  #respond({ header, count }: TsoRequest, timestamp: Last): void {
+    const { pd } = this.#sources
+    try {
+      checkCluster(pd, header)
+      if (this.#call.writeNow(responses.encode({ header: { clusterId: pd.clusterId }, count, timestamp }), this.#onWritten)) this.#onWritten()
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  readonly #onWritten = (): void => {
+    this.#isBusy = false
+    this.#serve()
+  }
+
+  #fail(error: unknown): void { this.#call.finish(callErrorOf(error)) }
 }
 
 async function fromLeader(pd: PdClient, count: number): Promise<Last> {

@@ -1,0 +1,184 @@
+#include "http2_session.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <new>
+#include <vector>
+
+namespace karst {
+namespace {
+
+/** Of one request's header fields, after decompression. A request with more is reset. */
+constexpr size_t kFieldBytesMax = size_t{64} << 10;
+/** A client that provokes this many control frames without reading them is disconnected. */
+constexpr size_t kQueuedFramesMax = 16384;
+
+std::vector<nghttp2_nv> PairsOf(std::string_view fields) {
+  const auto next = [&fields] {
+    const std::string_view text = fields.substr(0, fields.find('\0'));
+    fields.remove_prefix(std::min(text.size() + 1, fields.size()));
+    return text;
+  };
+  // libnghttp2 copies the text and does not change it.
+  const auto bytesOf = [](std::string_view text) { return reinterpret_cast<uint8_t*>(const_cast<char*>(text.data())); };
+  std::vector<nghttp2_nv> pairs;
+  while (!fields.empty()) {
+    const std::string_view name = next();
+    const std::string_view value = next();
+    pairs.push_back({bytesOf(name), bytesOf(value), name.size(), value.size(), NGHTTP2_NV_FLAG_NONE});
+  }
+  return pairs;
+}
+
+std::string_view TextOf(const uint8_t* bytes, size_t size) { return {reinterpret_cast<const char*>(bytes), size}; }
+
+}  // namespace
+
+void AddHttp2Event(std::string& events, Http2Event kind, int32_t connection, int32_t stream, std::string_view payload) {
+  const std::array<int32_t, 4> head{static_cast<int32_t>(kind), connection, stream, static_cast<int32_t>(payload.size())};
+  events.append(reinterpret_cast<const char*>(head.data()), sizeof head).append(payload).append((0 - payload.size()) % 4, '\0');
+}
+
+Http2Session::Http2Session(int32_t id, std::string& events, uint32_t windowBytes, uint32_t streamsMax) : id_(id), events_(events) {
+  nghttp2_session_callbacks* callbacks = nullptr;
+  nghttp2_option* option = nullptr;
+  if (nghttp2_session_callbacks_new(&callbacks) == 0 && nghttp2_option_new(&option) == 0) {
+    SetCallbacks(callbacks);
+    nghttp2_option_set_no_auto_window_update(option, 1);
+    nghttp2_option_set_no_closed_streams(option, 1);
+    if (nghttp2_session_server_new2(&session_, callbacks, this, option) != 0) session_ = nullptr;
+  }
+  nghttp2_option_del(option);
+  nghttp2_session_callbacks_del(callbacks);
+  if (session_ == nullptr) throw std::bad_alloc();
+  const std::array<nghttp2_settings_entry, 2> settings{
+      {{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windowBytes}, {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streamsMax}}};
+  Check(nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings.data(), settings.size()));
+  Check(nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, static_cast<int32_t>(windowBytes)));
+}
+
+Http2Session::~Http2Session() { nghttp2_session_del(session_); }
+
+void Http2Session::SetCallbacks(nghttp2_session_callbacks* callbacks) {
+  nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, [](nghttp2_session*, const nghttp2_frame*, void* self) {
+    static_cast<Http2Session*>(self)->fields_.clear();
+    return 0;
+  });
+  nghttp2_session_callbacks_set_on_header_callback(callbacks, [](nghttp2_session*, const nghttp2_frame*, const uint8_t* name,
+      size_t nameSize, const uint8_t* value, size_t valueSize, uint8_t, void* self) {
+    return static_cast<Http2Session*>(self)->OnField(TextOf(name, nameSize), TextOf(value, valueSize));
+  });
+  // Without this callback, one malformed value would reset the stream. With it, the field is ignored.
+  nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks, [](nghttp2_session*, const nghttp2_frame*, const uint8_t*, size_t,
+      const uint8_t*, size_t, uint8_t, void*) { return 0; });
+  nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, [](nghttp2_session*, const nghttp2_frame* frame, void* self) {
+    return static_cast<Http2Session*>(self)->OnFrame(*frame);
+  });
+  nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, [](nghttp2_session* session, uint8_t, int32_t stream,
+      const uint8_t* bytes, size_t size, void* self) {
+    static_cast<Http2Session*>(self)->Emit(Http2Event::data, stream, TextOf(bytes, size));
+    // Only a stream's own window applies backpressure, so a paused stream does not hold up the others.
+    return nghttp2_session_consume_connection(session, size) == 0 ? 0 : int{NGHTTP2_ERR_CALLBACK_FAILURE};
+  });
+  nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, [](nghttp2_session*, int32_t stream, uint32_t, void* pointer) {
+    auto* self = static_cast<Http2Session*>(pointer);
+    if (self->streams_.erase(stream) > 0) self->Emit(Http2Event::streamClosed, stream);
+    return 0;
+  });
+}
+
+int Http2Session::OnField(std::string_view name, std::string_view value) {
+  if (fields_.size() + name.size() + value.size() + 2 > kFieldBytesMax) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+  fields_.append(name).append(1, '\0').append(value).append(1, '\0');
+  return 0;
+}
+
+int Http2Session::OnFrame(const nghttp2_frame& frame) {
+  const auto& [length, stream, type, flags, reserved] = frame.hd;
+  if (type == NGHTTP2_HEADERS && frame.headers.cat == NGHTTP2_HCAT_REQUEST) {
+    streams_.try_emplace(stream);
+    Emit(Http2Event::request, stream, fields_);
+  }
+  if ((type == NGHTTP2_HEADERS || type == NGHTTP2_DATA) && (flags & NGHTTP2_FLAG_END_STREAM) != 0) Emit(Http2Event::halfClosed, stream);
+  return 0;
+}
+
+void Http2Session::Receive(const uint8_t* bytes, size_t size) {
+  hasFailed_ = hasFailed_ || nghttp2_session_mem_recv(session_, bytes, size) < 0 ||
+               nghttp2_session_get_outbound_queue_size(session_) > kQueuedFramesMax;
+}
+
+void Http2Session::Serialize(std::string& out, size_t bytesMax) {
+  while (!hasFailed_ && out.size() < bytesMax) {
+    const uint8_t* bytes = nullptr;
+    const ssize_t size = nghttp2_session_mem_send(session_, &bytes);
+    hasFailed_ = hasFailed_ || size < 0;
+    if (size <= 0) return;
+    out.append(TextOf(bytes, static_cast<size_t>(size)));
+  }
+}
+
+Http2Session::Stream* Http2Session::Find(int32_t stream) {
+  const auto found = streams_.find(stream);
+  return found == streams_.end() ? nullptr : &found->second;
+}
+
+void Http2Session::Respond(int32_t stream, std::string_view fields, bool isLast) {
+  if (Find(stream) == nullptr) return;
+  nghttp2_data_provider provider{};
+  provider.read_callback = [](nghttp2_session*, int32_t id, uint8_t* to, size_t size, uint32_t* flags, nghttp2_data_source*, void* self) {
+    return static_cast<Http2Session*>(self)->Fill(id, to, size, *flags);
+  };
+  const std::vector<nghttp2_nv> pairs = PairsOf(fields);
+  Check(nghttp2_submit_response(session_, stream, pairs.data(), pairs.size(), isLast ? nullptr : &provider));
+}
+
+void Http2Session::Write(int32_t id, std::string bytes, bool isReported) {
+  Stream* stream = Find(id);
+  if (stream == nullptr) return;
+  stream->queue.push_back({std::move(bytes), isReported});
+  Check(nghttp2_session_resume_data(session_, id));
+}
+
+bool Http2Session::ReportIfQueued(int32_t id) {
+  Stream* stream = Find(id);
+  if (stream == nullptr || stream->queue.empty()) return false;
+  stream->queue.back().isReported = true;
+  return true;
+}
+
+void Http2Session::End(int32_t id, std::string trailers) {
+  Stream* stream = Find(id);
+  if (stream == nullptr) return;
+  stream->trailers = std::move(trailers);
+  stream->isEnded = true;
+  Check(nghttp2_session_resume_data(session_, id));
+}
+
+ssize_t Http2Session::Fill(int32_t id, uint8_t* to, size_t size, uint32_t& flags) {
+  Stream* stream = Find(id);
+  if (stream == nullptr) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+  size_t filled = 0;
+  while (filled < size && !stream->queue.empty()) {
+    const Chunk& chunk = stream->queue.front();
+    const size_t count = std::min(size - filled, chunk.bytes.size() - stream->sentBytes);
+    std::memcpy(to + filled, chunk.bytes.data() + stream->sentBytes, count);
+    filled += count;
+    stream->sentBytes += count;
+    if (stream->sentBytes < chunk.bytes.size()) break;
+    if (chunk.isReported) Emit(Http2Event::written, id);
+    stream->sentBytes = 0;
+    stream->queue.pop_front();
+  }
+  if (stream->isEnded && stream->queue.empty()) {
+    flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+    const std::vector<nghttp2_nv> pairs = PairsOf(stream->trailers);
+    Check(nghttp2_submit_trailer(session_, id, pairs.data(), pairs.size()));
+  } else if (filled == 0) {
+    return NGHTTP2_ERR_DEFERRED;
+  }
+  return static_cast<ssize_t>(filled);
+}
+
+}  // namespace karst

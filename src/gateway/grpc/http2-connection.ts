@@ -1,0 +1,113 @@
+/** The server side of HTTP/2, on the addon's libnghttp2 (native/http2). */
+import type { Socket } from 'node:net'
+import { addon } from '../../engine/native.js'
+import { Http2Stream, unpackFields } from './http2-stream.js'
+import type { Fields } from './http2-stream.js'
+
+/** See "HTTP/2 events" in native/LAYOUT.md. */
+const Event = { request: 0, data: 1, halfClosed: 2, written: 3, streamClosed: 4, output: 5, closed: 6 } as const
+const eventHeadBytes = 16
+
+const windowBytes = 1 << 20
+/** Per connection, as in TiKV. */
+const streamsMax = 1_024
+
+export interface ConnectionListener {
+  /** Set the stream's listener before this returns. */
+  onRequest(stream: Http2Stream, fields: Fields): void
+  onClose(): void
+}
+
+/** The addon has one set of connections, and one event buffer, for each thread. */
+const connections = new Map<number, Http2Connection>()
+let isStarted = false
+let bytes: Buffer = Buffer.alloc(0)
+let words: Int32Array = new Int32Array(0)
+let isDelivering = false
+const due: (() => void)[] = []
+
+// hot path: client-go raw get
+function onEvents(start: number, end: number, buffer: Buffer | undefined): void {
+  if (buffer !== undefined) [bytes, words] = [buffer, new Int32Array(buffer.buffer, buffer.byteOffset, buffer.length >> 2)]
+  isDelivering = true
+  try {
+    for (let at = start; at < end;) {
+      const head = at >> 2
+      const length = words[head + 3]!
+      at += eventHeadBytes
+      connections.get(words[head + 1]!)?.onEvent(words[head]!, words[head + 2]!, at, at + length)
+      at += (length + 3) & ~3
+    }
+  } finally {
+    isDelivering = false
+    if (due.length > 0) for (const run of due.splice(0)) run()
+  }
+}
+
+/** Runs `run` when everything that was read in this iteration has been delivered. @returns false: nothing is being delivered now */
+export const afterDelivery = (run: () => void): boolean => isDelivering && due.push(run) > 0
+
+interface TcpSocket { _handle: { readonly fd: number; close(): void } | null }
+
+/** The addon reads and writes a plaintext socket itself. Under TLS, the bytes pass through the socket object. */
+export class Http2Connection {
+  readonly #socket: Socket
+  readonly #listener: ConnectionListener
+  readonly #streams = new Map<number, Http2Stream>()
+  readonly #id: number
+  #isClosed = false
+
+  /** @param socket  whose next bytes are the preface. It is destroyed with the connection, and destroying it closes the connection. */
+  constructor(socket: Socket, listener: ConnectionListener) {
+    if (!isStarted) addon.http2Start(onEvents)
+    isStarted = true
+    this.#socket = socket
+    this.#listener = listener
+    const handle = 'encrypted' in socket ? null : (socket as unknown as TcpSocket)._handle
+    const direct = handle === null || handle.fd < 0 ? 0 : addon.http2Open(handle.fd, windowBytes, streamsMax)
+    this.#id = direct === 0 ? addon.http2Open(-1, windowBytes, streamsMax) : direct
+    connections.set(this.#id, this)
+    const close = (): void => { this.close() }
+    const receive = (chunk: Buffer | null): void => { if (chunk !== null) addon.http2Receive(this.#id, chunk) }
+    socket.on('error', close).once('close', close)
+    if (direct === 0) {
+      socket.setNoDelay(true).on('data', receive).once('end', close).resume()
+      return
+    }
+    receive(socket.setNoDelay(true).read() as Buffer | null)
+    // The addon has its own descriptor now. The socket object stays open, because it holds the listener's connection slot.
+    ;(socket as unknown as TcpSocket)._handle = null
+    handle?.close()
+  }
+
+  get bytesRead(): number { return addon.http2BytesRead(this.#id) }
+  ping(): void { addon.http2Ping(this.#id) }
+
+  onEvent(kind: number, streamId: number, start: number, end: number): void {
+    if (kind === Event.data) return this.#streams.get(streamId)?.onInput(bytes.subarray(start, end))
+    if (kind === Event.request) {
+      const stream = new Http2Stream(this.#id, streamId)
+      this.#streams.set(streamId, stream)
+      return this.#listener.onRequest(stream, unpackFields(bytes.toString('latin1', start, end)))
+    }
+    if (kind === Event.output) return void this.#socket.write(bytes.subarray(start, end), () => { addon.http2Drained(this.#id) })
+    if (kind === Event.closed) return this.close()
+    const stream = this.#streams.get(streamId)
+    if (kind === Event.halfClosed) stream?.onInput('end')
+    else if (kind === Event.written) stream?.listener?.onWritten()
+    else if (this.#streams.delete(streamId)) stream?.onClosed()
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    connections.delete(this.#id)
+    addon.http2Close(this.#id)
+    this.#socket.destroy()
+    // This may be called from a handler of one of the streams.
+    queueMicrotask(() => {
+      for (const stream of this.#streams.values()) stream.onClosed()
+      this.#listener.onClose()
+    })
+  }
+}
