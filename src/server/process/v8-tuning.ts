@@ -54,3 +54,33 @@ export function shrinkHeapWhenIdle(): void {
     if (looksLeft > 0 !== wasShrinking) setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
   }, lookMs).unref()
 }
+
+/** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. */
+const collectedMsMax = 70_000
+
+/**
+ * Starts an ordinary incremental collection when a busy process has had none for a while. The memory reducer's own would discard the
+ * optimized code, and halve the rate for seconds. For the whole process.
+ */
+export function collectWhileBusy(): void {
+  let collectedAtMs = performance.now()
+  let before = performance.eventLoopUtilization()
+  let isAsked = false
+  const ask = (isWanted: boolean): void => {
+    // The flag is the heap's growth towards its limit, in percent, at which marking begins.
+    if (isWanted !== isAsked) setFlagsFromString(`--incremental-marking-hard-trigger=${isWanted ? 1 : 0}`)
+    isAsked = isWanted
+  }
+  // Only a full collection runs finalizers.
+  const sentinels = new FinalizationRegistry<undefined>(() => {
+    collectedAtMs = performance.now()
+    ask(false)
+    sentinels.register({}, undefined)
+  })
+  sentinels.register({}, undefined)
+  setInterval(() => {
+    const now = performance.eventLoopUtilization()
+    ask(performance.eventLoopUtilization(now, before).utilization > idleShareMax && performance.now() - collectedAtMs > collectedMsMax)
+    before = now
+  }, lookMs).unref()
+}
