@@ -12,4 +12,6 @@ export interface FollowerChoice {
   /** Withheld from the lazy followers. 0 proposals: nothing is. */
   proposals: number
   bytes: number
+  /** The last entry of the log when withheld entries were last sent. */
+  releasedIndex: number
 }

@@ -61,7 +61,9 @@ export class LazyFollowers {
     if (type !== MessageType.AppendResponse || followers === undefined || !followers.lazy.includes(from)) return
     const { counters } = this.#shared
     if (reject || !isLeader || term !== node.term || !node.defersCommits || followers.demotions !== counters.followersDemoted) return
-    const overtaken = followers.region.peers.find(({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < index)
+    // Later entries went to all followers at once, and one of them has to be last.
+    const withheld = Math.min(index, followers.releasedIndex)
+    const overtaken = followers.region.peers.find(({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < withheld)
     if (overtaken === undefined) return
     const last = this.#overtaken.get(overtaken.storeId)
     if (last?.interval === this.#intervals) return
@@ -89,11 +91,13 @@ export class LazyFollowers {
       .map(one => one.peerId)
     const needed = (voters.length + 1) >> 1
     const [eager, lazy] = [voters.slice(0, needed), voters.slice(needed)]
-    return { region, demotions: counters.followersDemoted, eager, lazy, proposals: 0, bytes: 0 }
+    return { region, demotions: counters.followersDemoted, eager, lazy, proposals: 0, bytes: 0, releasedIndex: 0 }
   }
 }
 
 function release({ node, followers }: Peer): void {
   node.sendWithheld()
-  if (followers !== undefined) followers.proposals = followers.bytes = 0
+  if (followers === undefined) return
+  followers.proposals = followers.bytes = 0
+  followers.releasedIndex = node.lastIndex
 }

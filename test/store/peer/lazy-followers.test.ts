@@ -132,3 +132,10 @@ t.test('entries leave the log cache when they are applied, and on the leader whe
   t.ok(uncached[0]! > 0 && uncached[0]! <= stores.infoOn(3, 1)!.lastIndex)
   t.equal(uncached[1], stores.infoOn(2, 1)!.applied)
 })
+
+t.test('a healthy follower is not demoted for being last with an entry that both were sent at once', async t => {
+  const stores = new Stores(3)
+  // Every thirteenth write reaches the limit of withheld bytes.
+  for (let at = 0; at < 2_000; at++) stores.mustPut('k', 'v'.repeat(20 << 10))
+  t.equal(stores.on(1).store!.metrics()['raft_followers_demoted_total'], 0)
+})
