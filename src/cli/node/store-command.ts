@@ -4,7 +4,9 @@ import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
-import { collectWhileBusy, growHeapAs, optimizeEarly, shrinkHeapWhenIdle } from '../../server/process/v8-tuning.js'
+import {
+  collectWhileBusy, collectYoungGarbageInline, growHeapAs, optimizeEarly, shrinkHeapWhenIdle,
+} from '../../server/process/v8-tuning.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -55,6 +57,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   growHeapAs('store')
   shrinkHeapWhenIdle()
   collectWhileBusy()
+  collectYoungGarbageInline()
   optimizeEarly()
   yieldOnSharedCores()
   return await runNode({

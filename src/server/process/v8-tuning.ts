@@ -20,6 +20,16 @@ export function optimizeEarly(): void {
   if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=20000 --retain-maps-for-n-gc=1000')
 }
 
+/**
+ * A store's garbage is requests and their buffers, and they die young. For the whole process:
+ * - V8 would allocate a kind of object in the old generation once many have outlived a collection, and recompile the code for that.
+ * - A young collection takes about a millisecond, less than waking helper threads costs on busy cores.
+ * - Buffers that the event loop frees itself are at hand for its next `malloc`.
+ */
+export function collectYoungGarbageInline(): void {
+  setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge --no-concurrent-array-buffer-sweeping')
+}
+
 const lookMs = 2_000
 /** Share of the time in which the event loop of an idle process works, at most. */
 const idleShareMax = 0.05
@@ -56,13 +66,13 @@ export function shrinkHeapWhenIdle(): void {
 }
 
 /** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. */
-const collectedMsMax = 70_000
+const collectedMsMaxDefault = 70_000
 
 /**
  * Starts an ordinary incremental collection when a busy process has had none for a while. The memory reducer's own would discard the
  * optimized code, and halve the rate for seconds. For the whole process.
  */
-export function collectWhileBusy(): void {
+export function collectWhileBusy(collectedMsMax = collectedMsMaxDefault): void {
   let collectedAtMs = performance.now()
   let before = performance.eventLoopUtilization()
   let isAsked = false
