@@ -1,0 +1,153 @@
+/** The addon's HTTP/2 server: flow control, limits, the path that TLS takes, and the end of a thread. */
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
+import { Worker } from 'node:worker_threads'
+import t from 'tap'
+import type { Test } from 'tap'
+import { Http2Connection } from '../../src/gateway/grpc/http2-connection.js'
+import { packFields } from '../../src/gateway/grpc/http2-stream.js'
+import type { Fields, Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
+import { RawGrpc, until } from './raw-grpc.js'
+
+const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1')
+
+function frame(type: number, flags: number, stream: number, payload: Uint8Array): Buffer {
+  const head = Buffer.of(0, 0, 0, type, flags, 0, 0, 0, 0)
+  head.writeUIntBE(payload.length, 0, 3)
+  head.writeUInt32BE(stream, 5)
+  return Buffer.concat([head, payload])
+}
+
+/** Echoes each request's body. With the field `paused`, it reads nothing until the test resumes the stream. */
+async function start(t: Test, isRelayed: boolean) {
+  const seen = { streams: [] as Http2Stream[], fields: [] as Fields[], sockets: [] as Socket[], bytes: 0, closedStreams: 0, closed: 0 }
+  const onRequest = (stream: Http2Stream, fields: Fields): void => {
+    seen.streams.push(stream)
+    seen.fields.push(fields)
+    stream.respond(packFields({ ':status': 200 }))
+    stream.setPaused(fields.has('paused'))
+    stream.listener = {
+      onData: chunk => {
+        seen.bytes += chunk.length
+        stream.write(chunk, 0)
+      },
+      onEnd: () => { stream.end(packFields({ result: 'done' })) }, onWritten: () => {}, onClose: () => { seen.closedStreams++ },
+    }
+  }
+  const listener = createServer(socket => {
+    seen.sockets.push(socket)
+    // The bytes of an encrypted socket pass through JavaScript.
+    new Http2Connection(isRelayed ? Object.assign(socket, { encrypted: true }) : socket, { onRequest, onClose: () => { seen.closed++ } })
+  }).listen(0, '127.0.0.1')
+  await once(listener, 'listening')
+  t.teardown(() => {
+    listener.close()
+    for (const socket of seen.sockets) socket.destroy()
+  })
+  const { port } = listener.address() as AddressInfo
+  const raw = (): Socket => connect(port, '127.0.0.1').on('error', () => {})
+  return { seen, raw, client: () => new RawGrpc(t, `127.0.0.1:${port}`) }
+}
+
+async function echo(client: RawGrpc, body: Buffer, headers = {}): Promise<Buffer> {
+  return Buffer.concat(await client.open('/echo', headers).end(body).toArray() as Buffer[])
+}
+
+const closed = (socket: { once(event: 'close', run: () => void): unknown }): Promise<void> => new Promise(resolve => { socket.once('close', resolve) })
+const patterned = (bytes: number): Buffer => Buffer.alloc(bytes, 'a pattern whose length is a prime: 37')
+
+for (const isRelayed of [false, true]) {
+  t.test(isRelayed ? 'through the socket object' : 'on the descriptor', async t => {
+    t.test('concurrent bodies of many windows arrive whole and in order', async t => {
+      const client = (await start(t, isRelayed)).client()
+      const bodies = [0, 1, 16_384, 65_536, 5_000_001].map(patterned)
+      const echoed = await Promise.all(bodies.map(body => echo(client, body)))
+      t.same(echoed.map((body, at) => body.equals(bodies[at]!)), bodies.map(() => true))
+    })
+
+    t.test('a paused stream holds one window and does not delay the others', async t => {
+      const { seen, client: open } = await start(t, isRelayed)
+      const client = open()
+      const body = patterned(4 << 20)
+      const slow = echo(client, body, { paused: 'yes' })
+      await until(() => client.session.socket.bytesWritten > 1 << 20)
+      for (let round = 0; round < 20; round++) await echo(client, Buffer.of(round))
+      t.equal(seen.bytes, 20)
+      t.ok(client.session.socket.bytesWritten < 1.1 * 2 ** 20, `the client sent ${client.session.socket.bytesWritten} bytes`)
+      seen.streams[0]!.setPaused(false)
+      t.ok((await slow).equals(body))
+    })
+
+    t.test('a client that stops reading its socket gets everything later', async t => {
+      const { seen, raw } = await start(t, isRelayed)
+      const socket = raw().pause()
+      const [window, increment] = [Buffer.of(0, 4, 0x40, 0, 0, 0), Buffer.of(0x40, 0, 0, 0)]
+      // HPACK: POST, http, /, and the authority "a".
+      const request = frame(1, 4, 1, Buffer.of(0x83, 0x86, 0x84, 0x01, 1, 0x61))
+      socket.write(Buffer.concat([preface, frame(4, 0, 0, window), frame(8, 0, 0, increment), request]))
+      await until(() => seen.streams.length === 1)
+      const stream = seen.streams[0]!
+      let isWritten = false
+      stream.listener!.onWritten = () => { isWritten = true }
+      t.ok(stream.write(patterned(48 << 20), 2), 'the write is queued')
+      await new Promise(resolve => { setTimeout(resolve, 50) })
+      t.notOk(isWritten)
+      socket.resume()
+      await until(() => isWritten && socket.bytesRead > 48 << 20)
+      socket.destroy()
+      await until(() => seen.closedStreams === 1 && seen.closed === 1)
+    })
+
+    t.test('repeated fields are joined, and a request with over 64 KiB of fields is reset alone', async t => {
+      const { seen, client: open } = await start(t, isRelayed)
+      const client = open()
+      // The compressed block is small, because the field is indexed after its first use.
+      await closed(client.open('/echo', { many: Array.from({ length: 40 }, () => 'x'.repeat(2_000)) }).end().resume())
+      t.equal(seen.streams.length, 0)
+      await echo(open(), Buffer.of(1), { colour: ['red', 'green'] })
+      t.equal(seen.fields[0]!.get('colour'), 'red, green')
+    })
+
+    t.test('bytes that are not HTTP/2 close their connection only', async t => {
+      const { seen, raw, client: open } = await start(t, isRelayed)
+      const client = open()
+      const cases = [Buffer.from('PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n'), Buffer.concat([preface, frame(1, 4, 1, Buffer.alloc(20, 0xff))]),
+        Buffer.concat([preface, frame(0, 0, 0, Buffer.of(1))]), Buffer.concat([preface, Buffer.alloc(100, 0xff)])]
+      for (const bytes of cases) {
+        const socket = raw().resume()
+        socket.write(bytes)
+        await closed(socket)
+      }
+      await until(() => seen.closed === cases.length)
+      t.equal(seen.sockets.filter(socket => !socket.destroyed).length, 1)
+      t.same(await echo(client, Buffer.of(7)), Buffer.of(7))
+    })
+
+    t.test('destroying the socket closes the connection and its streams', async t => {
+      const { seen, client: open } = await start(t, isRelayed)
+      const client = open()
+      client.open('/echo').resume()
+      await until(() => seen.streams.length === 1)
+      seen.sockets[0]!.destroy()
+      await closed(client.session)
+      await until(() => seen.closed === 1)
+      t.same([seen.closedStreams, seen.streams[0]!.write(Buffer.of(1), 0)], [1, false])
+    })
+  })
+}
+
+t.test('a thread that ends closes its connections', async t => {
+  const module = new URL('../../src/gateway/grpc/http2-connection.js', import.meta.url).href
+  const worker = new Worker(`
+    const { parentPort } = require('node:worker_threads')
+    import(${JSON.stringify(module)}).then(({ Http2Connection }) => {
+      const listener = require('node:net').createServer(socket => new Http2Connection(socket, { onRequest() {}, onClose() {} }))
+      listener.listen(0, '127.0.0.1', () => parentPort.postMessage(listener.address().port))
+    })`, { eval: true })
+  const [port] = await once(worker, 'message') as [number]
+  const { session } = new RawGrpc(t, `127.0.0.1:${port}`)
+  await once(session, 'remoteSettings')
+  const [code] = await Promise.all([worker.terminate(), closed(session)])
+  t.equal(code, 1)
+})
