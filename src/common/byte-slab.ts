@@ -1,5 +1,5 @@
 /** Of one slab. What is kept of it keeps all of it: small enough that one forgotten piece costs little. */
-const slabBytes = 16 << 10
+const slabBytesDefault = 16 << 10
 /** Larger pieces get memory of their own. */
 export const slabPieceBytesMax = 2 << 10
 
@@ -9,14 +9,21 @@ export const slabPieceBytesMax = 2 << 10
  */
 // hot path: bench put
 export class ByteSlab {
-  #buffer = new ArrayBuffer(slabBytes)
+  readonly #slabBytes: number
+  #buffer: ArrayBuffer
   #used = 0
+
+  /** @param slabBytes  at least `slabPieceBytesMax` */
+  constructor(slabBytes = slabBytesDefault) {
+    this.#slabBytes = slabBytes
+    this.#buffer = new ArrayBuffer(slabBytes)
+  }
 
   /** @returns zeroed bytes that no other caller receives */
   take(length: number): Uint8Array {
     if (length > slabPieceBytesMax) return new Uint8Array(length)
-    if (this.#used + length > slabBytes) {
-      this.#buffer = new ArrayBuffer(slabBytes)
+    if (this.#used + length > this.#slabBytes) {
+      this.#buffer = new ArrayBuffer(this.#slabBytes)
       this.#used = 0
     }
     const piece = new Uint8Array(this.#buffer, this.#used, length)

@@ -1,3 +1,4 @@
+import { ByteSlab } from '../common/byte-slab.js'
 import { copyBytes, textKey, textKeyAt } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { readTs } from '../common/ts-codec.js'
@@ -11,6 +12,8 @@ import { typeOf } from './record-bytes.js'
 /** Of one transaction, in one region: more are not remembered one by one. */
 export const largeLocksMin = 1_024
 const recordHeaderBytes = 12
+/** Small, because an abandoned transaction keeps its sample for long. */
+const slab = new ByteSlab(4 << 10)
 
 /** A transaction that has prewritten keys here and is not known to be over. */
 export interface OpenTxn {
@@ -133,7 +136,7 @@ export class LockIndex {
     const known = this.#open[at - 1]
     if (known?.startTs === startTs) return known
     const txn = {
-      startTs, sampleKey: copyBytes(engineKey), sampleLock: copyBytes(record), locks: 0, isLarge: false, more: 0,
+      startTs, sampleKey: copyBytes(engineKey), sampleLock: slab.copy(record), locks: 0, isLarge: false, more: 0,
       commitsAbove: startTs,
     }
     this.#open.splice(at, 0, txn)

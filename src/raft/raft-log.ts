@@ -40,8 +40,9 @@ export class RaftLog {
   term(index: number): number | 'compacted' | 'unavailable' {
     const unstable = this.unstable.term(index)
     if (unstable !== undefined) return unstable
-    if (index + 1 < this.firstIndex()) return 'compacted'
-    if (index > this.lastIndex()) return 'unavailable'
+    // Storage knows its own bounds, but not those that an unstable snapshot or unstable entries have set.
+    if (index + 1 < (this.unstable.firstIndex() ?? 0)) return 'compacted'
+    if (index > (this.unstable.lastIndex() ?? index)) return 'unavailable'
     return this.storage.term(asIndex(index))
   }
 

@@ -54,7 +54,7 @@ interface Gathered {
 export class Turn {
   readonly #shared: StoreShared
   readonly #events: TurnEvents
-  #dirty = new Set<Peer>()
+  #dirty: Peer[] = []
   #isScheduled = false
   /** Of the appends whose sync is under way, oldest first. */
   readonly #syncing: Responses[][] = []
@@ -83,7 +83,8 @@ export class Turn {
   }
 
   markDirty(peer: Peer): void {
-    this.#dirty.add(peer)
+    if (!peer.isDirty) this.#dirty.push(peer)
+    peer.isDirty = true
     this.schedule()
   }
 
@@ -112,7 +113,8 @@ export class Turn {
     const shared = this.#shared
     shared.counters.turns++
     const dirty = this.#dirty
-    this.#dirty = new Set()
+    this.#dirty = []
+    for (const peer of dirty) peer.isDirty = false
     this.#isGathering = true
     const work: Gathered = { batch: shared.log.batch(), sync: false, after: [], now: [] }
     for (const peer of dirty) if (!peer.isRemoved && !peer.isTaken) this.#gather(peer, work)

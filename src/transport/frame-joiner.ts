@@ -1,6 +1,8 @@
 import type { ByteSlab } from '../common/byte-slab.js'
 import { copyBytes, emptyBytes } from '../common/bytes.js'
 import { FrameReader, frameHeaderBytes } from '../wire/frame.js'
+import { FrameKind } from '../wire/messages.js'
+import type { Hello } from '../wire/messages.js'
 import { transportLimits } from './limits.js'
 import type { Unfinished, UnfinishedFrames } from './unfinished.js'
 
@@ -10,6 +12,14 @@ export interface FrameSink {
   push(frames: Uint8Array, arrivedAtMs: number): void
 }
 
+interface JoinerParts {
+  readonly unfinished: UnfinishedFrames
+  readonly slab: ByteSlab
+  /** This node's own. */
+  readonly hello: () => Hello
+}
+
+const frameKindAt = 3
 /** What is kept for a frame at first, whatever its header announces. One message of it. */
 const roomBytesMin: number = transportLimits.pieceBytesMax
 /** Then what has come says how much more is believed: a value of a few messages is copied once. */
@@ -23,6 +33,7 @@ const roomPerByte = 4
 export class FrameJoiner {
   readonly #all: UnfinishedFrames
   readonly #slab: ByteSlab
+  readonly #hello: () => Hello
   readonly #owner: Unfinished
   readonly #sink: FrameSink
   readonly #reader = new FrameReader()
@@ -31,8 +42,10 @@ export class FrameJoiner {
   #length = 0
   #dueBytes = 0
   #isCounted = false
+  #isStore: boolean | undefined
 
-  constructor(shared: { readonly unfinished: UnfinishedFrames; readonly slab: ByteSlab }, owner: Unfinished, sink: FrameSink) {
+  constructor(shared: JoinerParts, owner: Unfinished, sink: FrameSink) {
+    this.#hello = shared.hello
     this.#all = shared.unfinished
     this.#slab = shared.slab
     this.#owner = owner
@@ -64,8 +77,11 @@ export class FrameJoiner {
     this.#length = this.#dueBytes = 0
   }
 
-  /** Raft keeps entries that are views into their message; a client's request is over soon. */
-  #copy(frames: Uint8Array): Uint8Array { return this.#owner.isPeer ? copyBytes(frames) : this.#slab.copy(frames) }
+  /** A client's request is over soon, and a store drops Raft entries when it has applied them. PD keeps views into its messages. */
+  #copy(frames: Uint8Array): Uint8Array {
+    const isShortLived = !this.#owner.isPeer || (frames[frameKindAt] === FrameKind.Raft && (this.#isStore ??= this.#hello().role === 'store'))
+    return isShortLived ? this.#slab.copy(frames) : copyBytes(frames)
+  }
 
   #begin(start: Uint8Array, missingBytes: number, nowMs: number): void {
     this.#isCounted = !this.#owner.isPeer

@@ -1,3 +1,4 @@
+import { writeU32 } from '../common/u32.js'
 import { transportLimits } from './limits.js'
 
 /** FIN and "binary" (RFC 6455 §5.2). */
@@ -30,6 +31,11 @@ export function messagesToServer(bytes: Uint8Array, pieceBytesMax: number = tran
   return messages
 }
 
+export const headerBytesMax = 10 + maskBytes
+
+/** Writes one message at the start of `out`. @returns its length */
+export const putMessageToServer = (out: Buffer, payload: Uint8Array): number => putMessage(out, 0, payload, masked)
+
 const controls = { close: 0x88, pong: 0x8a }
 
 /** @param payload  125 bytes at the most */
@@ -48,8 +54,11 @@ function putMessage(out: Buffer, at: number, payload: Uint8Array, mask: typeof m
   if (length >= 1 << 16) {
     out.writeUInt32BE(0, at + 2)
     out.writeUInt32BE(length, at + 6)
-  } else if (length >= 126) out.writeUInt16BE(length, at + 2)
-  if (mask === masked) out.fill(0, start, start += maskBytes)
+  } else if (length >= 126) {
+    out[at + 2] = length >> 8
+    out[at + 3] = length
+  }
+  if (mask === masked) start = writeU32(out, start, 0)
   out.set(payload, start)
   return start + length
 }

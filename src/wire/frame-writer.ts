@@ -195,7 +195,7 @@ export class FrameWriter {
     view.setUint32(at, value, true)
   }
 
-  setU64s(at: number, values: readonly number[]): void { for (let i = 0; i < values.length; i++) this.setU64(at + i * 8, values[i]!) }
+  setU64s(at: number, values: ArrayLike<number>): void { for (let i = 0; i < values.length; i++) this.setU64(at + i * 8, values[i]!) }
 
   #vector(slot: number, count: number, itemBytes: number): number {
     const at = this.reserve(4 + count * itemBytes)

@@ -28,6 +28,8 @@ const noResponses: readonly Message[] = []
 /** Envelopes in one frame. */
 const envelopesMax = 1 << 16
 const entriesMax = 1 << 20
+/** The 64-bit fields of the envelope that is being written. The last two are reserved. */
+const numbers = new Float64Array(17)
 
 /** Bytes an envelope takes: for splitting frames and counting queues. */
 export function envelopeBytes(envelope: RaftEnvelope): number {
@@ -76,19 +78,28 @@ function appendEnvelope(w: FrameWriter, envelope: RaftEnvelope): void {
   const { message, from, to, epoch } = envelope
   const at = w.reserve(envelopeHeaderBytes)
   const { snapshot } = message
-  w.setU8(at + 4, message.type)
-  w.setU8(at + 5, (message.reject ? flagReject : 0) | (envelope.isTombstone ? flagTombstone : 0) |
-    (snapshot === undefined ? 0 : flagSnapshot))
-  w.setU8(at + 6, peerRoleNumbers[from.role])
-  w.setU8(at + 7, peerRoleNumbers[to.role])
+  const flags = (message.reject ? flagReject : 0) | (envelope.isTombstone ? flagTombstone : 0) | (snapshot === undefined ? 0 : flagSnapshot)
+  w.setU32(at + 4, message.type | flags << 8 | peerRoleNumbers[from.role] << 16 | peerRoleNumbers[to.role] << 24)
   w.setU32(at + 8, message.entries.length)
   w.setU32(at + 12, envelope.startKey.length)
   w.setU32(at + 16, envelope.endKey.length)
   w.setU32(at + 20, message.context.length)
-  w.setU64s(at + 24, [
-    envelope.regionId, epoch.confVer, epoch.version, from.peerId, from.storeId, to.peerId, to.storeId, message.from, message.to,
-    message.term, message.logTerm, message.index, message.commit, message.vote, message.rejectHint, 0, 0,
-  ])
+  numbers[0] = envelope.regionId
+  numbers[1] = epoch.confVer
+  numbers[2] = epoch.version
+  numbers[3] = from.peerId
+  numbers[4] = from.storeId
+  numbers[5] = to.peerId
+  numbers[6] = to.storeId
+  numbers[7] = message.from
+  numbers[8] = message.to
+  numbers[9] = message.term
+  numbers[10] = message.logTerm
+  numbers[11] = message.index
+  numbers[12] = message.commit
+  numbers[13] = message.vote
+  numbers[14] = message.rejectHint
+  w.setU64s(at + 24, numbers)
   w.append(envelope.startKey)
   w.append(envelope.endKey)
   w.append(message.context)

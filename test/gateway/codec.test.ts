@@ -30,3 +30,11 @@ t.test('the checksum is that of the field', async t => {
   t.equal(crc64(Buffer.from('123456789')), 0x995d_c9bb_df19_39fan)
   t.equal(crc64(Buffer.from('12345'), Buffer.from('6789')), 0x995d_c9bb_df19_39fan, 'parts are one text')
 })
+
+t.test('a 64-bit number of every length is read exactly, and a cut or overlong one is refused', async t => {
+  const versions = Array.from({ length: 64 }, (_, bit) => [1n << BigInt(bit), (2n << BigInt(bit)) - 1n]).flat()
+  t.same(versions.map(version => scans.decode(scans.encode({ version })).version), versions)
+  const longest = scans.encode({ version: 1n << 63n })
+  for (let length = 1; length < longest.length; length++) t.throws(() => scans.decode(longest.subarray(0, length)))
+  t.throws(() => scans.decode(Buffer.concat([longest.subarray(0, -1), Buffer.of(0x80, 0x01)])))
+})

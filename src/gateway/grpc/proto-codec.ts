@@ -17,8 +17,27 @@ const bitsOf = (value: unknown): Wide => {
 const unsignedOf = ({ low, high }: Wide): bigint => high === 0 ? BigInt(low >>> 0) : BigInt(high >>> 0) << 32n | BigInt(low >>> 0)
 const signedOf = (bits: Wide): bigint => BigInt.asIntN(64, unsignedOf(bits))
 
+const word = new BigUint64Array(1)
+const halves = new Uint32Array(word.buffer)
+
 export class WideReader extends protobuf.Reader {
-  override uint64(): Wide { return unsignedOf(super.uint64()) as unknown as Wide }
+  /** One bigint, where the library's way needs four. */
+  override uint64(): Wide {
+    const { buf, len } = this
+    let [low, high] = [0, 0]
+    for (let at = this.pos, shift = 0; at < len && shift < 64; shift += 7) {
+      const byte = buf[at++]!
+      if (shift < 32) low |= (byte & 0x7f) << shift
+      if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << shift - 32
+      if (byte >= 0x80) continue
+      this.pos = at
+      halves[0] = low
+      halves[1] = high
+      return word[0] as unknown as Wide
+    }
+    throw new RangeError(`the varint at byte ${this.pos} is cut off, or longer than 10 bytes`)
+  }
+
   override int64(): Wide { return signedOf(super.int64()) as unknown as Wide }
   override sint64(): Wide { return signedOf(super.sint64()) as unknown as Wide }
   override fixed64(): Wide { return unsignedOf(super.fixed64()) as unknown as Wide }

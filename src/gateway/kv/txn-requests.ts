@@ -31,8 +31,6 @@ const shapes = new Map<number, { readonly wide: number; readonly small: number; 
 ])
 
 const [varint, delimited] = [0, 2]
-const word = new BigUint64Array(1)
-const halves = new Uint32Array(word.buffer)
 const noLocks: readonly Ts[] = []
 
 /** Thrown to leave a command to the general path. */
@@ -191,18 +189,5 @@ export class TxnRequest implements Addressee {
     return new Uint8Array(this.#buffer, reader.buf.byteOffset + start, length)
   }
 
-  /** One bigint, where the library's way needs four. */
-  #wide(): bigint {
-    const reader = this.#reader
-    let [low, high] = [0, 0]
-    for (let shift = 0; ; shift += 7) {
-      const byte = shift < 64 ? reader.buf[reader.pos++] ?? giveUp() : giveUp()
-      if (shift < 32) low |= (byte & 0x7f) << shift
-      if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << shift - 32
-      if (byte < 0x80) break
-    }
-    halves[0] = low
-    halves[1] = high
-    return word[0]!
-  }
+  #wide(): bigint { return this.#reader.uint64() as unknown as bigint }
 }

@@ -76,8 +76,8 @@ export class PdRaftStorage implements RaftStorage {
   lastIndex(): LogIndex { return this.#log.region(pdRegionId)?.lastIndex ?? logIndex(0) }
 
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
-    if (index === 0) return term(0)
     if (index < this.#truncated) return 'compacted'
+    if (index === 0) return term(0)
     if (index > this.lastIndex()) return 'unavailable'
     return this.#log.term(pdRegionId, index) ?? 'unavailable'
   }

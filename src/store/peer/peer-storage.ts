@@ -16,11 +16,11 @@ export class PeerStorage implements RaftStorage {
   lastIndex(): LogIndex { return logIndex(this.log.region(this.regionId)?.lastIndex ?? 0) }
 
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
+    const found = this.log.term(this.regionId, index)
+    if (found !== undefined) return found
     const known = this.log.region(this.regionId)
     if (known === undefined) return index === 0 ? 0 as Term : 'unavailable'
-    if (index < known.truncatedIndex) return 'compacted'
-    if (index > known.lastIndex) return 'unavailable'
-    return this.log.term(this.regionId, index) ?? 'unavailable'
+    return index < known.truncatedIndex ? 'compacted' : 'unavailable'
   }
 
   entries(low: LogIndex, high: LogIndex, bytesMax: number): readonly Entry[] | 'compacted' | 'unavailable' {

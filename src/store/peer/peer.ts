@@ -22,6 +22,7 @@ import { endsEpoch } from '../apply/entry.js'
 import { confStateOf, membersEntry } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
+import { LeaderPace } from './leader-pace.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
 import type { AdminDone } from './proposals.js'
@@ -129,18 +130,16 @@ export class Peer {
   writtenBytes = 0
   lastPatrolMs = -Infinity
   plannedTick = 0
+  /** It is listed for the next turn. */
+  isDirty = false
   lastTxnIndex = 0
   readonly heardFrom = new Map<PeerId, number>()
   /** Who wrote to us, for answers before the region is known. */
   readonly strangers = new Map<PeerId, PeerRef>()
   /** The last entry that is committed and ends an epoch. */
   #epochEnds = logIndex(0)
-  #seenIndex = logIndex(0)
-  #movedAtMs = -Infinity
-  /** Of a leader: nobody reads or writes. */
-  #isQuiet = false
+  readonly #pace: LeaderPace
   readonly #invitedAt: number
-  #lookedAtMs = -Infinity
   readonly #context: PeerContext
   readonly #bornAs: PeerRef
 
@@ -170,6 +169,7 @@ export class Peer {
       leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes,
     })
     this.node = this.driver.node
+    this.#pace = new LeaderPace(this.driver, config)
     this.deferral = new ApplyDeferral(this.node)
   }
 
@@ -246,8 +246,7 @@ export class Peer {
   get #isBusy(): boolean {
     if (this.#hasRequests || this.isStuck || (this.isDamaged && this.isAsleep)) return true
     if (!this.isLeader) return false
-    return !this.#isQuiet || this.lastReadMs > this.#lookedAtMs || this.node.lastIndex !== this.#seenIndex
-      || this.hasPendingReplicas || this.node.leadTransferee !== 0
+    return this.#pace.isActive(this.lastReadMs) || this.hasPendingReplicas || this.node.leadTransferee !== 0
   }
 
   /** Is there something that must not wait until somebody wakes it? */
@@ -258,7 +257,7 @@ export class Peer {
   }
 
   /** How long nobody has read or written here; 0: somebody does, or it does not lead. */
-  idleMs(now: number): number { return this.isLeader && this.#isQuiet ? now - Math.max(this.lastReadMs, this.#movedAtMs) : 0 }
+  idleMs(now: number): number { return this.#pace.idleMs(now, this.lastReadMs) }
 
   /** Goes on as if the others had been heard just now. Plan it afterwards. */
   wake(): void {
@@ -273,24 +272,8 @@ export class Peer {
 
   tick(now: number): void {
     this.wake()
+    this.#pace.tick(now, this.lastReadMs)
     this.driver.tick(this.isDamaged)
-    this.#lookedAtMs = now
-    this.#isQuiet = false
-    if (this.isLeader) this.#keepLease(now)
-  }
-
-  /** As long as somebody reads; a quiet region still keeps its voters from listening to others, with as few words as that takes. */
-  #keepLease(now: number): void {
-    const { config } = this.#context
-    if (this.node.lastIndex !== this.#seenIndex) {
-      this.#seenIndex = this.node.lastIndex
-      this.#movedAtMs = now
-    }
-    const isRead = now - this.lastReadMs < storeLimits.quietMs
-    this.#isQuiet = !isRead && now - this.#movedAtMs > storeLimits.quietMs && this.node.committed === this.node.lastIndex
-    this.node.setHeartbeatTicks(this.#isQuiet ? Math.max(config.heartbeatTicks, config.leaseTicks - 2) : config.heartbeatTicks)
-    if (!isRead || !this.driver.rounds.isEmpty || this.node.leadTransferee !== 0) return
-    if (!this.driver.hasLease(2 * config.tickMs)) this.driver.askQuorum()
   }
 
   // --- writes -------------------------------------------------------------------------------------------------------
@@ -311,7 +294,8 @@ export class Peer {
       })
       if (writes.length === 0) continue
       this.watch?.note(writes)
-      const data = encodeData({ writes, isConditional }, region.epoch, this.#context.ttlClock.nowMs())
+      const isShortLived = this.node.lastIndex - this.node.unneededIndex <= storeLimits.withheldProposalsMax
+      const data = encodeData({ writes, isConditional }, region.epoch, this.#context.ttlClock.nowMs(), isShortLived)
       bytes += data.length
       this.#count(data.length)
       for (const write of writes) write.records = emptyBytes

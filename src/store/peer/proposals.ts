@@ -1,4 +1,5 @@
 import { assert } from '../../common/assert.js'
+import { ByteSlab, slabPieceBytesMax } from '../../common/byte-slab.js'
 import { concatBytes, emptyBytes } from '../../common/bytes.js'
 import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
@@ -39,24 +40,29 @@ interface Pending {
   isAnswered?: boolean
 }
 
+/** Small, because an idle region keeps its last entry in the log's cache until the log is truncated. */
+const slab = new ByteSlab(4 << 10)
 const none: readonly Uint8Array[] = []
 const stale: Result<never, ServerError> = err({ kind: 'StaleCommand' })
 const noResults: Result<readonly Uint8Array[], ServerError> = ok(none)
 
-/** Packs the writes of one turn into one entry. */
-export function encodeData({ writes, isConditional }: TakenEntry, epoch: Epoch, wallMs: number): Uint8Array {
+/**
+ * Packs the writes of one turn into one entry.
+ * @param isShortLived  no follower lags, so the entry will soon leave the log's cache, and may share its memory with others
+ */
+export function encodeData({ writes, isConditional }: TakenEntry, epoch: Epoch, wallMs: number, isShortLived = false): Uint8Array {
   const header = { kind: EntryKind.Data, flags: isConditional ? EntryFlag.Conditional : 0, requests: writes.length, epoch, wallMs }
-  const data = isConditional ? withSections(writes) : plain(writes)
+  const data = isConditional ? withSections(writes) : plain(writes, isShortLived)
   writeEntryHeader(data, header)
   return data
 }
 
-function plain(writes: readonly QueuedWrite[]): Uint8Array {
-  const only = writes.length === 1 ? withHeadroom(writes[0]!.records) : undefined
-  if (only !== undefined) return only
+function plain(writes: readonly QueuedWrite[], isShortLived: boolean): Uint8Array {
   let bytes = entryHeaderBytes
   for (const write of writes) bytes += write.records.length
-  const data = new Uint8Array(bytes)
+  const only = writes.length === 1 && bytes > slabPieceBytesMax ? withHeadroom(writes[0]!.records) : undefined
+  if (only !== undefined) return only
+  const data = isShortLived ? slab.take(bytes) : new Uint8Array(bytes)
   let at = entryHeaderBytes
   for (const { records } of writes) {
     data.set(records, at)

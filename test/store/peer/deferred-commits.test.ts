@@ -35,6 +35,24 @@ t.test('single writes are told at once; of a stream only the last waits, for a h
   t.equal(stores.followerLag, 0)
 })
 
+t.test('a leader sends heartbeats every five ticks while a stream commits, and every two when it does not', async t => {
+  const stores = streaming()
+  let heartbeats = 0
+  const count = ({ message }: { message: { type: number, context: Uint8Array } }): void => {
+    if (message.type === MessageType.Heartbeat && message.context.length === 0) heartbeats++
+  }
+  stores.onSend = count
+  const startMs = stores.world.nowMs
+  while (stores.world.nowMs < startMs + 5_000) {
+    stores.mustPut('k', 'v')
+    stores.world.runFor(10)
+  }
+  t.ok(heartbeats >= 18 && heartbeats <= 22, `${heartbeats} to two followers in five seconds`)
+  heartbeats = 0
+  stores.world.runFor(900)
+  t.ok(heartbeats >= 8, `${heartbeats} in the 900 ms after it`)
+})
+
 t.test('a stream is known by twenty writes in a second, before that is over', async t => {
   const stores = new Streaming(3)
   // The end of a second may fall among them.
