@@ -6,6 +6,8 @@
  */
 declare class ByteSlab {
     #private;
+    /** @param slabBytes  at least `slabPieceBytesMax` */
+    constructor(slabBytes?: number);
     /** @returns zeroed bytes that no other caller receives */
     take(length: number): Uint8Array;
     copy(bytes: Uint8Array): Uint8Array;

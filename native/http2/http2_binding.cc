@@ -69,6 +69,8 @@ double Http2Write(Http2Connection& connection, const Http2Args& args) {
 }
 
 void Http2Receive(Http2Connection& connection, const Http2Args& args) {
+  // Earlier input only: the caller may still be setting this connection up.
+  connection.loop.DeliverIfMany();
   const auto [data, size] = args.Bytes(1);
   if (size > 0) connection.loop.Receive(connection, data, size);
 }

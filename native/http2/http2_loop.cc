@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <limits>
 
 #include "../common/args.h"
@@ -14,8 +13,10 @@
 namespace karst {
 namespace {
 
-/** Of one write to a socket, and the least size of an event buffer. */
+/** Of one write to a socket, and of the events from which they are delivered without waiting for more. */
 constexpr size_t kPieceBytes = size_t{64} << 10;
+/** Small, because one request that waits keeps its whole buffer alive. */
+constexpr size_t kBufferBytesMin = size_t{16} << 10;
 /** Reads, and writes, for one connection in a row. */
 constexpr int kPiecesMax = 16;
 
@@ -89,7 +90,7 @@ void Http2Loop::Read(Http2Connection& connection) {
     if (size < 0 && IsTemporary(errno)) return;
     if (size <= 0) return Close(connection);
     Receive(connection, input_.data(), static_cast<size_t>(size));
-    if (events.size() >= kPieceBytes) Deliver();
+    DeliverIfMany();
     if (static_cast<size_t>(size) < input_.size() || Find(connection.id) == nullptr) return;
   }
 }
@@ -110,7 +111,7 @@ void Http2Loop::Flush(Http2Connection& connection) {
   if (!connection.isBlocked && connection.fd >= 0) return Send(connection);
   if (!connection.isBlocked) {
     std::string out;
-    connection.session.Serialize(out, kPiecesMax * kPieceBytes);
+    connection.session.Serialize(out, 4 * kPieceBytes);
     if (!out.empty()) {
       connection.isBlocked = true;
       return AddHttp2Event(events, Http2Event::output, connection.id, 0, out);
@@ -177,11 +178,15 @@ napi_value Http2Loop::NewBuffer(size_t bytes) {
   return buffer;
 }
 
+void Http2Loop::DeliverIfMany() {
+  if (events.size() >= kPieceBytes && !isDelivering_) Deliver();
+}
+
 void Http2Loop::Deliver() {
   napi_handle_scope scope = nullptr;
   if (events.empty() || napi_open_handle_scope(env_, &scope) != napi_ok) return;
   const bool fits = events.size() <= bufferSize_ - bufferUsed_;
-  napi_value buffer = fits ? nullptr : NewBuffer(std::max(kPieceBytes, events.size()));
+  napi_value buffer = fits ? nullptr : NewBuffer(std::max(kBufferBytesMin, events.size()));
   napi_value callback = nullptr;
   if ((fits || buffer != nullptr) && napi_get_reference_value(env_, onEvents_, &callback) == napi_ok) {
     const auto start = static_cast<double>(bufferUsed_);
@@ -189,10 +194,12 @@ void Http2Loop::Deliver() {
     EmptyAndTrim(events, 4 * kPieceBytes);
     const std::array<napi_value, 3> arguments{Number(env_, start), Number(env_, static_cast<double>(bufferUsed_)), buffer};
     napi_value result = nullptr;
+    isDelivering_ = true;
     if (napi_make_callback(env_, nullptr, callback, callback, fits ? 2 : 3, arguments.data(), &result) == napi_pending_exception &&
         napi_get_and_clear_last_exception(env_, &result) == napi_ok) {
       napi_fatal_exception(env_, result);
     }
+    isDelivering_ = false;
   }
   napi_close_handle_scope(env_, scope);
 }

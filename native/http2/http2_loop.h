@@ -45,6 +45,8 @@ class Http2Loop {
   int32_t Open(int fd, uint32_t windowBytes, uint32_t streamsMax);
   Http2Connection* Find(int32_t id) const;
   void Receive(Http2Connection& connection, const uint8_t* bytes, size_t size);
+  /** Bounds the input that no request budget has seen yet. JavaScript may close connections meanwhile. */
+  void DeliverIfMany();
   void FlushLater(Http2Connection& connection);
   /** It may close the connection, which stays in memory until the end of the iteration. */
   void Flush(Http2Connection& connection);
@@ -73,6 +75,7 @@ class Http2Loop {
   napi_async_cleanup_hook_handle cleanup_ = nullptr;
   size_t closingHandles_ = 0;
   bool isEnding_ = false;
+  bool isDelivering_ = false;
 
   /** Events are appended to this JavaScript buffer until it is full, because requests keep views into it. */
   napi_ref buffer_ = nullptr;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstring>
 #include <new>
 #include <vector>
 
@@ -162,8 +161,7 @@ ssize_t Http2Session::Fill(int32_t id, uint8_t* to, size_t size, uint32_t& flags
   size_t filled = 0;
   while (filled < size && !stream->queue.empty()) {
     const Chunk& chunk = stream->queue.front();
-    const size_t count = std::min(size - filled, chunk.bytes.size() - stream->sentBytes);
-    std::memcpy(to + filled, chunk.bytes.data() + stream->sentBytes, count);
+    const size_t count = chunk.bytes.copy(reinterpret_cast<char*>(to + filled), size - filled, stream->sentBytes);
     filled += count;
     stream->sentBytes += count;
     if (stream->sentBytes < chunk.bytes.size()) break;

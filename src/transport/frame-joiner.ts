@@ -79,8 +79,9 @@ export class FrameJoiner {
 
   /** A client's request is over soon, and a store drops Raft entries when it has applied them. PD keeps views into its messages. */
   #copy(frames: Uint8Array): Uint8Array {
-    const isShortLived = !this.#owner.isPeer || (frames[frameKindAt] === FrameKind.Raft && (this.#isStore ??= this.#hello().role === 'store'))
-    return isShortLived ? this.#slab.copy(frames) : copyBytes(frames)
+    if (!this.#owner.isPeer) return this.#slab.copy(frames)
+    this.#isStore ??= this.#hello().role === 'store'
+    return this.#isStore && frames[frameKindAt] === FrameKind.Raft ? this.#slab.copy(frames) : copyBytes(frames)
   }
 
   #begin(start: Uint8Array, missingBytes: number, nowMs: number): void {

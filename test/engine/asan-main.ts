@@ -1,4 +1,4 @@
-// npm run test:asan: the addon built with the address sanitizer in a temporary folder, and the engine's tests on it.
+// npm run test:asan: the addon built with the address sanitizer in a temporary folder, and the engine's and HTTP/2's tests on it.
 // Leak detection is off: V8 never frees what lives for ever; the open-use-close test watches memory instead.
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
@@ -33,8 +33,8 @@ const folder = mkdtempSync(join(tmpdir(), 'karst-asan-'))
 try {
   const library = spawnSync('gcc', ['-print-file-name=libasan.so'], { encoding: 'utf8' }).stdout.trim()
   const addon = buildAddon(folder)
-  console.log(`engine tests on ${addon} with ${library}`)
-  process.exitCode = run(process.execPath, [join(root, 'scripts/test.mjs'), 'engine/'], root, {
+  console.log(`tests on ${addon} with ${library}`)
+  process.exitCode = run(process.execPath, [join(root, 'scripts/test.mjs'), 'engine/', 'gateway/http2', 'gateway/grpc-server'], root, {
     KARST_ADDON: addon,
     LD_PRELOAD: library,
     // RocksDB is not instrumented: containers that cross the border look poisoned, and it mixes allocators' twins.

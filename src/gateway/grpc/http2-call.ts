@@ -120,7 +120,10 @@ export class Http2Call implements MessageStream, StreamListener {
   }
 
   write(message: Uint8Array, onWritten?: () => void): void { this.#write(message, WriteFlag.message, onWritten) }
-  writeNow(message: Uint8Array, onWritten: () => void): boolean { return !this.#write(message, WriteFlag.message | WriteFlag.now, onWritten) }
+
+  writeNow(message: Uint8Array, onWritten: () => void): boolean {
+    return !this.#write(message, WriteFlag.message | WriteFlag.now, onWritten)
+  }
 
   /** @returns whether the message is queued */
   #write(message: Uint8Array, flags: number, onWritten: (() => void) | undefined): boolean {

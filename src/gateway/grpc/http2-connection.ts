@@ -90,13 +90,16 @@ export class Http2Connection {
       this.#streams.set(streamId, stream)
       return this.#listener.onRequest(stream, unpackFields(bytes.toString('latin1', start, end)))
     }
-    if (kind === Event.output) return void this.#socket.write(bytes.subarray(start, end), () => { addon.http2Drained(this.#id) })
+    if (kind === Event.output) return this.#send(bytes.subarray(start, end))
     if (kind === Event.closed) return this.close()
     const stream = this.#streams.get(streamId)
     if (kind === Event.halfClosed) stream?.onInput('end')
     else if (kind === Event.written) stream?.listener?.onWritten()
     else if (this.#streams.delete(streamId)) stream?.onClosed()
   }
+
+  /** A copy, so that a client that does not read keeps no event buffer alive. */
+  #send(output: Buffer): void { this.#socket.write(Buffer.from(output), () => { addon.http2Drained(this.#id) }) }
 
   close(): void {
     if (this.#isClosed) return

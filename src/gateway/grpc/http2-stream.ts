@@ -68,7 +68,9 @@ export class Http2Stream {
   }
 
   /** Copies the bytes. Call `respond` first. @returns true: they are queued, and `onWritten` follows unless the stream closes first */
-  write(bytes: Uint8Array, flags: number): boolean { return !this.isEnded && addon.http2Write(this.#connection, this.#id, bytes, flags) > 0 }
+  write(bytes: Uint8Array, flags: number): boolean {
+    return !this.isEnded && addon.http2Write(this.#connection, this.#id, bytes, flags) > 0
+  }
 
   /** Call `respond` first. @param trailers  packed */
   end(trailers: string): void {

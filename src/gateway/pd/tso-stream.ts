@@ -76,7 +76,7 @@ class TsoStream implements MessageReceiver {
       throw new CallError(Status.INVALID_ARGUMENT, `local timestamps (dc_location "${dcLocation}") are not supported: use "global"`)
     }
     this.#isBusy = true
-    // The client learns the cluster's id with its first request to the leader.
+    // `pd` learns the cluster's id with its first request to the leader.
     if (ownTso === undefined || pd.clusterId === 0n) return this.#forward(request)
     ownTso({ count }, result => {
       if (result.ok) this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
@@ -92,7 +92,8 @@ class TsoStream implements MessageReceiver {
     const { pd } = this.#sources
     try {
       checkCluster(pd, header)
-      if (this.#call.writeNow(responses.encode({ header: { clusterId: pd.clusterId }, count, timestamp }), this.#onWritten)) this.#onWritten()
+      const response = responses.encode({ header: { clusterId: pd.clusterId }, count, timestamp })
+      if (this.#call.writeNow(response, this.#onWritten)) this.#onWritten()
     } catch (error) {
       this.#fail(error)
     }
