@@ -3,7 +3,7 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { growHeapAs, optimizeEarly } from '../../server/process/v8-tuning.js'
+import { growHeapAs } from '../../server/process/v8-tuning.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -45,7 +45,6 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const log = createLog(config.log)
   for (const text of values.warnings) log(settings.name, 'warn', 'config.warning', { text })
   growHeapAs('pd')
-  optimizeEarly()
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new PdProcess({
