@@ -34,7 +34,6 @@ export class DialledSocket implements Connection, MessageSink {
   readonly #reader = new MessageReader(this)
   readonly isGiving = true
   #tcp: Socket | undefined
-  #isPlain = false
   #isOpen = false
   #isClosing = false
   #pieceBytesMax: number = transportLimits.pieceBytesMax
@@ -64,7 +63,6 @@ export class DialledSocket implements Connection, MessageSink {
     }
     const socket = tls === undefined ? connect(options) : connectTls({ ...options, ...tls.dialOptions(place.host) }).setNoDelay(true)
     this.#tcp = socket
-    this.#isPlain = tls === undefined
     socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
       socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
         + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
@@ -113,7 +111,7 @@ export class DialledSocket implements Connection, MessageSink {
     const tcp = this.#tcp
     if (this.#isEnded || this.#isClosing || !this.#isOpen || tcp?.writable !== true) return false
     const fits = bytes.length <= transportLimits.pieceBytesMax
-    const fd = fits && this.#isPlain && tcp.writableLength === 0 ? descriptorOf(tcp) : -1
+    const fd = fits && tcp.writableLength === 0 ? descriptorOf(tcp) : -1
     // The socket gets memory of its own: the kernel may take it later, and the caller reuses its buffer at once.
     const unsent = fd < 0 ? messagesToServer(bytes, this.#pieceBytesMax) : sendAtOnce(fd, bytes)
     if (unsent !== undefined) tcp.write(unsent)

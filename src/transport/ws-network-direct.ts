@@ -7,8 +7,9 @@ import { headerBytesMax, putMessageToServer } from './ws-message.js'
 
 const scratch = Buffer.alloc(headerBytesMax + transportLimits.pieceBytesMax)
 
-/** Negative: the socket is closed, or the platform has no descriptors for sockets. Valid until the socket is used again. */
-export const descriptorOf = (socket: Socket): number => (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
+/** Negative: the socket is encrypted or closed, or the platform has no descriptors for sockets. Valid until the socket is used again. */
+export const descriptorOf = (socket: Socket): number =>
+  'encrypted' in socket ? -1 : (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
 
 /**
  * @param fd  of a socket that has nothing queued @param payload  of one message, at most `pieceBytesMax`

@@ -23,7 +23,7 @@ export function optimizeEarly(): void {
 /**
  * A store's garbage is requests and their buffers, and they die young. For the whole process:
  * - V8 would allocate a kind of object in the old generation once many have outlived a collection, and recompile the code for that.
- * - A young collection takes about a millisecond, less than waking helper threads costs on busy cores.
+ * - On busy cores, waking helper threads for a young collection costs more than they save.
  * - Buffers that the event loop frees itself are at hand for its next `malloc`.
  */
 export function collectYoungGarbageInline(): void {
@@ -39,6 +39,17 @@ const grownBytesMin = 16 << 20
 /** V8's memory reducer asks every 8 s whether it should begin. */
 const shrinkLooks = 6
 
+/** Calls `look` every `lookMs`, with whether the event loop was busy meanwhile. */
+function watchEventLoop(look: (isBusy: boolean) => void): void {
+  let before = performance.eventLoopUtilization()
+  setInterval(() => {
+    const now = performance.eventLoopUtilization()
+    const { utilization } = performance.eventLoopUtilization(now, before)
+    before = now
+    look(utilization > idleShareMax)
+  }, lookMs).unref()
+}
+
 /**
  * Has the heap given back what a busy time has left in it, once the process is idle. By itself V8 does that minutes later; while it is
  * told that size matters, at once, and still in small steps. For the whole process.
@@ -46,15 +57,11 @@ const shrinkLooks = 6
 export function shrinkHeapWhenIdle(): void {
   const heapBytes = (): number => getHeapStatistics().total_heap_size
   let settledBytes = heapBytes()
-  let before = performance.eventLoopUtilization()
   let idleLooks = 0
   let looksLeft = 0
-  setInterval(() => {
-    const now = performance.eventLoopUtilization()
-    const { utilization } = performance.eventLoopUtilization(now, before)
-    before = now
+  watchEventLoop(isBusy => {
     const wasShrinking = looksLeft > 0
-    idleLooks = utilization > idleShareMax ? 0 : idleLooks + 1
+    idleLooks = isBusy ? 0 : idleLooks + 1
     if (idleLooks < idleLooksMin) looksLeft = 0
     else if (!wasShrinking) {
       const bytes = heapBytes()
@@ -62,7 +69,7 @@ export function shrinkHeapWhenIdle(): void {
       if (bytes > settledBytes + grownBytesMin) looksLeft = shrinkLooks
     } else if (--looksLeft === 0) settledBytes = heapBytes()
     if (looksLeft > 0 !== wasShrinking) setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
-  }, lookMs).unref()
+  })
 }
 
 /** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. */
@@ -74,7 +81,6 @@ const collectedMsMaxDefault = 70_000
  */
 export function collectWhileBusy(collectedMsMax = collectedMsMaxDefault): void {
   let collectedAtMs = performance.now()
-  let before = performance.eventLoopUtilization()
   let isAsked = false
   const ask = (isWanted: boolean): void => {
     // The flag is the heap's growth towards its limit, in percent, at which marking begins.
@@ -88,9 +94,5 @@ export function collectWhileBusy(collectedMsMax = collectedMsMaxDefault): void {
     sentinels.register({}, undefined)
   })
   sentinels.register({}, undefined)
-  setInterval(() => {
-    const now = performance.eventLoopUtilization()
-    ask(performance.eventLoopUtilization(now, before).utilization > idleShareMax && performance.now() - collectedAtMs > collectedMsMax)
-    before = now
-  }, lookMs).unref()
+  watchEventLoop(isBusy => { ask(isBusy && performance.now() - collectedAtMs > collectedMsMax) })
 }
