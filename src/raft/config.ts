@@ -6,62 +6,54 @@ import type { Ticks } from './ticks.js'
 import type { RaftTrace } from './trace.js'
 import type { NodeId, RaftStorage } from './types.js'
 
-/**
- * `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased` trusts ticks;
- * needs checkQuorum.
- */
+/** `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased`: relies on ticks; needs checkQuorum. */
 export type ReadOnlyOption = 'safe' | 'leaseBased'
 
 export interface RaftConfig {
   readonly id: NodeId
-  /**
-   * A follower campaigns after [electionTicks, 2 · electionTicks) ticks without a leader. > heartbeatTicks.
-   */
+  /** A follower campaigns after [electionTicks, 2 · electionTicks) ticks without a leader. Must exceed heartbeatTicks. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
   readonly storage: RaftStorage
-  /** Everything up to here was applied before the start and is not handed out again. */
+  /** The applied index at startup. Entries up to it are not returned for applying again. */
   readonly applied: LogIndex
   readonly preVote: boolean
   readonly checkQuorum: boolean
   readonly readOnly: ReadOnlyOption
-  /** Bytes of entries in one Append; 0 means one entry a message. */
+  /** Maximum bytes of entries in one Append; 0 means one entry per message. */
   readonly maxSizePerMessage: number
-  /** Bytes of committed entries handed out and not yet reported as applied. 0 means maxSizePerMessage. */
+  /** Maximum bytes of committed entries that are returned in a Ready and not yet reported as applied. 0 means maxSizePerMessage. */
   readonly maxCommittedSizePerReady: number
   /** Payload bytes a leader holds above its commit index before it drops proposals. 0 means no limit. */
   readonly maxUncommittedEntriesSize: number
-  /** Appends sent to one follower and not yet answered. */
+  /** Maximum number of unacknowledged appends to one follower. */
   readonly maxInflightMessages: number
-  /** Bytes of them; 0 means no limit, otherwise >= maxSizePerMessage. */
+  /** Maximum bytes of unacknowledged appends to one follower. 0 means no limit; otherwise at least maxSizePerMessage. */
   readonly maxInflightBytes: number
-  /** Storage work leaves as StorageAppend / StorageApply messages and there is no advance(). */
+  /** Emit storage work as StorageAppend and StorageApply messages. The caller then does not call advance(). */
   readonly asyncStorageWrites: boolean
   readonly disableConfChangeValidation: boolean
   /** A leader that a configuration change removed or demoted becomes a follower at once. */
   readonly stepDownOnRemoval: boolean
   readonly random: Random
-  /** The owner's count, for who has many groups and calls tick() when one is due. Absent: each tick() is a tick. */
+  /** A shared tick counter, for a caller that has many groups and calls tick() only when one is due. Default: each tick() counts one. */
   readonly ticks?: Ticks
-  /**
-   * A follower passes proposals on to its leader. Default true, as in etcd; the store routes by itself and
-   * says false.
-   */
+  /** Whether a follower forwards proposals to its leader. Default true, as in etcd. The store does its own routing and disables it. */
   readonly forwardProposals?: boolean
   /**
-   * Ticks after hearing a leader during which (pre-)votes are refused, whatever this node itself did
-   * meanwhile, and during which it does not campaign either (its own vote would break a lease as well). <=
-   * electionTicks. A leader whose transfer failed renews its term, to have leases again.
-   * Absent: etcd's rule, with checkQuorum only, electionTicks long, and given up when the node
-   * forgets its leader.
+   * Length of the strict vote guard, at most electionTicks. For this many ticks after a message from a leader, the node refuses
+   * (pre-)votes, whatever it did in between. It does not campaign either, because its own vote would also break the leader's
+   * lease. A leader whose transfer failed starts a new term, so that it can hold leases again.
+   *
+   * If unset, etcd's rule applies: the guard needs checkQuorum, lasts electionTicks, and ends when the node forgets its leader.
    */
   readonly leaseTicks?: number
-  /** Refuse votes also for leaseTicks after the start: a lease granted before a restart must be honoured. */
+  /** Also refuse votes for leaseTicks after startup, to honour a lease that was granted before a restart. */
   readonly guardVotesAtStart?: boolean
   readonly trace?: (event: RaftTrace) => void
 }
 
-/** Asserts what a caller can only get wrong in code. */
+/** Asserts that the configuration is valid. An invalid one is a programming error. */
 export function checkConfig(config: RaftConfig): void {
   assert(!isLocalTarget(config.id), 'raft id is reserved for local storage')
   assert(config.id > 0, 'raft id 0 means nobody')

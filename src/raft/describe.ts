@@ -1,3 +1,4 @@
+// Text forms of Raft's types, for traces and data-driven tests.
 import { fromUtf8 } from '../common/bytes.js'
 import { decodeConfChange, describeChanges } from './confchange/conf-change.js'
 import { localAppendThread, localApplyThread, noNode } from './message.js'
@@ -6,7 +7,7 @@ import type { ProgressStatus } from './status.js'
 import { EntryType } from './types.js'
 import type { ConfState, Entry, HardState, Message, RaftSnapshot, Role } from './types.js'
 
-/** By MessageType number: etcd's names, so that traces read like the literature and the data-driven cases. */
+/** Indexed by MessageType. These are etcd's names, so that traces match the literature and etcd's data-driven tests. */
 export const messageNames = [
   'MsgHup', 'MsgBeat', 'MsgProp', 'MsgApp', 'MsgAppResp', 'MsgVote', 'MsgVoteResp', 'MsgSnap',
   'MsgHeartbeat', 'MsgHeartbeatResp', 'MsgUnreachable', 'MsgSnapStatus', 'MsgCheckQuorum',

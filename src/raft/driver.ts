@@ -5,24 +5,27 @@ import { RawNode } from './raw-node.js'
 import type { ReadState } from './raw-node.js'
 import { Lease, ReadRounds } from './read-rounds.js'
 
-/** What is the same for every group of ours. */
+/** The Raft settings that all of karst's groups share. */
 const rules = {
   preVote: true, checkQuorum: true, readOnly: 'safe', asyncStorageWrites: true, disableConfChangeValidation: false, stepDownOnRemoval: true,
 } as const
 
 export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules> {
   readonly leaseTicks: number
-  /** How long a leader reads alone after it has sent what a quorum answers: below (leaseTicks - 1) ticks, by the drift of two clocks. */
+  /**
+   * Duration of the leader lease, from when the leader sent a message that a quorum acknowledged. Must be shorter than
+   * (leaseTicks - 1) ticks by the possible drift between two clocks.
+   */
   readonly leaseMs: number
 }
 
-/** For so many ticks after a link broke, what comes from its other end may have been sent before. */
+/** For this many ticks after a connection broke, messages that were sent before the break may still arrive. */
 const lastWordsTicks = 2
 
 /**
- * What the owner of a RawNode owes it, whatever the group replicates: rounds of ReadIndex and the lease that follows from them
- * (docs/design/leases.md), and a campaign that does not wait for the election timeout when the leader seems gone. The owner
- * writes, sends and applies, and steps what comes from outside through `node.receive`.
+ * Adds to RawNode what every group needs, whatever it replicates: ReadIndex rounds, the leader lease that they renew
+ * (docs/design/leases.md), and early campaigns when the leader appears to be down. The caller persists, sends and applies, and
+ * passes messages from the network to `node.receive`.
  */
 export class Driver {
   readonly node: RawNode
@@ -32,11 +35,11 @@ export class Driver {
   readonly #random: Random
   readonly #leaseTicks: number
   readonly #leaseMs: number
-  /** Ticks until a campaign that does not wait for the election timeout; undefined: no hurry. */
+  /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
   #hurryTicks: number | undefined
   #hurryTries = 0
   #hurrySince = 0
-  /** The term in which the hurry began, and how many elections were seen since. */
+  /** The term in which the early campaign was scheduled, and the number of elections seen since. */
   #hurryTerm = 0
   #hurryElections = 0
 
@@ -45,7 +48,7 @@ export class Driver {
     this.#random = config.random
     this.#leaseTicks = config.leaseTicks
     this.#leaseMs = config.leaseMs
-    // A spread that adds fields would give each copy a hidden class of its own: 600 bytes a group, and a slow look-up at each use.
+    // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
     this.node = new RawNode(Object.assign({}, config, rules))
   }
 
@@ -54,8 +57,8 @@ export class Driver {
   // Elections
 
   /**
-   * Campaigns unless a leader is heard before.
-   * @param ticks  dice for the first try, counted from the end of the vote guard
+   * Schedules an early campaign. A message from a leader cancels it.
+   * @param ticks  random delay of the first attempt, counted from the end of the vote guard
    */
   hurry(ticks: number, tries = 10): void {
     if (this.isLeader) return
@@ -65,17 +68,17 @@ export class Driver {
     this.#hurryTerm = this.node.term
   }
 
-  /** As RawNode's; 0 while a campaign is near. */
+  /** Like RawNode.dueTick, but 0 while an early campaign is scheduled. */
   get dueTick(): number { return this.#hurryTicks === undefined || this.isLeader ? this.node.dueTick : 0 }
 
   /**
-   * @param isPatient  whose rows are damaged leads when nobody else does
-   * @returns did it campaign in a hurry?
+   * @param isPatient  cancels an early campaign: a replica with damaged data should lead only if no other does
+   * @returns whether an early campaign started
    */
   tick(isPatient = false): boolean {
     this.node.tick()
     if (this.#hurryTicks === undefined || this.isLeader) return false
-    // What a dead leader has sent may still be read for a moment; who speaks after that is alive, and may be late later.
+    // Messages from a dead leader can arrive for a short time. A later one proves that the leader is alive, even if it is slow.
     const isSettled = isPatient || ++this.#hurrySince > lastWordsTicks && this.#hasHeardLeader
     if (isSettled || this.#hurryTries === 0 || !this.node.promotable) {
       this.#hurryTicks = undefined
@@ -91,8 +94,8 @@ export class Driver {
   }
 
   /**
-   * An election has begun since the last look: it gets time, more than the one before, for busy stores are slow to vote. Should the votes
-   * be split, the voters try again one after the other.
+   * The delay before the next attempt, if an election has started since the last call. It grows with each election, because
+   * busy stores are slow to vote, and differs per voter, so that after a split vote they retry one at a time.
    */
   #ticksForElection(): number | undefined {
     const { term, id } = this.node
@@ -101,20 +104,20 @@ export class Driver {
     return Math.min(3, this.#hurryElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1
   }
 
-  /** Has a leader spoken since the tick before? Its word starts the vote guard anew. To be asked right after a tick. */
+  /** Whether a message from a leader has restarted the vote guard since the previous tick. Valid only right after a tick. */
   get #hasHeardLeader(): boolean { return this.node.lead !== 0 && this.node.guardTicksLeft >= this.#leaseTicks - 1 }
 
   // Reads
 
-  /** The lease's clock. */
+  /** The monotonic clock that the lease uses. */
   now(): number { return this.#clock.monotonicMs() }
 
-  /** Starts a round for the reads that wait, or for the lease alone. */
+  /** Starts a ReadIndex round for the queued reads. Without any, the round only renews the lease. */
   askQuorum(): void {
     this.node.readIndex(this.rounds.begin(this.node.term, this.now()))
   }
 
-  /** What a Ready says of rounds. */
+  /** Marks the rounds that a Ready's read states confirm, and renews the lease. */
   confirm(states: readonly ReadState[]): void {
     for (const one of states) {
       const round = this.rounds.confirmed(one)
@@ -122,14 +125,14 @@ export class Driver {
     }
   }
 
-  /** A quorum has answered something else that was sent in `term` at `sentAtMs`. */
+  /** Renews the lease because a quorum acknowledged some other message, sent in `term` at `sentAtMs`. */
   renewLease(term: Term, sentAtMs: number): void { this.#lease.renew(term, sentAtMs) }
   endLease(): void { this.#lease.clear() }
 
-  /** Does the lease go on for more than `marginMs`? */
+  /** Whether the lease lasts for more than `marginMs`. */
   hasLease(marginMs = 0): boolean { return this.#lease.isValid(this.node.term, this.now(), this.#leaseMs - marginMs) }
 
-  /** Can nobody else have been elected? Whom we told to campaign goes round the vote guard, however late. */
+  /** True if no other leader can have been elected. False once a transfer starts: its target bypasses the vote guard, however late. */
   leadsAlone(isSoleVoter: boolean): boolean {
     if (this.node.leadTransferee !== 0 || this.node.timeoutNowSent) return false
     return isSoleVoter || this.hasLease()

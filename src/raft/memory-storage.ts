@@ -13,7 +13,7 @@ const emptyHardState: HardState = { term: asTerm(0), vote: 0 as NodeId, commit: 
 const emptySnapshot: RaftSnapshot =
   { meta: { index: asIndex(0), term: asTerm(0), confState: emptyConfState }, data: emptyBytes }
 
-/** A raft log in memory: for tests and for groups whose durability is somebody else's. */
+/** An in-memory Raft log, for tests and for groups that persist their log elsewhere. */
 export class MemoryStorage implements RaftStorage {
   #hardState: HardState = emptyHardState
   #snapshot: RaftSnapshot = emptySnapshot
@@ -52,7 +52,7 @@ export class MemoryStorage implements RaftStorage {
     this.#hardState = state
   }
 
-  /** Replaces the whole log. @returns false when it is older than the snapshot that is here */
+  /** Replaces the whole log. @returns false if the snapshot is not newer than the current one */
   applySnapshot(snapshot: RaftSnapshot): boolean {
     const { index, term } = snapshot.meta
     if (this.#snapshot.meta.index !== 0 && this.#snapshot.meta.index >= index) return false
@@ -62,7 +62,7 @@ export class MemoryStorage implements RaftStorage {
     return true
   }
 
-  /** What snapshot() gives from now on. The log stays as it is. @param at an index that is in the log */
+  /** Sets the snapshot that snapshot() returns, without truncating the log. @param at an index that is in the log */
   createSnapshot(at: LogIndex, confState: ConfState | undefined, data: Uint8Array): RaftSnapshot {
     const term = this.term(at)
     assert(typeof term === 'number' && at > this.#snapshot.meta.index, 'not a newer place in the log')
@@ -71,7 +71,7 @@ export class MemoryStorage implements RaftStorage {
     return this.#snapshot
   }
 
-  /** Drops entries up to and with `index`. @returns false when they are gone already */
+  /** Drops entries up to and including `index`. @returns false if they were already dropped */
   compact(index: LogIndex): boolean {
     if (index <= this.#before.index) return false
     const term = this.term(index)
@@ -81,7 +81,7 @@ export class MemoryStorage implements RaftStorage {
     return true
   }
 
-  /** Entries take the place of what is at their indexes and beyond; what is compacted already is skipped. */
+  /** Appends entries, replacing any at or after their first index. Entries that are already compacted are skipped. */
   append(entries: readonly Entry[]): void {
     const skip = entries.findIndex(one => one.index > this.#before.index)
     if (skip < 0) return

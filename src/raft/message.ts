@@ -3,20 +3,20 @@ import type { LogIndex, Term } from '../common/ids.js'
 import type { Entry, EntryType, Message, NodeId, RaftSnapshot } from './types.js'
 import { MessageType } from './types.js'
 
-/** "Nobody": no leader, no vote, no transferee. */
+/** The id that means no leader, no vote or no transferee. */
 export const noNode = 0 as NodeId
 /**
- * `to` of StorageAppend, `from` of its response: whoever writes this node's log. Never on the wire. A small integer: one large number in
- * these fields would make V8 box them in all messages.
+ * The id of the local log writer: `to` of StorageAppend and `from` of its response. Never sent over the network. It is a small
+ * integer because one large number in these fields would make V8 box them in all messages.
  */
 export const localAppendThread = -1 as NodeId
-/** `to` of StorageApply, `from` of its response: whoever applies this node's committed entries. */
+/** The id of the local applier: `to` of StorageApply and `from` of its response. */
 export const localApplyThread = -2 as NodeId
 
 export const noEntries: readonly Entry[] = []
 const noResponses: readonly Message[] = []
 
-/** `context` of a Vote that answers TimeoutNow: it passes the vote guard (Ongaro §4.2.3, §3.10). */
+/** `context` of a Vote that follows TimeoutNow. Such a vote request bypasses the vote guard (Ongaro §4.2.3, §3.10). */
 export const campaignTransferContext: Uint8Array = utf8('CampaignTransfer')
 
 export interface MessageFields {
@@ -38,7 +38,7 @@ export interface MessageFields {
 
 export type Draft = { -readonly [Field in keyof Message]: Message[Field] }
 
-/** A message whose other fields are zero or empty, to be filled in. For those that every entry causes: `stamped` reads too many shapes. */
+/** Creates a message with empty fields for the caller to fill in. For hot paths: `stamped` sees too many object shapes to be fast. */
 // hot path: bench put --regions 100
 export function draft(type: MessageType, from: NodeId, to: NodeId, term: number): Draft {
   return {
@@ -47,7 +47,7 @@ export function draft(type: MessageType, from: NodeId, to: NodeId, term: number)
   }
 }
 
-/** Absent fields are zero or empty. Their order is that of `draft`: every message has the same hidden class. */
+/** Builds a message; absent fields are zero or empty. The field order matches `draft`, so all messages share one hidden class. */
 export function stamped(fields: MessageFields, from: number, term: number): Message {
   return {
     type: fields.type,
@@ -74,7 +74,7 @@ export function entry(at: { term: number; index: number }, type: EntryType, data
   return { term: at.term as Term, index: at.index as LogIndex, type, data }
 }
 
-/** Made by the node for itself, or by its storage: refused when it comes from another node. */
+/** Whether only the node itself or its storage creates this type. Such a message is rejected if it comes from another node. */
 export function isLocalMessage(type: MessageType): boolean {
   switch (type) {
     case MessageType.Hup:
@@ -92,7 +92,7 @@ export function isLocalMessage(type: MessageType): boolean {
   }
 }
 
-/** Answers to something we asked; worthless from a node that is not in our configuration. */
+/** Whether this type is a response. Responses from nodes outside the configuration are ignored. */
 export function isResponse(type: MessageType): boolean {
   switch (type) {
     case MessageType.AppendResponse:
@@ -113,7 +113,7 @@ export function isLocalTarget(id: number): boolean {
   return id === localAppendThread || id === localApplyThread
 }
 
-/** Must wait for the log write that was asked for before it: it promises that something is durable. */
+/** Whether this type promises that state is durable, so that it must wait for the preceding log writes. */
 export function promisesDurability(type: MessageType): boolean {
   return type === MessageType.AppendResponse || type === MessageType.VoteResponse
     || type === MessageType.PreVoteResponse
@@ -123,7 +123,7 @@ export function isTransferCampaign(asked: Message): boolean {
   return asked.context.length !== 0 && equalBytes(asked.context, campaignTransferContext)
 }
 
-/** What an entry costs beside its data wherever entries are counted in bytes: index, term, type, lengths. */
+/** Bytes counted for an entry in addition to its data: index, term, type and lengths. */
 const entryOverheadBytes = 24
 
 export const entryBytes = (one: Entry): number => one.data.length + entryOverheadBytes
@@ -141,7 +141,7 @@ export function payloadBytes(entries: readonly Entry[]): number {
   return bytes
 }
 
-/** How many of entries[from, to) fit into bytesMax; at least one when there is one. */
+/** How many of entries[from, to) fit into bytesMax; at least one unless the range is empty. */
 export function countWithin(entries: readonly Entry[], from: number, to: number, bytesMax: number): number {
   if (from >= to) return 0
   let bytes = entryBytes(entries[from]!)

@@ -2,8 +2,8 @@ import type { LogIndex, Term } from '../common/ids.js'
 import type { NodeId } from './types.js'
 
 /**
- * Inside raft, indexes and terms are plain numbers: they are compared and added everywhere, and all of them
- * came from branded ones. These three put the brand back at the border, unchecked.
+ * Inside this module, indexes and terms are plain numbers, because they are compared and added everywhere. All derive from
+ * branded values, so these three casts restore the brand at the module's boundary without a check.
  */
 export const asIndex = (value: number): LogIndex => value as LogIndex
 export const asTerm = (value: number): Term => value as Term

@@ -4,23 +4,24 @@ import type { Raft } from './raft.js'
 import { MessageType } from './types.js'
 import type { Entry, Message, RaftSnapshot } from './types.js'
 
-/** Terms and indexes leave room to count on. */
+/** The largest accepted term or index. It leaves headroom below Number.MAX_SAFE_INTEGER. */
 const numberMax = 2 ** 52
-/** Terms rise by one an election. Nobody takes us so far at once that there is no room left. */
+/** The largest accepted term increase. An election adds one, and a single message must not exhaust the range of terms. */
 const termJumpMax = 2 ** 32
 
 const travelling: ReadonlySet<MessageType> = new Set<MessageType>([
   MessageType.Append, MessageType.AppendResponse, MessageType.Vote, MessageType.VoteResponse, MessageType.Snapshot,
   MessageType.Heartbeat, MessageType.HeartbeatResponse, MessageType.TimeoutNow, MessageType.PreVote, MessageType.PreVoteResponse,
 ])
-/** Requests that a follower passes on, and what comes back. */
+/** Requests that a follower forwards to its leader, and their responses. */
 const forwarded: ReadonlySet<MessageType> = new Set<MessageType>([
   MessageType.Propose, MessageType.ReadIndex, MessageType.ReadIndexResponse, MessageType.TransferLeader,
 ])
 
 /**
- * Raft believes its own messages, and asserts what they cannot but be. What comes from another process may be anything: this
- * says, with what the node knows, why a message cannot be from a node that keeps the rules. Such a one is not stepped.
+ * Validates a message from another process against this node's state. Raft trusts its input and asserts on impossible values,
+ * so a message that no correct node could have sent must not be stepped.
+ * @returns the reason if the message is invalid
  */
 export function implausibility(raft: Raft, asked: Message): string | undefined {
   const { type, from, to } = asked
@@ -47,7 +48,7 @@ function mistakeOf(raft: Raft, asked: Message): string | undefined {
     case MessageType.Append:
       return leaderMistake(raft, asked) ?? entriesMistake(asked)
     case MessageType.Heartbeat:
-      // Not an old one: that is answered by our term, whatever it says.
+      // A heartbeat from an older term is exempt: Raft ignores its contents and responds with the current term.
       if (asked.term >= raft.term && asked.commit > raft.log.lastIndex()) return 'that commits what is not in our log: was it lost?'
       return leaderMistake(raft, asked)
     case MessageType.Snapshot:
@@ -62,7 +63,7 @@ function mistakeOf(raft: Raft, asked: Message): string | undefined {
   }
 }
 
-/** There is one leader a term. */
+/** Rejects a message from a second leader of the current term. */
 function leaderMistake(raft: Raft, { term, from }: Message): string | undefined {
   return term === raft.term && raft.lead !== 0 && raft.lead !== from ? 'from a second leader of one term' : undefined
 }

@@ -6,9 +6,9 @@ import type { Raft, StepResult } from './raft.js'
 import { MessageType } from './types.js'
 import type { ConfState, Message, NodeId, RaftSnapshot } from './types.js'
 
-// What a leader of our term sends, and what we answer. Shared by followers and by candidates that concede.
+// Handlers for appends, heartbeats and snapshots from the current leader. Used by followers, and by candidates that step down.
 
-/** A leader of our term has spoken: every timeout starts anew. */
+/** Records a message from the current leader, which restarts the election timer and the vote guard. */
 export function followLeader(raft: Raft, asked: Message): void {
   raft.electionSince = raft.ticks.now
   raft.lead = asked.from
@@ -18,7 +18,7 @@ export function followLeader(raft: Raft, asked: Message): void {
 export function handleAppend(raft: Raft, asked: Message): StepResult {
   const { log } = raft
   if (asked.index < log.committed) {
-    // Late or repeated: everything up to the commit index is known to agree.
+    // A late or duplicate append: the logs are known to match up to the commit index.
     raft.acknowledge(asked.from, log.committed)
     return 'ok'
   }
@@ -27,7 +27,7 @@ export function handleAppend(raft: Raft, asked: Message): StepResult {
     raft.acknowledge(asked.from, last)
     return 'ok'
   }
-  // Tell the leader where our logs may still agree: the last place with a term not above the one it expected.
+  // Hint where the logs may still match: the last index whose term is not above the one that the leader expected.
   const hint = log.findConflictByTerm(Math.min(asked.index, log.lastIndex()), asked.logTerm)
   raft.trace?.({ kind: 'rejected', from: asked.from, index: asked.index, hint })
   raft.send({
@@ -45,9 +45,7 @@ export function handleHeartbeat(raft: Raft, asked: Message): StepResult {
   return 'ok'
 }
 
-/**
- * The answer is an append response either way: at the snapshot's index, or at what we have committed already.
- */
+/** Always sends an append response: with the snapshot's index if it was restored, otherwise with the commit index. */
 export function handleSnapshot(raft: Raft, asked: Message): StepResult {
   const { snapshot } = asked
   const restored = snapshot !== undefined && restore(raft, snapshot)
@@ -60,14 +58,14 @@ export function handleSnapshot(raft: Raft, asked: Message): StepResult {
   return 'ok'
 }
 
-/** @returns false when the snapshot is of no use: we have its state, or we are not in its configuration */
+/** @returns false if the snapshot is ignored, because this node already has its state or is not in its configuration */
 function restore(raft: Raft, snapshot: RaftSnapshot): boolean {
   const { index, term, confState } = snapshot.meta
   if (index <= raft.log.committed) return false
   assert(raft.role === 'follower', 'only a follower takes a snapshot')
   if (!isMember(confState, raft.id)) return false
   if (raft.log.matchTerm(index, term)) {
-    // We have the entry itself, and now know that it is committed.
+    // The log already has the snapshot's last entry, which is now known to be committed.
     raft.log.commitTo(index)
     return false
   }

@@ -1,3 +1,4 @@
+// Validates proposed configuration changes and applies committed ones.
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/bytes.js'
 import { Changer } from './confchange/changer.js'
@@ -16,7 +17,7 @@ function tryChange(raft: Raft, change: ConfChangeV2): ChangeResult {
   return new Changer({ config, members }, raft.log.lastIndex(), limits).change(change)
 }
 
-/** `changePending`: one may be in the log that is not applied yet. */
+/** `changePending`: the log may contain a configuration change that is not applied yet. */
 export type ConfChangeRefusal = ConfChangeError | 'malformed' | 'changePending'
 
 interface CheckedProposal {
@@ -24,7 +25,7 @@ interface CheckedProposal {
   readonly refused: boolean
 }
 
-/** Why the change may not enter the log now; undefined when it may. */
+/** The reason why the change cannot be proposed now, or undefined if it can. */
 export function confChangeRefusal(
   raft: Raft, change: ConfChangeV2 | undefined,
 ): ConfChangeRefusal | undefined {
@@ -33,15 +34,12 @@ export function confChangeRefusal(
   if (isJoint(raft.tracker.config) !== leavesJoint(change)) {
     return isJoint(raft.tracker.config) ? 'alreadyJoint' : 'notJoint'
   }
-  // With no change pending, today's configuration is the one it will be applied to.
+  // No change is pending, so this one will be applied to the current configuration.
   const result = tryChange(raft, change)
   return result.ok ? undefined : result.error
 }
 
-/**
- * Replaces configuration changes that may not be proposed by empty entries; notes the index of those that
- * may.
- */
+/** Replaces each unacceptable configuration change with an empty entry, and records the index of an accepted one. */
 export function withCheckedConfChanges(raft: Raft, proposed: readonly Entry[]): CheckedProposal {
   let entries = proposed
   let refused = false
@@ -70,7 +68,7 @@ export function applyConfChange(raft: Raft, change: ConfChangeV2): ConfState {
   return switchTo(raft, result.value)
 }
 
-/** Makes a membership the active one, with what follows for the leader. */
+/** Activates a membership. A leader may then step down, commit more entries or cancel its transfer. */
 export function switchTo(raft: Raft, membership: Membership): ConfState {
   const { tracker } = raft
   const state = raft.use(membership)
@@ -82,7 +80,7 @@ export function switchTo(raft: Raft, membership: Membership): ConfState {
   }
   if (state.voters.length === 0) return state
   if (maybeCommit(raft)) {
-    // A smaller quorum may have committed more.
+    // The new quorum has committed more entries.
     broadcastAppend(raft)
   } else {
     for (const progress of tracker.members) {

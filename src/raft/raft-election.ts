@@ -1,3 +1,4 @@
+// Elections: campaigns, votes, the vote guard that protects leader leases, and a candidate's message handlers.
 import { campaignTransferContext, entry, isTransferCampaign, noNode } from './message.js'
 import { emptyBytes } from '../common/bytes.js'
 import { assert } from '../common/assert.js'
@@ -9,9 +10,9 @@ import { followLeader, handleAppend, handleHeartbeat, handleSnapshot } from './r
 import { appendEntries, broadcastAppend } from './raft-replication.js'
 
 /**
- * Does a leader's lease forbid us to vote? etcd's rule: checkQuorum is on and we heard our leader within
- * electionTicks. Strict rule: a number of ticks since we last heard any leader (or since we started),
- * which neither our own campaign nor forgetting the leader ends.
+ * Whether this node must refuse votes to protect a leader's lease.
+ * - etcd's rule: checkQuorum is on, and the leader sent a message within electionTicks.
+ * - Strict rule: for leaseTicks after a message from any leader, or after startup. Neither a campaign nor forgetting the leader ends it.
  */
 export function guardsVotes(raft: Raft): boolean {
   if (raft.role === 'leader' || !raft.strictGuard) {
@@ -21,9 +22,9 @@ export function guardsVotes(raft: Raft): boolean {
 }
 
 /**
- * Is this (pre-)vote to be met with silence? Also one of a term that is ours already: a message of the new term may have
- * overtaken the candidate's, and the leader of the old one counts on us all the same. Two may pass: whom the leader itself
- * has chosen, for then it has given its lease up; and whom we have voted for before, for that says nothing new.
+ * Whether the vote guard makes this node ignore a (pre-)vote request. That includes requests of the current term: another message of the
+ * new term may have overtaken the request, and the old leader's lease still relies on this node. Two requests are exempt: one from a
+ * transfer target, because the leader has given up its lease, and a repeat from the candidate that already has this node's vote.
  */
 export function isGuardedAgainst(raft: Raft, asked: Message): boolean {
   if (isTransferCampaign(asked)) return false
@@ -31,14 +32,14 @@ export function isGuardedAgainst(raft: Raft, asked: Message): boolean {
   return raft.guardTicksLeft > 0 && !(asked.type === MessageType.Vote && raft.vote === asked.from)
 }
 
-/** The election timeout is over. */
+/** Called when the election timeout expires. */
 export function campaignByTimeout(raft: Raft): void {
   if (!raft.promotable()) return
   raft.electionSince = raft.ticks.now
   hup(raft, raft.config.preVote ? 'preElection' : 'election')
 }
 
-/** Starts an election where that is allowed. */
+/** Starts an election, unless this node may not campaign now. */
 export function hup(raft: Raft, kind: CampaignKind): void {
   const refusal = campaignRefusal(raft, kind)
   if (refusal !== undefined) {
@@ -52,15 +53,14 @@ function campaignRefusal(raft: Raft, kind: CampaignKind): CampaignRefusal | unde
   if (raft.role === 'leader') return 'alreadyLeader'
   if (!raft.promotable()) return 'notPromotable'
   if (hasUnappliedConfChange(raft)) return 'unappliedConfChange'
-  // Our vote for ourselves would break a lease like any other vote. A sole voter has granted none.
+  // A node's vote for itself would break a lease like any other vote. A sole voter has granted no lease.
   if (raft.guardTicksLeft > 0 && kind !== 'transfer' && !raft.tracker.isSingleton()) return 'guarded'
   return undefined
 }
 
 /**
- * A leader that has told another one to campaign, and was not followed, cannot know when that happens: the message may be
- * late by hours, and what follows from it passes every vote guard. In the next term it is void, so the leader takes that for
- * itself. The guards let it pass: it asks its own voters.
+ * Re-elects the leader in a new term after a failed transfer. The TimeoutNow may arrive hours late, and the campaign that it starts
+ * bypasses every vote guard. A new term invalidates it. The leader's own campaign may bypass the guards, which protect only its lease.
  */
 export function renewTerm(raft: Raft): void {
   assert(raft.role === 'leader', 'only a leader has a term to renew')
@@ -69,7 +69,7 @@ export function renewTerm(raft: Raft): void {
   campaign(raft, 'transfer')
 }
 
-/** A node that lags behind a committed change could win with a majority that is none any more. */
+/** A node that has not applied a committed configuration change must not campaign: it could win with an obsolete majority. */
 function hasUnappliedConfChange(raft: Raft): boolean {
   const pageBytes = Math.max(1 << 20, raft.config.maxSizePerMessage)
   for (let low = raft.log.applied + 1; low <= raft.log.committed;) {
@@ -87,14 +87,14 @@ function campaign(raft: Raft, kind: CampaignKind): void {
   if (pre) raft.becomePreCandidate()
   else raft.becomeCandidate()
   raft.trace?.({ kind: 'campaign', campaign: kind, term: raft.term })
-  // A pre-vote asks for the term we would have.
+  // A pre-vote carries the term that a real campaign would use.
   const term = pre ? raft.term + 1 : raft.term
   const context = kind === 'transfer' ? campaignTransferContext : emptyBytes
   const index = raft.log.lastIndex()
   const logTerm = raft.log.lastTerm()
   for (const id of raft.tracker.voterIds()) {
     if (id === raft.id) {
-      // Our own vote counts when it is durable, so it travels like an answer.
+      // The node's own vote counts only once it is durable, so it is sent as a response to itself.
       raft.send({ type: pre ? MessageType.PreVoteResponse : MessageType.VoteResponse, to: id, term })
     } else {
       raft.send({ type: pre ? MessageType.PreVote : MessageType.Vote, to: id, term, index, logTerm, context })
@@ -103,8 +103,8 @@ function campaign(raft: Raft, kind: CampaignKind): void {
 }
 
 /**
- * Any role. Learners vote too: this node may be a voter by a configuration that it has not seen yet, and
- * without its vote the group could be stuck for ever.
+ * Handles a (pre-)vote request in any role. Learners vote too: this node may be a voter in a configuration that it has not seen
+ * yet, and without its vote the group could be stuck forever.
  */
 export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
   const pre = asked.type === MessageType.PreVote
@@ -118,7 +118,7 @@ export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
     raft.send({ type, to: asked.from, term: raft.term, reject: true, ...commitHint(raft, asked) })
     return 'ok'
   }
-  // A grant names the term that was asked for: a pre-candidate with an old term would ignore ours.
+  // A grant carries the requested term, because a pre-candidate would ignore a response with this node's older term.
   raft.send({ type, to: asked.from, term: asked.term })
   if (!pre) {
     raft.electionSince = raft.ticks.now
@@ -128,8 +128,9 @@ export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
 }
 
 /**
- * A leader that has lost its vote may be the only one who knows that this is committed. The others then still need that vote, which it
- * refuses for its longer log, and it cannot lead: so it tells them (as raft-rs does). Only what is applied: a restart cannot forget that.
+ * The commit index to include in a vote rejection (as raft-rs does). A demoted leader may be the only node that knows that its
+ * demotion is committed. The others then still need its vote, which it refuses because its log is longer, and it cannot lead
+ * itself. Only applied entries are reported, because a restart cannot forget that they are committed.
  */
 function commitHint(raft: Raft, asked: Message): { readonly commit: number; readonly logTerm: number } | undefined {
   if (raft.promotable()) return undefined
@@ -138,18 +139,18 @@ function commitHint(raft: Raft, asked: Message): { readonly commit: number; read
 }
 
 function onVoteResponse(raft: Raft, answer: Message): StepResult {
-  // A candidate may still receive answers to its pre-vote, and the other way round.
+  // A candidate may still receive responses to its pre-vote, and a pre-candidate responses to an earlier vote.
   const mine = raft.role === 'preCandidate' ? MessageType.PreVoteResponse : MessageType.VoteResponse
   if (answer.type !== mine) return 'ok'
   if (answer.reject && raft.log.maybeCommit(answer.commit, answer.logTerm) && hasUnappliedConfChange(raft)) {
-    // These votes would be counted by members that are of the past.
+    // The rejection revealed a committed configuration change, so this election would count an obsolete set of voters.
     raft.becomeFollower(raft.term, noNode)
     return 'ok'
   }
   raft.tracker.recordVote(answer.from, !answer.reject)
   const result = raft.tracker.voteResult()
   if (result === 'lost') {
-    // Not the answer's term: a pre-vote's is one ahead.
+    // Keep the current term: a pre-vote response may carry the next one.
     raft.becomeFollower(raft.term, noNode)
   } else if (result === 'won' && raft.role === 'preCandidate') {
     campaign(raft, 'election')
@@ -162,20 +163,18 @@ function onVoteResponse(raft: Raft, answer: Message): StepResult {
 
 export function startLeading(raft: Raft): void {
   raft.becomeLeader()
-  // Entries of earlier terms are committed only through one of ours (Ongaro §3.6.2).
+  // Entries of earlier terms commit only together with an entry of the leader's own term (Ongaro §3.6.2).
   const accepted = appendEntries(raft, [entry({ term: 0, index: 0 }, EntryType.Normal, emptyBytes)])
   assert(accepted, 'the empty entry of a new leader is never refused')
 }
 
-/** Somebody else has won this term. */
+/** Steps down because another node has won this term. */
 function concede(raft: Raft, asked: Message): void {
   raft.becomeFollower(asked.term, asked.from)
   followLeader(raft, asked)
 }
 
-/**
- * Candidate and pre-candidate. TimeoutNow, TransferLeader, ReadIndex and ForgetLeader mean nothing to them.
- */
+/** Handlers of candidates and pre-candidates, which ignore TimeoutNow, TransferLeader and ForgetLeader, and drop ReadIndex. */
 export const candidateHandlers: HandlerTable = {
   [MessageType.Hup]: raft => {
     hup(raft, raft.config.preVote ? 'preElection' : 'election')

@@ -1,3 +1,4 @@
+// A follower's message handlers.
 import { noNode } from './message.js'
 import { followLeader, handleAppend, handleHeartbeat, handleSnapshot } from './raft-append.js'
 import { hup } from './raft-election.js'
@@ -5,7 +6,7 @@ import type { HandlerTable, Raft, StepResult } from './raft.js'
 import { MessageType } from './types.js'
 import type { Message } from './types.js'
 
-/** Passes a local request on to the leader. */
+/** Forwards a request to the leader. */
 function forward(raft: Raft, asked: Message): StepResult {
   if (raft.lead === noNode) return 'dropped'
   const { type, from, entries, context } = asked
@@ -20,7 +21,7 @@ function onPropose(raft: Raft, asked: Message): StepResult {
 }
 
 function onForgetLeader(raft: Raft): StepResult {
-  // With lease-based reads forgetting would let us vote while the old leader still answers from its lease.
+  // With lease-based reads, forgetting the leader would let this node vote while the leader still serves reads under its lease.
   if (raft.config.readOnly === 'leaseBased') return 'dropped'
   raft.lead = noNode
   return 'ok'
@@ -51,7 +52,7 @@ export const followerHandlers: HandlerTable = {
   },
   [MessageType.TransferLeader]: forward,
   [MessageType.ForgetLeader]: onForgetLeader,
-  // The leader chose us and waits: no pre-vote, and the vote guard of the others lets us pass.
+  // A leader transfer: skip the pre-vote. The other voters exempt this campaign from their vote guard.
   [MessageType.TimeoutNow]: raft => {
     hup(raft, 'transfer')
     return 'ok'

@@ -1,3 +1,4 @@
+// A leader's tick and message handlers.
 import { noNode } from './message.js'
 import { MessageType } from './types.js'
 import type { Message } from './types.js'
@@ -15,7 +16,7 @@ export function tickLeader(raft: Raft): void {
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionSince = raft.ticks.now
     if (raft.config.checkQuorum) checkQuorum(raft)
-    // A transfer has one election timeout; then we lead on, in a term in which no lease is in doubt.
+    // A transfer is abandoned after one election timeout. If TimeoutNow was sent, leases are safe again only in a new term.
     raft.leadTransferee = noNode
     if (raft.role === 'leader' && raft.timeoutNowSent && raft.strictGuard) renewTerm(raft)
   }
@@ -34,7 +35,7 @@ function checkQuorum(raft: Raft): StepResult {
 }
 
 function dropReason(raft: Raft): DropReason | undefined {
-  // Removed while leading: whatever we appended could not be counted with us.
+  // The leader was removed from the group, so its own log no longer counts toward a quorum.
   if (raft.tracker.get(raft.id) === undefined) return 'removed'
   return raft.leadTransferee === noNode ? undefined : 'transferring'
 }
@@ -53,7 +54,7 @@ function onPropose(raft: Raft, asked: Message): StepResult {
   return 'dropped'
 }
 
-/** Handlers for answers need to know of whom; answers from strangers are ignored. */
+/** Looks up the sender's Progress for a handler. Messages from non-members are ignored. */
 function withProgress(handle: (raft: Raft, answer: Message, from: Progress) => void): Handler {
   return (raft, answer) => {
     const from = raft.tracker.get(answer.from)
@@ -68,7 +69,7 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
     onAppendRejected(raft, answer, from)
     return
   }
-  // Also a probing follower whose match we know already: the answer shows that it is back.
+  // A probed follower may acknowledge an index that is already matched. That still shows that it is reachable again.
   const confirmsProbe = from.state === 'probe' && from.match === answer.index
   if (!from.maybeUpdate(answer.index) && !confirmsProbe) return
   if (from.state === 'probe') {
@@ -76,7 +77,7 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
   } else if (from.state === 'replicate') {
     from.inflights.freeUpTo(answer.index)
   } else if (from.match + 1 >= raft.log.firstIndex()) {
-    // Wherever the snapshot came from and whatever its index: our log connects, so the stream goes on.
+    // The follower's log now connects to the leader's, whichever snapshot it installed, so replication can resume.
     from.becomeProbe()
     from.becomeReplicate()
   }
@@ -88,19 +89,18 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
     sendAppend(raft, from)
   }
   if (!other) return
-  // The answer may have made room for more than one message.
+  // The acknowledgement may have freed several slots of the in-flight window.
   while (maybeSendAppend(raft, from, false)) continue
   if (from.id === raft.leadTransferee && from.match === raft.log.lastIndex()) sendTimeoutNow(raft, from)
 }
 
 /**
- * The follower has no entry (index, term) as we sent. Its hint says: here, at rejectHint, I have logTerm. All
- * our entries above with a greater term cannot be in its log below, so the next probe goes to the last one
- * that may be.
+ * Handles a follower that lacks the entry before an append. Its hint says that it has term `logTerm` at `rejectHint`. The
+ * leader's entries with a greater term cannot match at or below that index, so the next probe skips them.
  *
- *   index        1 2 3 4 5 6 7 8 9
- *   ours, terms  1 3 3 3 5 5 5 5 5      refused at 9, hint (6, term 2): 6 … 2 are of terms > 2,
- *   theirs       1 1 1 1 2 2            so the next probe is at 1: a round per term, not per entry
+ *   index           1 2 3 4 5 6 7 8 9
+ *   leader terms    1 3 3 3 5 5 5 5 5      rejected at 9, hint (6, term 2): entries 6 … 2 have terms > 2,
+ *   follower terms  1 1 1 1 2 2            so the next probe is at 1: one round trip per term, not per entry
  */
 function onAppendRejected(raft: Raft, answer: Message, from: Progress): void {
   const probe = answer.logTerm > 0
@@ -114,27 +114,27 @@ function onAppendRejected(raft: Raft, answer: Message, from: Progress): void {
 function onHeartbeatResponse(raft: Raft, answer: Message, from: Progress): void {
   from.recentActive = true
   from.flowPaused = false
-  // Also finds out about lost appends, and brings a caught-up but probing follower back to replicate.
+  // This append also detects lost appends, and returns a probed follower that has caught up to the replicate state.
   if (from.match < raft.log.lastIndex() || from.state === 'probe') sendAppend(raft, from)
   if (answer.context.length > 0) answerConfirmedReads(raft, answer)
 }
 
 function onSnapshotStatus(_raft: Raft, answer: Message, from: Progress): void {
   if (from.state !== 'snapshot') return
-  // After a failure the snapshot's index is no base for probing.
+  // The snapshot failed, so probing must not start from its index.
   if (answer.reject) from.pendingSnapshot = 0
   from.becomeProbe()
-  // Success: its append response will come. Failure: try again after a heartbeat.
+  // After a success, wait for the follower's append response. After a failure, retry after the next heartbeat.
   from.flowPaused = true
 }
 
 function onUnreachable(raft: Raft, _answer: Message, from: Progress): void {
-  // What was streamed ahead is probably lost.
+  // The appends in flight are probably lost.
   if (from.state === 'replicate') from.becomeProbe()
   sendWithheld(raft)
 }
 
-/** Ongaro §3.10. `from` is the one that shall lead. */
+/** Starts a leader transfer (Ongaro §3.10). The message's `from` is the transfer target. */
 function onTransferLeader(raft: Raft, _asked: Message, to: Progress): void {
   if (to.isLearner || to.id === raft.leadTransferee) return
   raft.leadTransferee = noNode
@@ -158,7 +158,7 @@ function releasePendingReads(raft: Raft): void {
   for (const asked of released) answerRead(raft, asked)
 }
 
-/** ForgetLeader and Hup mean nothing to a leader. */
+/** A leader ignores ForgetLeader and Hup. */
 export const leaderHandlers: HandlerTable = {
   [MessageType.Beat]: raft => {
     broadcastHeartbeat(raft)

@@ -5,20 +5,19 @@ import { asIndex } from './numbers.js'
 import { Unstable } from './unstable.js'
 
 /**
- * One log made of storage (durable) and Unstable (its future).
- * Invariant: applied <= applying <= committed <= lastIndex.
+ * The Raft log: the durable entries in storage, followed by the unstable ones. Invariant: applied <= applying <= committed <= lastIndex.
  */
 export class RaftLog {
   readonly storage: RaftStorage
   readonly unstable: Unstable
   committed: number
-  /** Handed out for applying. */
+  /** The highest index that was handed to the applier. */
   applying: number
   applied: number
   readonly #applyingBytesMax: number
   #applyingBytes = 0
   #applyingPaused = false
-  /** Whoever applies has enough to do: nothing more is handed out for a while. */
+  /** Backpressure from the applier: while set, no committed entries are handed out. */
   isApplyHeld = false
 
   constructor(storage: RaftStorage, applyingBytesMax: number) {
@@ -40,7 +39,7 @@ export class RaftLog {
   term(index: number): number | 'compacted' | 'unavailable' {
     const unstable = this.unstable.term(index)
     if (unstable !== undefined) return unstable
-    // Storage knows its own bounds, but not those that an unstable snapshot or unstable entries have set.
+    // Storage checks its own bounds, but an unstable snapshot or unstable entries override them.
     if (index + 1 < (this.unstable.firstIndex() ?? 0)) return 'compacted'
     if (index > (this.unstable.lastIndex() ?? index)) return 'unavailable'
     return this.storage.term(asIndex(index))
@@ -48,16 +47,16 @@ export class RaftLog {
 
   matchTerm(index: number, term: number): boolean { return this.term(index) === term }
 
-  /** Is a log that ends in (index, term) at least as new as ours? (Ongaro §3.6.1) */
+  /** Whether a log that ends at (index, term) is at least as up to date as this one (Ongaro §3.6.1). */
   isUpToDate(index: number, term: number): boolean {
     const ours = this.lastTerm()
     return term > ours || (term === ours && index >= this.lastIndex())
   }
 
   /**
-   * Follows a leader: entries after (prevIndex, prevTerm), of which only what conflicts or is new is taken.
-   * A message that is shorter than our log truncates nothing.
-   * @returns index of the last entry of the message, or undefined when we have no such previous entry
+   * Appends a leader's entries that follow (prevIndex, prevTerm), starting at the first that is new or conflicts. An append
+   * that ends before the end of this log truncates nothing unless it conflicts.
+   * @returns the index of the append's last entry, or undefined if this log lacks the previous entry
    */
   maybeAppend(
     prevIndex: number, prevTerm: number, entries: readonly Entry[], committed: number,
@@ -85,8 +84,8 @@ export class RaftLog {
   }
 
   /**
-   * Where could a log that has `term` at `index` (or anywhere below) still agree with ours? The highest index
-   * <= index whose term here is <= term, or is not known here. Skips whole terms when logs have diverged.
+   * Finds where a log that has `term` at `index` could still match this one: the highest index <= `index` whose term here is <=
+   * `term` or unknown. This skips whole terms when logs have diverged.
    */
   findConflictByTerm(index: number, term: number): number {
     for (let at = index; at > 0; at--) {
@@ -101,14 +100,14 @@ export class RaftLog {
     return typeof term === 'number' ? term : 0
   }
 
-  /** Never goes back. */
+  /** Advances the commit index, which never decreases. */
   commitTo(index: number): void {
     if (index <= this.committed) return
     assert(index <= this.lastIndex(), () => `commit ${index} beyond the end ${this.lastIndex()}: log lost?`)
     this.committed = index
   }
 
-  /** Commits only an entry of that term: older ones are committed along with it (Ongaro §3.6.2). */
+  /** Commits up to `index` only if that entry has `term`. Entries of older terms commit along with it (Ongaro §3.6.2). */
   maybeCommit(index: number, term: number): boolean {
     if (index <= this.committed || term === 0 || !this.matchTerm(index, term)) return false
     this.commitTo(index)
@@ -117,7 +116,7 @@ export class RaftLog {
 
   get hasPendingSnapshot(): boolean { return this.unstable.snapshot !== undefined }
 
-  /** With async writes an entry is applied here only when it is durable here. */
+  /** With asynchronous writes, an entry is applied only after it is durable on this node. */
   #appliableIndex(allowUnstable: boolean): number {
     return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1)
   }
@@ -136,7 +135,7 @@ export class RaftLog {
     return entries
   }
 
-  /** Pauses when the limit is reached, or when it has cut the last batch short. */
+  /** Records entries as handed to the applier. Pauses applying if the byte limit is reached or has cut this batch short. */
   acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
     assert(index <= this.committed, 'applying beyond the commit index')
     this.applying = index
@@ -154,7 +153,7 @@ export class RaftLog {
     this.#applyingPaused = this.#applyingBytes >= this.#applyingBytesMax
   }
 
-  /** @param to the follower it is for. The snapshot must connect to our log. */
+  /** A snapshot for the follower `to`. It must be recent enough that this log can continue from it. */
   snapshot(to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
     return this.unstable.snapshot ?? this.storage.snapshot(asIndex(this.firstIndex() - 1), to)
   }
@@ -164,13 +163,13 @@ export class RaftLog {
     this.unstable.restore(snapshot)
   }
 
-  /** From `low` to the end, as far as it fits, at least one if there is one. */
+  /** The entries from `low` that fit into bytesMax; at least one if any exists. */
   entriesFrom(low: number, bytesMax: number): readonly Entry[] | 'compacted' {
     const last = this.lastIndex()
     return low > last ? noEntries : this.slice(low, last + 1, bytesMax)
   }
 
-  /** [low, high) as far as it fits into bytesMax, at least one. */
+  /** The entries in [low, high) that fit into bytesMax; at least one. */
   slice(low: number, high: number, bytesMax: number): readonly Entry[] | 'compacted' {
     assert(low <= high, 'slice ends before it begins')
     if (low < this.firstIndex()) return 'compacted'

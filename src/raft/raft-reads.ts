@@ -1,3 +1,4 @@
+// The leader's side of ReadIndex (Ongaro §6.4).
 import { MessageType } from './types.js'
 import type { Message } from './types.js'
 import type { Raft, StepResult } from './raft.js'
@@ -5,20 +6,15 @@ import { broadcastHeartbeat } from './raft-replication.js'
 import { noNode } from './message.js'
 import { asIndex } from './numbers.js'
 
-/**
- * Reads that may wait on one leader; beyond it a request is dropped. Callers batch, so this is never near.
- */
+/** Maximum ReadIndex requests waiting on one leader; more are dropped. Callers batch their reads, so they stay far below it. */
 const readsWaitingMax = 1 << 16
 
-/**
- * Has an entry of our own term been committed? Before that our commit index may lag behind what was
- * acknowledged.
- */
+/** Until a leader commits an entry of its own term, its commit index may be behind writes that were already acknowledged. */
 function hasCommittedInTerm(raft: Raft): boolean {
   return raft.log.termOrZero(raft.log.committed) === raft.term
 }
 
-/** Leader: a read index is asked for by ourselves (from = 0 or own id) or by a follower. */
+/** Handles a ReadIndex request from the leader itself (`from` is 0 or its own id) or from a follower. */
 export function onReadIndex(raft: Raft, asked: Message): StepResult {
   if (raft.pendingReads.length + raft.readOnly.waiting >= readsWaitingMax) {
     raft.trace?.({ kind: 'proposalDropped', reason: 'readLimit' })

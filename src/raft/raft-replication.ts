@@ -1,3 +1,4 @@
+// The sending side of log replication: appends, snapshots and heartbeats.
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/bytes.js'
 import { draft, entry, noEntries, payloadBytes } from './message.js'
@@ -9,17 +10,16 @@ import type { Progress } from './tracker/progress.js'
 import { isJoint } from './tracker/tracker.js'
 
 /**
- * Sends the next append to one follower, unless its stream is paused. Falls back to a snapshot when the log
- * no longer reaches back far enough.
- * @param sendIfEmpty an append without entries still carries the commit index, and probes
- * @returns was anything sent?
+ * Sends the next append to one follower, unless its stream is paused. Falls back to a snapshot if the entries are compacted.
+ * @param sendIfEmpty also send an append without entries, which carries the commit index and probes the follower's log
+ * @returns whether a message was sent
  */
 export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean): boolean {
   if (to.paused || to.isWithheld || (!sendIfEmpty && to.next === raft.log.lastIndex() + 1)) return false
   const previous = to.next - 1
   const previousTerm = raft.log.term(previous)
   if (typeof previousTerm !== 'number') return maybeSendSnapshot(raft, to)
-  // A full window still lets an empty append through: if all in flight was lost, it is what finds out.
+  // With a full window, send an empty append: it detects that all appends in flight were lost.
   const entries = to.state === 'replicate' && to.inflights.full
     ? noEntries
     : raft.log.entriesFrom(to.next, raft.config.maxSizePerMessage)
@@ -40,7 +40,7 @@ export function sendAppend(raft: Raft, to: Progress): void {
   maybeSendAppend(raft, to, true)
 }
 
-/** Only to a node that was heard lately: a snapshot for a dead one is wasted work. */
+/** Sends a snapshot only to a recently active follower, because one for a dead node is wasted work. */
 function maybeSendSnapshot(raft: Raft, to: Progress): boolean {
   if (!to.recentActive) return false
   const snapshot = raft.log.snapshot(to.id)
@@ -56,7 +56,7 @@ export function broadcastAppend(raft: Raft): void {
   for (const progress of raft.tracker.members) if (progress.id !== raft.id) sendAppend(raft, progress)
 }
 
-/** Does nothing unless the other voters are all replicating, and neither the members nor the leader are about to change. */
+/** Pauses appends to `ids`, but only if all other voters are replicating and no membership change or leader transfer is pending. */
 export function withhold(raft: Raft, ids: readonly NodeId[]): void {
   const { members, config } = raft.tracker
   if (raft.role !== 'leader' || raft.leadTransferee !== 0 || raft.pendingConfIndex > raft.log.applied || isJoint(config)) return
@@ -72,12 +72,12 @@ export function sendWithheld(raft: Raft): void {
   }
 }
 
-/** The context is there only while reads wait to be confirmed. */
+/** Heartbeats carry a context only while reads are waiting for confirmation. */
 export function broadcastHeartbeat(raft: Raft): void {
   const context = raft.readOnly.waiting === 0 ? emptyBytes : raft.readOnly.heartbeatContext()
   for (const progress of raft.tracker.members) {
     if (progress.id === raft.id) continue
-    // Never a commit index that the follower is not known to hold: its log may differ there.
+    // Never send a commit index above the follower's match index: its log may differ there.
     const commit = Math.min(progress.match, raft.log.committed)
     const beat = draft(MessageType.Heartbeat, raft.id, progress.id, raft.term)
     beat.commit = asIndex(commit)
@@ -88,13 +88,13 @@ export function broadcastHeartbeat(raft: Raft): void {
 }
 
 /**
- * Appends to our own log as leader; term and index are filled in here. The answer to ourselves, which counts
- * us into the quorum, leaves only when the entries are durable.
- * @returns false when that would exceed the uncommitted limit: nothing was appended
+ * Appends to the leader's own log, assigning term and index. The leader's acknowledgement to itself, which counts it toward the
+ * quorum, is delivered only when the entries are durable.
+ * @returns false, without appending, if the limit on uncommitted bytes would be exceeded
  */
 export function appendEntries(raft: Raft, proposed: readonly Entry[]): boolean {
   const bytes = payloadBytes(proposed)
-  // One proposal of any size passes when nothing is uncommitted; empty ones always do.
+  // A proposal of any size is accepted if nothing is uncommitted. Empty entries are always accepted.
   const held = raft.uncommittedBytes
   if (bytes > 0 && held > 0 && held + bytes > raft.maxUncommittedBytes) return false
   raft.uncommittedBytes = held + bytes
@@ -104,7 +104,7 @@ export function appendEntries(raft: Raft, proposed: readonly Entry[]): boolean {
   return true
 }
 
-/** @returns did the commit index move? Then everyone should hear of it. */
+/** @returns whether the commit index advanced, in which case the followers should be notified */
 export function maybeCommit(raft: Raft): boolean {
   return raft.log.maybeCommit(raft.tracker.committed(), raft.term)
 }

@@ -1,3 +1,4 @@
+// The entry points for ticks and messages: term handling, then dispatch by role and message type.
 import { emptyBytes } from '../common/bytes.js'
 import { entriesBytes, entry, message, noNode, payloadBytes } from './message.js'
 import { candidateHandlers, campaignByTimeout, handleVoteRequest, isGuardedAgainst } from './raft-election.js'
@@ -14,7 +15,7 @@ const handlers: Readonly<Record<Role, HandlerTable>> = {
   leader: leaderHandlers,
 }
 
-/** Does what is due by now. However many ticks went by since the last call, each thing is done once. */
+/** Runs the timers that have expired. Each fires once, however many ticks have passed since the last call. */
 export function tick(raft: Raft): void {
   raft.countTick()
   if (raft.role === 'leader') {
@@ -24,7 +25,7 @@ export function tick(raft: Raft): void {
   if (raft.electionElapsed >= raft.randomizedElectionTicks) campaignByTimeout(raft)
 }
 
-/** The tick in which tick() has something to do next, unless something else happens before; Infinity: none. */
+/** The next tick at which tick() has work to do, unless a message arrives first; Infinity if there is none. */
 export function dueTick(raft: Raft): number {
   if (raft.role === 'leader') {
     return Math.min(raft.heartbeatSince + raft.heartbeatTicks, raft.electionSince + raft.config.electionTicks)
@@ -32,7 +33,7 @@ export function dueTick(raft: Raft): number {
   return raft.promotable() ? raft.electionSince + raft.randomizedElectionTicks : Infinity
 }
 
-/** Time has stood still for the group. */
+/** Restarts the timers after hibernation, as if no time had passed for the group. */
 export function resume(raft: Raft): void {
   const { now } = raft.ticks
   raft.electionSince = now
@@ -40,7 +41,7 @@ export function resume(raft: Raft): void {
   else if (raft.strictGuard && raft.lead !== noNode) raft.guardUntil = now + raft.leaseTicks
 }
 
-/** Takes any message. Its term first: an old one is ignored, a new one makes us a follower. */
+/** Handles any message. One from an older term is not processed, and one from a newer term makes this node a follower. */
 export function step(raft: Raft, asked: Message): StepResult {
   if (asked.term !== 0 && asked.term < raft.term) return stepOldTerm(raft, asked)
   const isVote = asked.type === MessageType.Vote || asked.type === MessageType.PreVote
@@ -70,7 +71,7 @@ export function step(raft: Raft, asked: Message): StepResult {
 
 function acceptNewTerm(raft: Raft, asked: Message): void {
   const { type } = asked
-  // A pre-vote changes no term; a granted one carries the term we asked for, which is not ours yet.
+  // A pre-vote changes no term. A granted pre-vote carries the requested term, which this node has not entered yet.
   if (type === MessageType.PreVote || (type === MessageType.PreVoteResponse && !asked.reject)) return
   const fromLeader = type === MessageType.Append || type === MessageType.Heartbeat
     || type === MessageType.Snapshot
@@ -80,16 +81,16 @@ function acceptNewTerm(raft: Raft, asked: Message): void {
 function stepOldTerm(raft: Raft, asked: Message): StepResult {
   const { type } = asked
   if (type === MessageType.Append || type === MessageType.Heartbeat) {
-    // A leader of an old term, while votes alone may not raise terms: our answer carries the newer term,
-    // makes it step down, and so frees a node that came back from a partition with a higher term.
+    // With checkQuorum or preVote, a vote request may not depose a stale leader. Respond with the newer term so that it steps
+    // down. Otherwise a node that returns from a partition with a higher term could never rejoin.
     const { checkQuorum, preVote } = raft.config
     if (checkQuorum || preVote) raft.send({ type: MessageType.AppendResponse, to: asked.from })
   } else if (type === MessageType.PreVote) {
-    // Silence could dead-lock a group in which only some nodes know pre-votes: say no, with our term.
+    // Reject with the current term. Ignoring the request could deadlock a group in which only some nodes use pre-vote.
     raft.send({ type: MessageType.PreVoteResponse, to: asked.from, term: raft.term, reject: true })
   } else if (type === MessageType.StorageAppendResponse) {
-    // The entries may have been replaced since, by a write that is still under way: not stable. But a
-    // snapshot is committed state, whatever the term.
+    // A write that is still in progress may replace these entries, so they are not stable. A snapshot is committed state, which
+    // is valid in any term.
     if (asked.snapshot !== undefined) appliedSnapshot(raft, asked.snapshot)
   } else {
     raft.trace?.({ kind: 'ignored', type, from: asked.from, term: asked.term })
@@ -109,12 +110,12 @@ export function appliedSnapshot(raft: Raft, snapshot: RaftSnapshot): void {
   appliedTo(raft, snapshot.meta.index, 0)
 }
 
-/** Entries up to `index` are applied. A joint configuration that leaves by itself is left from here. */
+/** Records that entries up to `index` are applied. The leader of an auto-leave joint configuration then proposes to leave it. */
 export function appliedTo(raft: Raft, index: number, bytes: number): void {
   raft.log.appliedTo(Math.max(index, raft.log.applied), bytes)
   const { config } = raft.tracker
   if (!config.autoLeave || raft.role !== 'leader' || raft.log.applied < raft.pendingConfIndex) return
-  // Dropped while a leader transfer runs; then the next applied entry tries again.
+  // This proposal is dropped during a leader transfer. The next applied entry then retries it.
   const leave = entry({ term: 0, index: 0 }, EntryType.ConfChangeV2, emptyBytes)
   step(raft, message({ type: MessageType.Propose, entries: [leave] }))
 }

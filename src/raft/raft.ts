@@ -16,31 +16,30 @@ import { describeTrackerConfig, ProgressTracker } from './tracker/tracker.js'
 import { MessageType } from './types.js'
 import type { ConfState, HardState, Message, NodeId, Role } from './types.js'
 
-/** `dropped`: no effect, and the caller may try again later or elsewhere. */
+/** The outcome of stepping a message. `dropped`: it had no effect, and the caller may retry later or on another node. */
 export type StepResult =
   | 'ok'
   | 'dropped'
-  /** A configuration change was not acceptable now; an empty entry took its place. */
+  /** A configuration change was rejected, and an empty entry was appended in its place. */
   | 'refused'
   /** A response from a node that is not in the configuration. */
   | 'notFound'
-  /** A message that only this node may send to itself came from another one. */
+  /** A local-only message type came from another node. */
   | 'localMessage'
 
 export type Handler = (raft: Raft, asked: Message) => StepResult
-/** Role × message type. A missing cell means: the role ignores that message. */
+/** One role's handlers, by message type. The role ignores types that have no handler. */
 export type HandlerTable = Readonly<Partial<Record<MessageType, Handler>>>
 
-/** A read that was confirmed: serve it once `index` is applied. */
+/** A confirmed read, which may be served once `index` is applied. */
 export interface ReadState {
   readonly index: LogIndex
   readonly context: Uint8Array
 }
 
 /**
- * One node of one raft group: the state that the role files (raft-election, raft-follower, raft-leader,
- * raft-replication, raft-confchange) work on, and raft-step.ts above them. It knows none of them. Not for use outside
- * of raft/: RawNode is the door. Fields are written by those files only.
+ * The state of one node of one Raft group. Only raft-step.ts and the role files (raft-election, raft-follower, raft-leader,
+ * raft-replication, raft-confchange) operate on it, and it imports none of them. Code outside this module uses RawNode.
  */
 export class Raft {
   readonly id: NodeId
@@ -49,7 +48,7 @@ export class Raft {
   readonly tracker: ProgressTracker
   readonly readOnly = new ReadOnly()
   readonly trace: ((event: RaftTrace) => void) | undefined
-  /** Refuse votes by the counted guard instead of etcd's rule. */
+  /** Whether the strict vote guard (RaftConfig.leaseTicks) replaces etcd's rule. */
   readonly strictGuard: boolean
   readonly leaseTicks: number
   readonly maxUncommittedBytes: number
@@ -60,28 +59,28 @@ export class Raft {
   role: Role = 'follower'
   isLearner = false
 
-  /** May leave at once. */
+  /** Outgoing messages that may be sent at once. */
   messages: Message[] = []
-  /** May leave (or, to ourselves, be stepped) when everything handed out before is durable. */
+  /** Messages that may be sent, or stepped if addressed to this node, only when all earlier log writes are durable. */
   messagesAfterAppend: Message[] = []
   readStates: ReadState[] = []
-  /** Reads that came before the first commit of our term. */
+  /** Reads that arrived before the first commit of this leader's term. */
   pendingReads: Message[] = []
 
   leadTransferee: NodeId = noNode
-  /** In this term; it may still be under way long after the transfer was given up. Then the term is renewed. */
+  /** TimeoutNow was sent in this term. It may still be in flight after the transfer is abandoned, so the leader then renews its term. */
   timeoutNowSent = false
-  /** No configuration change may be proposed before everything up to here is applied. */
+  /** No configuration change may be proposed until this index is applied. */
   pendingConfIndex = 0
   uncommittedBytes = 0
 
   readonly ticks: Ticks
-  /** Nobody counts for us: each tick() does. */
+  /** The node's own tick counter, used if the caller supplies none. Each tick() advances it. */
   readonly #ownTicks: TickCount | undefined
-  /** The tick from which this node waits for a leader; a leader, until it looks for its quorum. */
+  /** The tick at which the election timer started. On a leader, the timer triggers the next quorum check. */
   electionSince: number
   heartbeatSince: number
-  /** As configured, unless the owner of a quiet leader asks for fewer. */
+  /** The configured heartbeat interval, unless the caller has lengthened it for an idle leader. */
   heartbeatTicks: number
   /** See RawNode.deferCommits. */
   defersCommits = false
@@ -130,10 +129,7 @@ export class Raft {
     this.vote = hardState.vote
   }
 
-  /**
-   * Sends with our id, and our term unless the message brings its own (votes) or has none (forwarded
-   * requests).
-   */
+  /** Sends a message with this node's id and term. Vote messages specify their own term, and forwarded requests have none. */
   send(fields: MessageFields): void {
     const { type } = fields
     let term = fields.term ?? 0
@@ -144,14 +140,14 @@ export class Raft {
     this.post(stamped(fields, fields.from || this.id, term))
   }
 
-  /** Tells a leader, who may be this node, that our log agrees with its own up to `index`. */
+  /** Acknowledges to the leader, which may be this node, that the logs match up to `index`. */
   acknowledge(leader: NodeId, index: number): void {
     const answer = draft(MessageType.AppendResponse, this.id, leader, this.term)
     answer.index = asIndex(index)
     this.post(answer)
   }
 
-  /** Sends a message as it is. */
+  /** Queues a complete message for sending. */
   post(sent: Message): void {
     if (promisesDurability(sent.type)) {
       this.messagesAfterAppend.push(sent)
@@ -174,7 +170,7 @@ export class Raft {
     this.#become('candidate')
   }
 
-  /** Neither term nor vote change. */
+  /** Becoming a pre-candidate changes neither the term nor the vote. */
   becomePreCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not become pre-candidate')
     this.tracker.resetVotes()
@@ -182,7 +178,7 @@ export class Raft {
     this.#become('preCandidate')
   }
 
-  /** Only startLeading does this: a leader begins with an entry of its own. */
+  /** Call only through startLeading, because a new leader must append an entry of its own term. */
   becomeLeader(): void {
     assert(this.role !== 'follower', 'a follower does not become leader')
     this.#reset(this.term)
@@ -192,7 +188,7 @@ export class Raft {
     assert(own !== undefined, 'a leader is a member')
     own.becomeReplicate()
     own.recentActive = true
-    // There may be an unapplied change anywhere in the tail; waiting for all of it is cheaper than looking.
+    // The log may hold an unapplied configuration change. Waiting until all of it is applied is cheaper than searching.
     this.pendingConfIndex = this.log.lastIndex()
   }
 
@@ -221,7 +217,7 @@ export class Raft {
     for (const progress of this.tracker.members) progress.reset(progress.id === this.id ? last : 0, last + 1)
   }
 
-  /** Makes a membership the active one. What follows for a leader is raft-confchange's. */
+  /** Activates a membership. raft-confchange.ts handles the consequences for a leader. */
   use(membership: Membership): ConfState {
     const { tracker } = this
     tracker.use(membership.config, membership.members)
@@ -231,7 +227,7 @@ export class Raft {
     return tracker.confState()
   }
 
-  /** Member, voter, and not in the middle of taking a snapshot. */
+  /** Whether this node may become leader: it is a voter and is not installing a snapshot. */
   promotable(): boolean {
     const own = this.tracker.get(this.id)
     return own !== undefined && !own.isLearner && !this.log.hasPendingSnapshot

@@ -33,8 +33,9 @@ export type { ProgressStatus, Status } from './status.js'
 export type { RaftTrace } from './trace.js'
 
 /**
- * `dropped`: not in the log; no leader, a leader transfer, or the uncommitted limit. `refused`: a
- * configuration change that is not acceptable now; an empty entry is in the log instead.
+ * The outcome of a proposal.
+ * - `dropped`: not appended, because of a missing leader, a leader transfer, or the limit on uncommitted bytes.
+ * - `refused`: a configuration change was rejected, and an empty entry was appended in its place.
  */
 export type ProposeResult = 'ok' | 'dropped' | 'refused'
 
@@ -44,15 +45,16 @@ export interface SoftState {
 }
 
 /**
- * Work to do, in this order: make `entries`, `hardState` and `snapshot` durable, then send `messages`, apply
- * `snapshot` and `committedEntries`, then advance(). With asyncStorageWrites: send `messages` at once;
- * StorageAppend and StorageApply among them repeat the rest of the fields, and carry what to deliver when
- * they are done. StorageAppends are done in order; so are StorageApplys.
+ * The caller's work, in this order: make `entries`, `hardState` and `snapshot` durable, send `messages`, apply `snapshot` and
+ * `committedEntries`, and call advance().
+ *
+ * With asyncStorageWrites, send `messages` at once. They include StorageAppend and StorageApply messages, which repeat the other fields and
+ * carry the responses to deliver on completion. Messages of each of these two types must be processed in order.
  */
 export interface Ready {
-  /** When leader or role changed. Not to be stored. */
+  /** Set if the leader or the role changed. It is not persisted. */
   readonly softState: SoftState | undefined
-  /** When it changed. */
+  /** Set if the HardState changed. */
   readonly hardState: HardState | undefined
   /** Reads that may be served once `index` is applied. */
   readonly readStates: readonly ReadState[]
@@ -60,7 +62,7 @@ export interface Ready {
   readonly snapshot: RaftSnapshot | undefined
   readonly committedEntries: readonly Entry[]
   readonly messages: readonly Message[]
-  /** A mere move of the commit index need not be synced. */
+  /** Whether the write needs an fsync. A change of only the commit index does not. */
   readonly mustSync: boolean
 }
 
@@ -68,8 +70,8 @@ const noReadStates: readonly ReadState[] = []
 const noMessages: readonly Message[] = []
 
 /**
- * The door of raft/: one node of one group. Not re-entrant; nothing in it waits, throws on bad input or reads
- * a clock.
+ * The public interface of this module: one node of one Raft group. It is not re-entrant, and it never blocks, reads a clock or
+ * throws on bad input.
  */
 export class RawNode {
   readonly #raft: Raft
@@ -77,7 +79,7 @@ export class RawNode {
   #previousLead: NodeId
   #previousRole: Role
   #previousHard: HardState
-  /** Sync mode: what advance() tells the node. */
+  /** With synchronous storage, the messages that advance() steps. */
   #stepsOnAdvance: Message[] = []
 
   constructor(config: RaftConfig) {
@@ -99,42 +101,42 @@ export class RawNode {
   get lastIndex(): LogIndex { return asIndex(this.#raft.log.lastIndex()) }
   get leadTransferee(): NodeId { return this.#raft.leadTransferee }
   /**
-   * Somebody was told to campaign in this term. It may do so much later, and the vote guard lets it pass: no lease is
-   * safe for the rest of the term. With leaseTicks the leader goes on to the next one when the transfer has failed.
+   * Whether this leader sent TimeoutNow in this term. The target may campaign much later and bypass the vote guard, so no lease
+   * is safe for the rest of the term. With leaseTicks, the leader starts a new term after a failed transfer.
    */
   get timeoutNowSent(): boolean { return this.#raft.timeoutNowSent }
   get electionElapsed(): number { return this.#raft.electionElapsed }
-  /** Changes are refused until everything up to here is applied. */
+  /** Configuration changes are rejected until this index is applied. */
   get pendingConfIndex(): LogIndex { return asIndex(this.#raft.pendingConfIndex) }
   get uncommittedBytes(): number { return this.#raft.uncommittedBytes }
   /**
    * Ticks for which this node neither votes nor campaigns; always 0 without leaseTicks or guardVotesAtStart.
    */
   get guardTicksLeft(): number { return this.#raft.guardTicksLeft }
-  /** Index of a snapshot that was accepted and is not durable yet; 0: there is none. */
+  /** The index of an accepted snapshot that is not durable yet, or 0. */
   get pendingSnapshotIndex(): LogIndex { return asIndex(this.#raft.log.unstable.snapshot?.meta.index ?? 0) }
-  /** While it is held, no committed entries are handed out: whoever applies has enough to do. */
+  /** Backpressure from the applier: while held, no committed entries are handed out. */
   holdApply(isHeld: boolean): void { this.#raft.log.isApplyHeld = isHeld }
   get promotable(): boolean { return this.#raft.promotable() }
   get confState(): ConfState { return this.#raft.tracker.confState() }
 
-  /** Term of the entry at `index`, as far as the log reaches. */
+  /** The term of the entry at `index`, or undefined if it is outside the log. */
   termAt(index: LogIndex): Term | undefined {
     const term = this.#raft.log.term(index)
     return typeof term === 'number' ? asTerm(term) : undefined
   }
 
   tick(): void { tick(this.#raft) }
-  /** With `ticks` of the owner: no tick() before this one does anything, unless something else happens meanwhile. */
+  /** With a shared tick counter: the first tick at which tick() has work to do. Any other call may change it. */
   get dueTick(): number { return dueTick(this.#raft) }
 
   /**
-   * For who has not called tick() for a while, because all members agreed that nothing happens: it goes on as if they had been heard just
-   * now. A leader speaks at the next tick.
+   * Resumes after hibernation, during which all members agreed to stop ticking. The node continues as if it had just received
+   * messages from them, and a leader sends heartbeats at the next tick.
    */
   resume(): void { resume(this.#raft) }
 
-  /** Starts an election now, unless leader, not promotable, behind on a configuration change, or guarded. */
+  /** Starts an election now, unless this node leads, is not promotable, has an unapplied configuration change or is in its vote guard. */
   campaign(): void {
     step(this.#raft, message({ type: MessageType.Hup }))
   }
@@ -157,19 +159,19 @@ export class RawNode {
     return result === 'notFound' || result === 'localMessage' ? 'dropped' : result
   }
 
-  /** Why proposeConfChange would be refused now on a leader; undefined when it would not. */
+  /** The reason why a leader would reject this change now, or undefined if it would accept it. */
   confChangeRefusal(change: ConfChange | ConfChangeV2): ConfChangeRefusal | undefined {
     return confChangeRefusal(this.#raft, toConfChangeV2(change))
   }
 
-  /** To be called for each ConfChange entry that is applied, unless the application voids it. */
+  /** Must be called for each applied ConfChange entry, unless the application cancels the change. */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     return applyConfChange(this.#raft, toConfChangeV2(change))
   }
 
   /**
-   * Takes a message that came from another process, which may say anything.
-   * @returns why it cannot be from a node that keeps the rules: then it was not stepped
+   * Validates and steps an untrusted message from another process.
+   * @returns the reason if no correct node could have sent the message, which is then not stepped
    */
   receive(asked: Message): string | undefined {
     const mistake = implausibility(this.#raft, asked)
@@ -177,7 +179,7 @@ export class RawNode {
     return mistake
   }
 
-  /** Takes a message from local storage, or from a node that is trusted not to break the rules. */
+  /** Steps a message from local storage or from a trusted node, without validating its contents. */
   step(asked: Message): StepResult {
     if (!isLocalTarget(asked.from)) {
       if (isLocalMessage(asked.type)) return 'localMessage'
@@ -186,47 +188,44 @@ export class RawNode {
     return step(this.#raft, asked)
   }
 
-  /** The answer comes as a ReadState with this context. `dropped`: no leader known, or too many wait. */
+  /** Requests a read index, which arrives as a ReadState with this context. `dropped`: no leader is known, or too many reads wait. */
   readIndex(context: Uint8Array): StepResult {
     return step(this.#raft, message({ type: MessageType.ReadIndex, context }))
   }
 
-  /** Ends when the other leads, or after electionTicks. Proposals are dropped meanwhile. */
+  /** Starts a leader transfer, which ends when the target leads or after electionTicks. Proposals are dropped meanwhile. */
   transferLeader(to: NodeId): StepResult {
     return step(this.#raft, message({ type: MessageType.TransferLeader, from: to }))
   }
 
-  /** A follower stays in its term but no longer thinks that it has a leader. */
+  /** Makes a follower forget its leader without changing its term. */
   forgetLeader(): void {
     step(this.#raft, message({ type: MessageType.ForgetLeader }))
   }
 
-  /** Messages to `id` may have been lost. */
+  /** Reports that messages to `id` may have been lost. */
   reportUnreachable(id: NodeId): void {
     step(this.#raft, message({ type: MessageType.Unreachable, from: id }))
   }
 
-  /** The snapshot that was sent to `id` has arrived (ok) or has failed. */
+  /** Reports whether the snapshot sent to `id` arrived. */
   reportSnapshot(id: NodeId, ok: boolean): void {
     step(this.#raft, message({ type: MessageType.SnapshotStatus, from: id, reject: !ok }))
   }
 
-  /**
-   * For tests, and for who wants this node to campaign sooner: total ticks, valid until the role or term
-   * changes.
-   */
+  /** Overrides the election timeout until the role or term changes. For tests, and to make this node campaign sooner. */
   setRandomizedElectionTicks(ticks: number): void {
     this.#raft.randomizedElectionTicks = ticks
   }
 
-  /** For who knows that this leader has nothing to say. Below electionTicks, and below leaseTicks to keep voters guarded. */
+  /** Sets the heartbeat interval of an idle leader. Keep it below electionTicks, and below leaseTicks to keep the vote guards active. */
   setHeartbeatTicks(ticks: number): void {
     this.#raft.heartbeatTicks = ticks
   }
 
   /**
-   * For who expects more entries soon: followers hear of a commit with the next append or heartbeat, not by a message of its own
-   * (raft-rs: skip_bcast_commit). Turning it off also sends what was withheld.
+   * While set, followers learn of a commit with the next append or heartbeat, not from a separate message (skip_bcast_commit in
+   * raft-rs). Useful when more entries are expected soon. Turning it off also sends withheld appends.
    */
   deferCommits(isDeferred: boolean): void {
     this.#raft.defersCommits = isDeferred
@@ -245,7 +244,7 @@ export class RawNode {
   /** On a leader: the last index that this member has acknowledged. */
   matchOf(id: NodeId): number { return this.#raft.tracker.get(id)?.match ?? 0 }
 
-  /** Entries up to here are applied, and a leader has no follower that lacks them. Raft will not read them again in this role. */
+  /** Entries up to this index are applied and, on a leader, replicated to all followers. Raft will not read them again in this role. */
   get unneededIndex(): LogIndex {
     const { role, log, tracker } = this.#raft
     let index = log.applied
@@ -255,7 +254,7 @@ export class RawNode {
 
   status(): Status { return statusOf(this.#raft) }
 
-  /** Cheap; allocates nothing. */
+  /** Whether ready() has work to return. Allocates nothing. */
   hasReady(): boolean {
     const raft = this.#raft
     return raft.messages.length > 0 || raft.messagesAfterAppend.length > 0
@@ -275,7 +274,7 @@ export class RawNode {
       || this.#raft.log.committed !== previous.commit
   }
 
-  /** Takes everything there is to do. In sync mode advance() must follow before the next one. */
+  /** Returns all pending work. With synchronous storage, advance() must be called before the next ready(). */
   ready(): Ready {
     const raft = this.#raft
     assert(this.#stepsOnAdvance.length === 0, 'ready() twice without advance()')
@@ -342,7 +341,7 @@ export class RawNode {
     }
   }
 
-  /** Sync mode: everything in the last Ready is done. */
+  /** With synchronous storage, reports that all work of the last Ready is done. */
   advance(): void {
     assert(!this.#asyncWrites, 'advance() has no place with asyncStorageWrites')
     const steps = this.#stepsOnAdvance

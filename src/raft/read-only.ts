@@ -10,14 +10,13 @@ export interface ReadIndexRequest {
 }
 
 /**
- * Reads that wait for a quorum to confirm that we still lead (ReadIndex, Ongaro §6.4). They are numbered 1,
- * 2, 3, … within a term. A heartbeat carries the number of the newest; its answer confirms all up to that
- * number, so that many reads share a round.
+ * Reads that wait for a quorum to confirm leadership (ReadIndex, Ongaro §6.4). They are numbered from 1 within a term. A
+ * heartbeat carries the newest number, and its response confirms all reads up to that number, so many reads share one round.
  */
 export class ReadOnly implements AckedIndexes {
   #waiting: ReadIndexRequest[] = []
   #confirmed = 0
-  /** Made with the first read: followers need none. */
+  /** The highest read number that each member acknowledged. Allocated on the first read, because followers never need it. */
   #acked: Map<number, number> | undefined
 
   get waiting(): number { return this.#waiting.length }
@@ -27,7 +26,7 @@ export class ReadOnly implements AckedIndexes {
     this.#waiting.push({ asked, index: commit })
   }
 
-  /** For a heartbeat: number of the newest waiting read; empty when none waits. */
+  /** The number of the newest waiting read, encoded for a heartbeat; empty if no read is waiting. */
   heartbeatContext(): Uint8Array {
     if (this.#waiting.length === 0) return emptyBytes
     const bytes = new Uint8Array(8)
@@ -35,7 +34,7 @@ export class ReadOnly implements AckedIndexes {
     return bytes
   }
 
-  /** Malformed contexts, and numbers that were never asked for, confirm nothing. */
+  /** Records a heartbeat response. Malformed contexts and numbers that were never sent are ignored. */
   acknowledge(from: number, context: Uint8Array): void {
     if (context.length !== 8) return
     const number = new DataView(context.buffer, context.byteOffset, 8).getFloat64(0, true)
@@ -49,7 +48,7 @@ export class ReadOnly implements AckedIndexes {
 
   ackedIndex(id: number): number | undefined { return this.#acked?.get(id) }
 
-  /** Takes out what a quorum has confirmed, in order. */
+  /** Removes and returns the reads that a quorum has confirmed, in order. */
   takeConfirmed(voters: JointVoters): readonly ReadIndexRequest[] {
     const confirmed = Math.min(jointCommittedIndex(voters, this), this.#confirmed + this.#waiting.length)
     if (confirmed <= this.#confirmed) return []
@@ -58,7 +57,7 @@ export class ReadOnly implements AckedIndexes {
     return taken
   }
 
-  /** Whoever left the group confirms nothing more. */
+  /** Discards the acknowledgements of nodes that have left the group. */
   retain(isMember: (id: number) => boolean): void {
     for (const id of this.#acked?.keys() ?? []) if (!isMember(id)) this.#acked?.delete(id)
   }

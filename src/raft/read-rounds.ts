@@ -3,7 +3,7 @@ import type { ReadState } from './raw-node.js'
 
 export interface WaitingRead {
   readonly sinceMs: number
-  /** Ends the wait: true when a view may be taken now. */
+  /** Called when the wait ends, with true if the read may be served now. */
   readonly resume: (isSafe: boolean) => void
 }
 
@@ -22,8 +22,8 @@ const tokenBytes = (token: number): Uint8Array => {
 }
 
 /**
- * Reads that wait for raft to confirm the leader (Ongaro §6.4). All of one turn share one round. A confirmed round is
- * also a lease: a quorum heard from us after we asked.
+ * Batches reads that wait for Raft to confirm leadership (Ongaro §6.4): all reads of one event-loop iteration share one round.
+ * A confirmed round also renews the lease, because a quorum received a message from the leader after the round began.
  */
 export class ReadRounds {
   #next = 1
@@ -35,7 +35,7 @@ export class ReadRounds {
 
   add(read: WaitingRead): void { this.#queued.push(read) }
 
-  /** Starts a round for what was queued, or for the lease alone. @returns the context for RawNode.readIndex */
+  /** Starts a round for the queued reads, or only to renew the lease. @returns the context for RawNode.readIndex */
   begin(term: Term, nowMs: number): Uint8Array {
     const token = this.#next++
     this.#rounds.push({ token, term, askedAtMs: nowMs, index: undefined, reads: this.#queued })
@@ -43,7 +43,7 @@ export class ReadRounds {
     return tokenBytes(token)
   }
 
-  /** @returns the round, with when it was asked: the start of a lease; undefined for a foreign one */
+  /** Marks a round as confirmed. @returns its term and start time, from which the lease counts; undefined for an unknown context */
   confirmed(state: ReadState): { readonly term: Term; readonly askedAtMs: number } | undefined {
     if (state.context.length !== 8) return undefined
     const token = new DataView(state.context.buffer, state.context.byteOffset, 8).getFloat64(0)
@@ -52,7 +52,7 @@ export class ReadRounds {
     return round
   }
 
-  /** Rounds that are confirmed and applied. */
+  /** Removes and returns the reads whose round is confirmed and whose read index is applied. */
   ready(applied: LogIndex): WaitingRead[] {
     const ready: WaitingRead[] = []
     this.#rounds = this.#rounds.filter(round => {
@@ -63,7 +63,7 @@ export class ReadRounds {
     return ready
   }
 
-  /** All that wait since before, or all. */
+  /** Removes and returns the reads that have waited since before `askedBeforeMs`; by default all. */
   drop(askedBeforeMs = Infinity): WaitingRead[] {
     const dropped: WaitingRead[] = []
     this.#rounds = this.#rounds.filter(round => {
@@ -81,8 +81,8 @@ export class ReadRounds {
 }
 
 /**
- * Until when a leader may read alone: `leaseMs` from the moment at which it *sent* what a quorum has answered, on its
- * monotonic clock. Voters keep quiet for longer than that (docs/design/leases.md).
+ * The leader lease. The leader may read locally for `leaseMs` of its monotonic clock, counted from when it *sent* a message
+ * that a quorum acknowledged. Voters refuse votes for longer than that (docs/design/leases.md).
  */
 export class Lease {
   #term: Term | undefined

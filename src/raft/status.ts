@@ -5,7 +5,7 @@ import type { TrackerConfig } from './tracker/tracker.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import type { NodeId, Role } from './types.js'
 
-/** A copy of what a leader knows of one member. */
+/** A copy of the leader's replication state for one member. */
 export interface ProgressStatus {
   readonly id: NodeId
   readonly match: LogIndex
@@ -30,7 +30,7 @@ export interface Status {
   readonly leadTransferee: NodeId
   readonly electionElapsed: number
   readonly config: TrackerConfig
-  /** Ascending by id; empty on anyone but the leader. */
+  /** In ascending order of id. Empty unless this node is the leader. */
   readonly progress: ReadonlyMap<NodeId, ProgressStatus>
 }
 

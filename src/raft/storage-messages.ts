@@ -4,26 +4,23 @@ import type { Raft } from './raft.js'
 import { MessageType } from './types.js'
 import type { Entry, HardState, Message, RaftSnapshot } from './types.js'
 
-/** What one Ready wants written to the log. */
+/** What one Ready requires to be written to the log. */
 export interface StorageWrite {
   readonly entries: readonly Entry[]
   readonly snapshot: RaftSnapshot | undefined
   readonly hardState: HardState | undefined
 }
 
-/**
- * Also when nothing is written but messages depend on writes before: the order of StorageAppends is what they
- * wait for.
- */
+/** Also true if nothing is written but messages depend on earlier writes: an empty StorageAppend queues them behind those. */
 export function needsStorageAppend(raft: Raft, write: StorageWrite): boolean {
   return write.entries.length > 0 || write.snapshot !== undefined || write.hardState !== undefined
     || raft.messagesAfterAppend.length > 0
 }
 
 /**
- * term, vote and commit are the HardState when it changed, and all zero when not. The responses are delivered
- * when the write is durable, in their order: our own answers to ourselves first, while the entries' terms are
- * still at hand.
+ * Builds a StorageAppend. Its term, vote and commit are the HardState if that changed, and otherwise zero. Its responses are
+ * delivered in order when the write is durable. The node's responses to itself precede the StorageAppendResponse, so that the
+ * entries' terms are still in the unstable log when they are handled.
  */
 export function storageAppend(raft: Raft, write: StorageWrite): Message {
   const done = storageAppendResponse(raft, write.snapshot)
@@ -36,24 +33,23 @@ export function storageAppend(raft: Raft, write: StorageWrite): Message {
   }
   asked.entries = write.entries
   asked.snapshot = write.snapshot
-  // The Ready that this is part of takes the list away from the node.
+  // No copy is needed: ready() gives the node a new list.
   if (raft.messagesAfterAppend.length > 0) asked.responses = raft.messagesAfterAppend
   return asked
 }
 
 /**
- * Attests: at this term, the log ends in (index, logTerm), and all writes up to here are done. Ignored when
- * the term has changed by then, because of this race:
+ * Builds the response that confirms that the log ends at (index, logTerm) in this term, and that all writes so far are durable.
+ * The node ignores it if the term has changed by then, because of this race:
  *
- *   1. entries A at index 5 (term 2) are being written
- *   2. a leader of term 3 replaces them by B at index 5; that write is queued
- *   3. the leader of term 2 is back, in term 4, and replaces B by A again; that write is queued as well
- *   4. the first write completes and says: index 5, term 2 is durable. Our log has just that at 5 — but the
- * queued
- *      write of B is still going to overwrite it. Dropping A from memory now would let us read B later.
+ *   1. Entry A at index 5 (term 2) is being written.
+ *   2. A leader of term 3 replaces it with B. That write is queued.
+ *   3. The leader of term 2 returns in term 4 and replaces B with A again. That write is queued as well.
+ *   4. The first write completes and reports (index 5, term 2) as durable. This matches the log, but the queued
+ *      write of B will still overwrite it. Dropping A from memory now could make the node read B later.
  *
- * A response may so be lost for good. Therefore each one, also of a write without entries, attests the whole
- * log as it is now: every change of term causes a write, and the last one's response is not ignored.
+ * An ignored response is never repeated, so every response covers the whole current log, even if its write has no entries.
+ * Every term change causes a write, and the response to the last one is not ignored.
  */
 export function storageAppendResponse(raft: Raft, snapshot: RaftSnapshot | undefined): Message | undefined {
   const hasUnstable = raft.log.unstable.length > 0
@@ -67,7 +63,7 @@ export function storageAppendResponse(raft: Raft, snapshot: RaftSnapshot | undef
   return done
 }
 
-/** Term 0: what is committed is so in every term. */
+/** The message has term 0, because committed entries are valid in every term. */
 export function storageApply(raft: Raft, entries: readonly Entry[]): Message {
   const asked = draft(MessageType.StorageApply, raft.id, localApplyThread, 0)
   asked.entries = entries

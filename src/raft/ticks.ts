@@ -1,6 +1,6 @@
 /**
- * Which tick it is. One count serves all groups of a process: time-outs are kept as tick numbers, so a group to which nothing
- * happens needs no call, and knows how late it is when it gets one. It never goes back, and a timer that was late counts once.
+ * A tick counter that all groups of a process share. Timeouts are stored as tick numbers, so an idle group needs no calls, and
+ * can compute the elapsed time when it gets one. The counter never decreases, and a late timer counts as one tick.
  */
 export interface Ticks {
   readonly now: number

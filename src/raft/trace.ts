@@ -1,6 +1,6 @@
 import type { MessageType, NodeId, Role } from './types.js'
 
-/** What a shell may print or count. Emitted only when RaftConfig.trace is set; nothing is decided by it. */
+/** Events for logging and metrics. They are emitted only if RaftConfig.trace is set, and never affect behaviour. */
 export type RaftTrace =
   | { readonly kind: 'role'; readonly role: Role; readonly term: number; readonly lead: NodeId }
   | { readonly kind: 'campaign'; readonly campaign: CampaignKind; readonly term: number }
@@ -17,7 +17,7 @@ export type RaftTrace =
   | { readonly kind: 'snapshotSent' | 'snapshotRestored' | 'snapshotIgnored'; readonly peer: NodeId
       readonly index: number }
 
-/** `preElection` asks without raising the term (Ongaro §9.6); `transfer` is the answer to TimeoutNow. */
+/** `preElection` polls the voters without raising the term (Ongaro §9.6). `transfer` is the campaign that TimeoutNow starts. */
 export type CampaignKind = 'preElection' | 'election' | 'transfer'
 export type CampaignRefusal = 'alreadyLeader' | 'notPromotable' | 'unappliedConfChange' | 'guarded'
 export type DropReason =

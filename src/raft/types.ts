@@ -1,6 +1,6 @@
 import type { LogIndex, PeerId, Term } from '../common/ids.js'
 
-/** Raft speaks of nodes; our node ids are peer ids. 0 is "none". */
+/** A Raft node id is a peer id. 0 means none. */
 export type NodeId = PeerId
 
 export const EntryType = { Normal: 0, ConfChange: 1, ConfChangeV2: 2 } as const
@@ -14,7 +14,7 @@ export interface Entry {
   readonly data: Uint8Array
 }
 
-/** Must be durable before any message that depends on it leaves. (Raft fig. 2, "persistent state") */
+/** Must be durable before any message that depends on it is sent (Raft paper, figure 2, "persistent state"). */
 export interface HardState {
   readonly term: Term
   readonly vote: NodeId
@@ -35,13 +35,13 @@ export interface RaftSnapshotMeta {
   readonly confState: ConfState
 }
 
-/** `data` is the store's: raft only carries it. In `store/` it names a stream, not the rows themselves. */
+/** `data` is opaque to Raft. A store uses it to identify a snapshot stream; it does not hold the rows. */
 export interface RaftSnapshot {
   readonly meta: RaftSnapshotMeta
   readonly data: Uint8Array
 }
 
-/** Numbers are etcd's raftpb MessageType, so that the data-driven cases print alike. */
+/** The numbers are those of etcd's raftpb.MessageType, so that etcd's data-driven tests print the same output. */
 export const MessageType = {
   Hup: 0, Beat: 1, Propose: 2, Append: 3, AppendResponse: 4, Vote: 5, VoteResponse: 6, Snapshot: 7, Heartbeat: 8,
   HeartbeatResponse: 9, Unreachable: 10, SnapshotStatus: 11, CheckQuorum: 12, TransferLeader: 13, TimeoutNow: 14,
@@ -67,13 +67,13 @@ export interface Message {
   /** ReadIndex and Heartbeat context; campaign kind for votes. */
   readonly context: Uint8Array
   readonly snapshot: RaftSnapshot | undefined
-  /** StorageAppend / StorageApply only: what to deliver when the work is durable / done. Never on the wire. */
+  /** StorageAppend and StorageApply only: the messages to deliver when the work completes. Never sent over the network. */
   readonly responses: readonly Message[]
 }
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
-/** What raft reads of the log that is already stable. Synchronous: entries are in memory or in the page cache. */
+/** Raft's read access to the durable log. It is synchronous, because entries are in memory or in the page cache. */
 export interface RaftStorage {
   initialState(): { readonly hardState: HardState; readonly confState: ConfState }
   /** Index of the first entry that is available; entries before it are in the snapshot. */
@@ -81,8 +81,8 @@ export interface RaftStorage {
   lastIndex(): LogIndex
   /** Term of [firstIndex-1, lastIndex]; 'compacted' below, 'unavailable' above. */
   term(index: LogIndex): Term | 'compacted' | 'unavailable'
-  /** [low, high), at least one entry, then as many as fit into bytesMax. */
+  /** The entries in [low, high) that fit into bytesMax; at least one. */
   entries(low: LogIndex, high: LogIndex, bytesMax: number): readonly Entry[] | 'compacted' | 'unavailable'
-  /** 'temporarilyUnavailable' when one is being prepared. `to`: the follower it is for. */
+  /** A snapshot for the follower `to`, or 'temporarilyUnavailable' while one is being prepared. */
   snapshot(requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable'
 }

@@ -26,7 +26,7 @@ export class Unstable {
   get length(): number { return this.#entries.length }
   get hasNext(): boolean { return this.offset + this.#entries.length > this.offsetInProgress }
 
-  /** undefined: storage knows. */
+  /** The first index after a pending snapshot. Without one it is undefined, and storage has the first index. */
   firstIndex(): number | undefined {
     return this.snapshot === undefined ? undefined : this.snapshot.meta.index + 1
   }
@@ -41,7 +41,7 @@ export class Unstable {
     return this.#entries[index - this.offset]?.term
   }
 
-  /** What nobody has begun to write. */
+  /** The entries whose write has not started. */
   nextEntries(): Entry[] {
     return this.#entries.slice(this.offsetInProgress - this.offset)
   }
@@ -50,15 +50,15 @@ export class Unstable {
     return this.snapshotInProgress ? undefined : this.snapshot
   }
 
-  /** Somebody is writing all of it now. */
+  /** Marks all entries and the snapshot as being written. */
   acceptInProgress(): void {
     this.offsetInProgress = this.offset + this.#entries.length
     if (this.snapshot !== undefined) this.snapshotInProgress = true
   }
 
   /**
-   * Entries up to `index` are durable, provided the entry there still has that term: otherwise it was
-   * replaced since the write began, and this says nothing about the replacement.
+   * Marks entries up to `index` as durable, provided that the entry there still has `term`. Otherwise it was replaced after the
+   * write began, and the replacement may not be durable.
    */
   stableTo(index: number, term: number): void {
     if (index < this.offset || this.term(index) !== term) return
@@ -73,7 +73,7 @@ export class Unstable {
     this.snapshotInProgress = false
   }
 
-  /** The snapshot takes the place of everything. */
+  /** Replaces all unstable entries with the snapshot. */
   restore(snapshot: RaftSnapshot): void {
     this.offset = snapshot.meta.index + 1
     this.offsetInProgress = this.offset
@@ -97,7 +97,7 @@ export class Unstable {
     for (let i = start; i < entries.length; i++) this.#entries.push(entries[i]!)
   }
 
-  /** [low, high) as far as it fits into bytesMax, at least one. All must be here. */
+  /** The entries in [low, high) that fit into bytesMax; at least one. The whole range must be unstable. */
   slice(low: number, high: number, bytesMax: number): Entry[] {
     const from = low - this.offset
     const to = high - this.offset

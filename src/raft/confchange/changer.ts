@@ -30,8 +30,8 @@ interface Draft {
 }
 
 /**
- * Computes the membership that follows from a change, and refuses what would be unsafe: a simple change that
- * touches two voters, a configuration without voters, joint on top of joint. Never touches what it was given.
+ * Computes the membership that results from a configuration change, without modifying its input. Rejects unsafe changes: a
+ * simple change of two voters, a configuration without voters, and entering a joint configuration from a joint one.
  */
 export class Changer {
   readonly #from: Membership
@@ -44,14 +44,14 @@ export class Changer {
     this.#limits = limits
   }
 
-  /** Chooses the protocol as the change demands it. */
+  /** Applies a change with the protocol that it requires: simple, enter joint or leave joint. */
   change(change: ConfChangeV2): ChangeResult {
     if (leavesJoint(change)) return this.leaveJoint()
     if (entersJoint(change)) return this.enterJoint(change.transition !== 'explicit', change.changes)
     return this.simple(change.changes)
   }
 
-  /** (1 2 3) → (changed)&&(1 2 3) */
+  /** Enters a joint configuration: (1 2 3) → (changed)&&(1 2 3). */
   enterJoint(autoLeave: boolean, changes: readonly ConfChangeSingle[]): ChangeResult {
     const draft = this.#draft()
     if (isJoint(draft)) return err('alreadyJoint')
@@ -63,7 +63,7 @@ export class Changer {
     return finish(draft)
   }
 
-  /** (a)&&(b) → (a); whoever was only in b goes, whoever waited in learnersNext becomes a learner. */
+  /** Leaves a joint configuration: (a)&&(b) → (a). Voters that are only in b are removed, and `learnersNext` become learners. */
   leaveJoint(): ChangeResult {
     const draft = this.#draft()
     if (!isJoint(draft)) return err('notJoint')
@@ -80,7 +80,7 @@ export class Changer {
     return finish(draft)
   }
 
-  /** Any number of changes that together add or remove at most one voter. */
+  /** Applies changes without joint consensus. Together they may add or remove at most one voter. */
   simple(changes: readonly ConfChangeSingle[]): ChangeResult {
     const draft = this.#draft()
     if (isJoint(draft)) return err('simpleWhileJoint')
@@ -97,7 +97,7 @@ export class Changer {
     return { incoming, outgoing, learners, learnersNext, autoLeave: this.#from.config.autoLeave, members }
   }
 
-  /** Voters are changed in the incoming half only. Node 0 stands for a change that the application voided. */
+  /** Only the incoming voters change. Node id 0 marks a change that the application cancelled. */
   #applyAll(draft: Draft, changes: readonly ConfChangeSingle[]): void {
     for (const { type, nodeId } of changes) {
       if (nodeId === 0 || type === 'updateNode') continue
@@ -115,9 +115,7 @@ export class Changer {
     draft.incoming = draft.incoming.with(id)
   }
 
-  /**
-   * A voter of the outgoing half waits in learnersNext: it cannot be both while the configuration is joint.
-   */
+  /** An outgoing voter waits in `learnersNext` until the joint configuration ends, because no node may be both voter and learner. */
   #makeLearner(draft: Draft, id: NodeId): void {
     const known = draft.members.get(id)
     if (known?.isLearner === true) return
@@ -132,7 +130,7 @@ export class Changer {
     }
   }
 
-  /** A newcomer counts as active: the next quorum check must not depose the leader before it could speak. */
+  /** A new member starts as active, so that the next quorum check does not depose the leader before the member could respond. */
   #addProgress(draft: Draft, id: NodeId): Progress {
     const progress = new Progress(id, Math.max(this.#lastIndex, 1), this.#limits)
     progress.recentActive = true
@@ -141,7 +139,7 @@ export class Changer {
   }
 }
 
-/** The progress stays while the outgoing half still counts the node. */
+/** Removes a member. Its Progress is kept while it is still an outgoing voter. */
 function remove(draft: Draft, id: NodeId): void {
   if (!draft.members.has(id)) return
   draft.incoming = draft.incoming.without(id)
@@ -157,9 +155,7 @@ function finish(draft: Draft): ChangeResult {
   return membershipHolds(membership) ? ok(membership) : err('brokenInvariant')
 }
 
-/**
- * Every member has a progress, nobody is voter and learner, and only joint configurations have joint parts.
- */
+/** Checks that every member has a Progress, no node is both voter and learner, and only a joint configuration uses the joint fields. */
 export function membershipHolds({ config, members }: Membership): boolean {
   const learnerById = new Map(members.map(progress => [progress.id, progress.isLearner]))
   const { incoming, outgoing, learners, learnersNext } = config

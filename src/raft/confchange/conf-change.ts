@@ -7,8 +7,10 @@ import type { NodeId } from '../types.js'
 export type ConfChangeType = 'addNode' | 'removeNode' | 'updateNode' | 'addLearner'
 
 /**
- * `auto`: one change goes the simple way, more enter a joint state that leaves itself. `implicit`: joint, and
- * leaves itself. `explicit`: joint until an empty change is proposed.
+ * How a change uses joint consensus.
+ * - `auto`: a single change uses the simple protocol; several enter a joint configuration that is left automatically.
+ * - `implicit`: always joint, and left automatically.
+ * - `explicit`: joint until an empty change is proposed.
  */
 export type ConfChangeTransition = 'auto' | 'implicit' | 'explicit'
 
@@ -17,7 +19,7 @@ export interface ConfChangeSingle {
   readonly nodeId: NodeId
 }
 
-/** One change by the simple protocol. `context` is the caller's and travels with the entry. */
+/** A single change that uses the simple protocol. `context` is opaque caller data, stored in the entry. */
 export interface ConfChange extends ConfChangeSingle {
   readonly context: Uint8Array
 }
@@ -40,10 +42,7 @@ export function toConfChangeV2(change: ConfChange | ConfChangeV2): ConfChangeV2 
 export const leavesJoint = (change: ConfChangeV2): boolean =>
   change.transition === 'auto' && change.changes.length === 0
 
-/**
- * More changes than one would qualify for the simple way, depending on the configuration; joint is always
- * right.
- */
+/** Several changes always use joint consensus. The simple protocol would suffice for some configurations, but joint is always safe. */
 export const entersJoint = (change: ConfChangeV2): boolean =>
   change.transition !== 'auto' || change.changes.length > 1
 
@@ -90,7 +89,7 @@ export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   return bytes
 }
 
-/** @returns undefined when the bytes are not what the two encoders write, or the type is Normal */
+/** @returns undefined if the data is malformed or the entry type is Normal */
 export function decodeConfChange(type: EntryType, data: Uint8Array): ConfChangeV2 | undefined {
   if (type === EntryType.ConfChange) {
     const single = data.length < changeBytes ? undefined : readChange(data, 0)
@@ -113,12 +112,12 @@ export function decodeConfChange(type: EntryType, data: Uint8Array): ConfChangeV
 const changeLetters: Readonly<Record<ConfChangeType, string>> =
   { addNode: 'v', removeNode: 'r', updateNode: 'u', addLearner: 'l' }
 
-/** `v1 l2 r3 u4`: 1 becomes a voter, 2 a learner, 3 goes, 4 is touched. */
+/** Formats changes as `v1 l2 r3 u4`: 1 becomes a voter, 2 becomes a learner, 3 is removed, 4 is updated. */
 export function describeChanges(changes: readonly ConfChangeSingle[]): string {
   return changes.map(change => `${changeLetters[change.type]}${change.nodeId}`).join(' ')
 }
 
-/** The inverse of describeChanges. @returns undefined when the text is something else */
+/** The inverse of describeChanges. @returns undefined if the text is malformed */
 export function parseChanges(text: string): ConfChangeSingle[] | undefined {
   const changes: ConfChangeSingle[] = []
   for (const word of text.split(/\s+/).filter(part => part !== '')) {

@@ -7,9 +7,8 @@ import type { ChangeResult, Membership } from './changer.js'
 import type { ConfChangeSingle, ConfChangeType } from './conf-change.js'
 
 /**
- * Builds the membership that a ConfState describes by replaying changes on an empty one, so that every
- * invariant is checked on the way. A joint state: first its outgoing half one by one, then one joint change
- * that removes all of those and adds the incoming half and the learners.
+ * Builds the membership that a ConfState describes by replaying changes on an empty one, which checks every invariant. For a joint state it
+ * adds the outgoing voters one by one. One joint change then removes them and adds the incoming voters and the learners.
  *
  *   voters=(1 2 3) learners=(5) outgoing=(1 2 4 6) learnersNext=(4)
  *   v1 v2 v4 v6   then   joint: r1 r2 r4 r6 v1 v2 v3 l5 l4
@@ -39,7 +38,7 @@ const sameIds = (left: readonly number[], right: readonly number[]): boolean => 
   return left.length === right.length && [...left].sort((a, b) => a - b).every((id, i) => id === sorted[i])
 }
 
-/** Equal up to the order of ids. */
+/** Compares two ConfStates, ignoring the order of ids. */
 export function sameConfState(left: ConfState, right: ConfState): boolean {
   return left.autoLeave === right.autoLeave
     && sameIds(left.voters, right.voters) && sameIds(left.learners, right.learners)

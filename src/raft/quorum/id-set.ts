@@ -1,6 +1,6 @@
 import type { NodeId } from '../types.js'
 
-/** A small immutable set of node ids in ascending order. Changing it means making another. */
+/** A small immutable set of node ids, in ascending order. */
 export class IdSet {
   static readonly empty: IdSet = new IdSet([])
   readonly ids: readonly NodeId[]

@@ -2,17 +2,17 @@ import type { IdSet } from './id-set.js'
 
 export type VoteResult = 'pending' | 'lost' | 'won'
 
-/** What each voter has acknowledged; undefined when it never answered. */
+/** The index that each voter has acknowledged; undefined if it has not responded. */
 export interface AckedIndexes {
   ackedIndex(id: number): number | undefined
 }
 
-/** true = granted, false = refused, absent = not yet heard. */
+/** Votes by node id: true if granted, false if rejected, absent if the node has not responded. */
 export type Votes = ReadonlyMap<number, boolean>
 
 /**
- * The largest index that a majority has acknowledged. An empty set answers Infinity, so that a joint quorum
- * with one empty half behaves like the other half.
+ * The largest index that a majority has acknowledged. An empty set yields Infinity, so that a joint quorum with one empty half
+ * behaves like the other half.
  */
 export function majorityCommittedIndex(voters: IdSet, acked: AckedIndexes): number {
   const count = voters.ids.length
@@ -29,7 +29,7 @@ export function majorityCommittedIndex(voters: IdSet, acked: AckedIndexes): numb
   return indexes[count - (Math.floor(count / 2) + 1)]!
 }
 
-/** An empty set has won, for the same reason. */
+/** Tallies an election. An empty set wins, so that a joint quorum with one empty half behaves like the other half. */
 export function majorityVoteResult(voters: IdSet, votes: Votes): VoteResult {
   if (voters.size === 0) return 'won'
   let granted = 0

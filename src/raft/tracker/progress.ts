@@ -3,9 +3,10 @@ import type { NodeId } from '../types.js'
 import { Inflights } from './inflights.js'
 
 /**
- * probe: one append per heartbeat round, until the logs are known to meet.
- * replicate: appends stream ahead of the answers, within the in-flight limits.
- * snapshot: a snapshot is on its way; no appends.
+ * How the leader replicates to a follower.
+ * - probe: one append per heartbeat round, until the logs are known to match.
+ * - replicate: appends are pipelined, within the in-flight limits.
+ * - snapshot: a snapshot is in flight, and no appends are sent.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
@@ -15,7 +16,7 @@ export interface ProgressLimits {
 }
 
 /**
- * What a leader knows of one follower.
+ * The leader's replication state for one follower.
  *
  *   1 …… match | match+1 …… next-1 | next ……
  *   confirmed  |  in flight        | not yet sent          invariant: match < next
@@ -25,16 +26,16 @@ export class Progress {
   match = 0
   next: number
   state: ProgressState = 'probe'
-  /** In state snapshot: index of the snapshot on its way; next = pendingSnapshot + 1. */
+  /** In the snapshot state, the index of the snapshot in flight; next = pendingSnapshot + 1. */
   pendingSnapshot = 0
-  /** Was heard since the last quorum check. Always true for the leader itself. */
+  /** Whether the follower has responded since the last quorum check. Always true for the leader itself. */
   recentActive = false
   /** The stream waits for a heartbeat response or an acknowledgement before the next append. */
   flowPaused = false
-  /** In state replicate: no appends until the owner says so (RawNode.withhold). */
+  /** In the replicate state: appends are paused by RawNode.withhold. */
   isWithheld = false
   isLearner = false
-  /** Highest commit index sent. Goes back when an append is lost or refused. */
+  /** The highest commit index sent. It decreases when an append is lost or rejected. */
   sentCommit = 0
   inflights: Inflights
 
@@ -44,7 +45,7 @@ export class Progress {
     this.inflights = new Inflights(limits.maxInflightMessages, limits.maxInflightBytes)
   }
 
-  /** Shares the in-flight window; used where only the learner flag is going to change. */
+  /** Copies the state for a configuration change, which alters only `isLearner`. The copy shares the in-flight window. */
   copy(limits: ProgressLimits): Progress {
     const copy = new Progress(this.id, this.next, limits)
     copy.match = this.match
@@ -58,7 +59,7 @@ export class Progress {
     return copy
   }
 
-  /** Back to knowing nothing, at the start of a term. Learner stays learner. */
+  /** Resets the state at the start of a term, except for `isLearner`. */
   reset(match: number, next: number): void {
     this.match = match
     this.next = next
@@ -77,7 +78,7 @@ export class Progress {
     this.inflights.reset()
   }
 
-  /** Probing goes on after the snapshot when one was on its way, else after match. */
+  /** Probing resumes after the pending snapshot if there is one, otherwise after `match`. */
   becomeProbe(): void {
     const after = this.state === 'snapshot' ? Math.max(this.match, this.pendingSnapshot) : this.match
     this.#enter('probe')
@@ -108,16 +109,16 @@ export class Progress {
       this.next += count
       this.inflights.add(this.next - 1, bytes)
     }
-    // The message that fills the window is a probe too: the next one waits for a sign of life.
+    // With a full window, this append acts as a probe: the next one waits for a response.
     this.flowPaused = this.inflights.full
   }
 
-  /** Could sending `commit` now move the follower's commit index further than what is already under way? */
+  /** Whether sending `commit` now could advance the follower's commit index beyond what was already sent. */
   canBumpCommit(commit: number): boolean {
     return commit > this.sentCommit && this.sentCommit < this.next - 1
   }
 
-  /** The follower has acknowledged `index`. @returns false when that is old news */
+  /** Records that the follower acknowledged `index`. @returns false if the acknowledgement is stale */
   maybeUpdate(index: number): boolean {
     if (index <= this.match) return false
     this.match = index
@@ -127,15 +128,15 @@ export class Progress {
   }
 
   /**
-   * The follower has refused an append that followed `rejected` and suggests to go on after `hint`.
-   * @returns false for a late or repeated refusal; otherwise `next` has gone back
+   * Records that the follower rejected the append after index `rejected`, and suggested to resume after `hint`.
+   * @returns false for a late or duplicate rejection; otherwise `next` has decreased
    */
   maybeDecrease(rejected: number, hint: number): boolean {
     if (this.state === 'replicate') {
       if (rejected <= this.match) return false
       this.next = this.match + 1
     } else {
-      // Outside of replicate one append is out at a time: a refusal of any other is stale.
+      // Outside the replicate state only one append is in flight, so a rejection of any other is stale.
       if (this.next - 1 !== rejected) return false
       this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1)
       this.flowPaused = false

@@ -6,13 +6,13 @@ import type { ConfState, NodeId } from '../types.js'
 import type { Progress, ProgressLimits } from './progress.js'
 
 /**
- * Who takes part. `learnersNext` are voters of the outgoing half that turn into learners when the joint state
- * is left: nobody is voter and learner at once.
+ * The members of a group. `learnersNext` are outgoing voters that become learners when the joint configuration ends, because no
+ * node may be both voter and learner.
  */
 export interface TrackerConfig extends JointVoters {
   readonly learners: IdSet
   readonly learnersNext: IdSet
-  /** Leave the joint state without being asked, as soon as it is applied. */
+  /** Whether the leader proposes to leave the joint configuration as soon as it is applied. */
   readonly autoLeave: boolean
 }
 
@@ -45,7 +45,7 @@ export class ProgressTracker implements AckedIndexes {
     this.limits = limits
   }
 
-  /** They are few, and a store has thousands of groups: no map. */
+  /** A linear search: groups are small, and a store has thousands of them, so a map would waste memory. */
   get(id: number): Progress | undefined {
     const { members } = this
     for (let at = 0; at < members.length; at++) if (members[at]!.id === id) return members[at]
@@ -82,14 +82,12 @@ export class ProgressTracker implements AckedIndexes {
 
   ackedIndex(id: number): number | undefined { return this.get(id)?.match }
 
-  /**
-   * Highest index that a quorum holds. Whether it may be committed is the caller's question (own term only).
-   */
+  /** The highest index that a quorum has. The caller must check that the entry is of the current term before committing it. */
   committed(): number {
     return jointCommittedIndex(this.config, this)
   }
 
-  /** Has a quorum been heard since the last check? */
+  /** Whether a quorum has responded since the last check. */
   quorumActive(): boolean {
     const active = new Map<number, boolean>()
     for (const { id, isLearner, recentActive } of this.members) if (!isLearner) active.set(id, recentActive)
@@ -100,7 +98,7 @@ export class ProgressTracker implements AckedIndexes {
     if (this.votes.size > 0) this.votes.clear()
   }
 
-  /** The first answer counts. */
+  /** Only a node's first vote counts. */
   recordVote(id: number, granted: boolean): void {
     if (!this.votes.has(id)) this.votes.set(id, granted)
   }
