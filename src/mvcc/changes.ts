@@ -8,20 +8,20 @@ import { engineKeyOfVersion, userKey } from './keys.js'
 import { decodeWrite, isData, WriteType } from './write.js'
 import { typeOf } from './record-bytes.js'
 
-/** One version of one key, as who watches is told of it. */
+/** One committed version of a key, as it is sent to watchers. */
 export interface Change {
   readonly engineKey: Uint8Array
   readonly commitTs: Ts
-  /** Of the transaction: a long value stands under it in CF default. */
+  /** The transaction's start timestamp, under which a long value is stored in CF default. */
   readonly startTs: Ts
   /** undefined: a put whose value has not been read yet. Empty for a delete. */
   readonly value: Uint8Array | undefined
   readonly isDelete: boolean
-  /** The value that has not been read is in the commit record, and has this length. Absent: it is in CF default. */
+  /** Set if the unread value is inline in the commit record: its length. Otherwise the value is in CF default. */
   readonly shortValueBytes?: number
 }
 
-/** All changes up to there are known, in the order of timestamps, then of keys. An empty key: all of that timestamp. */
+/** A position in the change stream, which is ordered by commit timestamp and then by key. An empty key is after all keys of `ts`. */
 export interface Cursor {
   readonly ts: Ts
   readonly key: Uint8Array
@@ -29,11 +29,11 @@ export interface Cursor {
 
 export const afterAll = (ts: Ts): Cursor => ({ ts, key: emptyBytes })
 
-/** Is the change behind the cursor, so that it is still to be told? */
+/** Whether the change comes after the cursor, so that it has not been delivered yet. */
 export const isAfter = ({ commitTs, engineKey }: Pick<Change, 'commitTs' | 'engineKey'>, { ts, key }: Cursor): boolean =>
   commitTs > ts || (commitTs === ts && key.length > 0 && compareBytes(engineKey, key) > 0)
 
-/** Whoever can read at this timestamp can be told all that is behind the cursor. */
+/** The timestamp that must still be readable in order to deliver all changes after the cursor. */
 export const neededTs = ({ ts, key }: Cursor): Ts => key.length === 0 ? ts : tsPrevious(ts)
 
 export const compareChanges = (left: Change, right: Change): number =>
@@ -42,7 +42,7 @@ export const compareChanges = (left: Change, right: Change): number =>
 const overheadBytes = 64
 export const changeBytes = ({ engineKey, value }: Change): number => overheadBytes + engineKey.length + (value?.length ?? 0)
 
-/** @param versionKey  of CF write. @returns undefined: readers see nothing of it. Bytes are views */
+/** Decodes a row of CF write, without copying bytes. @returns undefined unless it is a Put or a Delete */
 export function changeOf(versionKey: Uint8Array, record: Uint8Array): Change | undefined {
   if (typeOf(record) !== WriteType.Put && typeOf(record) !== WriteType.Delete) return undefined
   const write = decodeWrite(record)
@@ -55,8 +55,8 @@ export function changeOf(versionKey: Uint8Array, record: Uint8Array): Change | u
 }
 
 /**
- * Rows whose keys are as clients know them, and whose values begin with a kind (1: put, 2: delete) and the commit timestamp, 8 bytes
- * big-endian. In one piece: who is told the same is sent the same bytes.
+ * Encodes changes as rows with user keys. Each value starts with a kind (1: put, 2: delete) and the commit timestamp, 8 bytes
+ * big-endian. The rows form one buffer, which watchers of the same changes can share.
  */
 export const packChanges = (changes: readonly Change[]): PackedRows =>
   PackedRows.of(changes.map(({ engineKey, commitTs, value = emptyBytes, isDelete }) => {
@@ -69,13 +69,13 @@ export const packChanges = (changes: readonly Change[]): PackedRows =>
 
 export const changeHeaderBytes = 9
 
-/** Some of what is behind a cursor, in order, and the cursor to go on from. */
+/** A page of changes, in order, and the cursor for the next page. */
 export interface Part {
   readonly changes: readonly Change[]
   readonly next: Cursor
 }
 
-/** As many of the changes as fit into one response. @param end  the cursor after all of them */
+/** The leading changes that fit into one response. @param end  the cursor after all of the changes */
 export function firstPart(changes: readonly Change[], end: Cursor, bytesMax: number): Part {
   let bytes = 0
   for (const [at, change] of changes.entries()) {
@@ -86,35 +86,35 @@ export function firstPart(changes: readonly Change[], end: Cursor, bytesMax: num
 }
 
 /**
- * The latest changes of a region, for those who watch it: committed ones wait until nothing can be committed before them any more. What is
- * older than `floor` is not here. Bounded: the oldest go first.
+ * A bounded buffer of a region's recent changes, for watchers. A committed change becomes final, and is delivered, once no
+ * transaction can commit before it. The oldest changes are evicted first, and those up to `floor` are not in the buffer.
  */
 export class ChangeLog {
   readonly #bytesMax: number
-  /** Not final yet. By key and timestamp: a record may be written again. */
+  /** Changes that are not final yet. Indexed by key and timestamp, because a commit record may be written twice. */
   #waiting = new Map<string, Change>()
   #waitingBytes = 0
   #final: Change[] = []
   #finalBytes = 0
-  /** undefined: nobody knows yet since when all are here. */
+  /** The buffer has every change after this cursor. undefined until `begin` is called. */
   #floor: Cursor | undefined
   #mark = tsZero
 
   constructor(bytesMax: number) { this.#bytesMax = bytesMax }
 
   get hasBegun(): boolean { return this.#floor !== undefined }
-  /** Whatever was applied before this was made is committed at `from` or below. */
+  /** @param from  an upper bound of the commit timestamps of all changes that were applied before this buffer was created */
   begin(from: Ts): void { this.#floor ??= afterAll(from) }
 
-  /** Up to there everything is final. */
+  /** All changes up to this timestamp are final. */
   get mark(): Ts { return this.#mark }
-  /** May something be committed that is not final? Of the time before it began nobody knows. */
+  /** Whether a committed change may not be final yet. Changes from before `begin` are unknown, so they count until the mark passes it. */
   get isPending(): boolean { return this.#waiting.size > 0 || this.#floor === undefined || this.#mark < this.#floor.ts }
   get bytes(): number { return this.#waitingBytes + this.#finalBytes }
-  /** More is committed than can be held: begin anew. */
+  /** Whether the changes that are not final exceed the size limit. The caller must then start a new buffer. */
   get isOverfull(): boolean { return this.#waitingBytes > this.#bytesMax }
 
-  /** Records of an entry of the region's log; borrowed. */
+  /** Adds the commits in a Raft entry's records. The bytes are borrowed. */
   apply(records: Uint8Array): void {
     for (let at = 0; at < records.length;) {
       const keyAt = at + 12
@@ -136,7 +136,7 @@ export class ChangeLog {
     this.#waitingBytes += changeBytes(own)
   }
 
-  /** No transaction can still commit at or below `ts`. @returns the changes that this makes final, in order */
+  /** Advances the mark to `ts`, at or below which no transaction can still commit. @returns the newly final changes, in order */
   resolve(ts: Ts): readonly Change[] {
     const due: Change[] = []
     for (const [name, change] of this.#waiting) {
@@ -159,7 +159,7 @@ export class ChangeLog {
     return due
   }
 
-  /** Can who has come so far go on from here? */
+  /** Whether the buffer has all changes after the cursor. */
   reaches({ ts, key }: Cursor): boolean {
     const floor = this.#floor
     if (floor === undefined) return false
@@ -167,7 +167,7 @@ export class ChangeLog {
     return key.length === 0 || (floor.key.length > 0 && compareBytes(key, floor.key) >= 0)
   }
 
-  /** What is final behind a cursor that it reaches, of [start, end): empty end is no bound. @returns with the cursor to go on from */
+  /** The final changes in [start, end) after a cursor that `reaches` accepts, and the next cursor. An empty `end` is unbounded. */
   after(cursor: Cursor, start: Uint8Array, end: Uint8Array, bytesMax: number): Part {
     const changes: Change[] = []
     let bytes = 0

@@ -7,7 +7,7 @@ import { lockInfo } from './lock.js'
 import type { Lock } from './lock.js'
 import type { Reader } from './visibility.js'
 
-/** A prewritten lock that readers must see before the engine has it. */
+/** A prewritten lock that readers must see before it is written to the engine. */
 export interface MemoryLock {
   readonly key: Uint8Array
   readonly engineKey: Uint8Array
@@ -15,36 +15,36 @@ export interface MemoryLock {
 }
 
 /**
- * What lets a server choose a commit ts by itself (async commit, 1PC): it must be above every timestamp that anybody has
- * read at, and whoever reads later must see the lock.
+ * Tracks `max_ts` and memory locks, so that the store can calculate commit timestamps (async commit, 1PC). Such a timestamp
+ * must be above every earlier read, and every later read must see the lock.
  *
- *   reader at r:  raiseMaxTs(r)  →  looks for memory locks  →  takes its engine snapshot
- *   writer:       min commit ts = maxTs + 1 and memory lock, in one go  →  raft  →  visible  →  unlock
+ *   reader at r:  raiseMaxTs(r)  →  checks memory locks  →  takes its engine snapshot
+ *   writer:       min commit ts = maxTs + 1 and memory lock, atomically  →  Raft  →  visible  →  unlock
  *
- * Whichever comes first, the reader meets the lock or the writer commits above r.
+ * In either order, the reader sees the lock or the writer commits above r.
  */
 export class ConcurrencyManager {
   #maxTs: Ts
   #maxTsLimit: Ts = tsMax
-  /** In the order of engine keys. As many as there are async commits and 1PCs under way. */
+  /** The locks of the async commit and 1PC prewrites in progress, sorted by engine key. */
   readonly #locks: MemoryLock[] = []
 
-  /** @param maxTs  a timestamp of PD, fetched after this server has become able to write here */
+  /** @param maxTs  a timestamp from PD, fetched after this store became able to write the keys */
   constructor(maxTs: Ts = tsZero) { this.#maxTs = maxTs }
 
   get maxTs(): Ts { return this.#maxTs }
   get memoryLocks(): number { return this.#locks.length }
 
-  /** Nothing may read or write further ahead. The owner moves it on with PD's time, plus an allowance for clocks. */
+  /** Sets the highest timestamp that requests may use. The caller advances it with PD's time, plus a margin for clock error. */
   limitMaxTs(limit: Ts): void { this.#maxTsLimit = limit }
 
-  /** No timestamp of PD: written to a key, it would be in the way of all others for as long. */
+  /** Whether PD cannot have issued `ts` yet. A version at such a timestamp would block all other writers until PD reached it. */
   isAhead(ts: Ts): boolean { return ts > this.#maxTsLimit || ts === tsMax }
 
   /**
-   * Remembers that somebody reads at `ts`. "The latest" leaves no trace.
+   * Records a read at `ts`. A read of the latest version (tsMax) is not recorded.
    *
-   * @returns false: refused, since all later commits would have to be even further ahead
+   * @returns false if `ts` is ahead of PD. The read is rejected, because all later commits would have to be even further ahead.
    */
   raiseMaxTs(ts: Ts): boolean {
     if (ts === tsMax || ts <= this.#maxTs) return true
@@ -59,7 +59,7 @@ export class ConcurrencyManager {
     this.#locks.splice(at, 0, lock)
   }
 
-  /** When the engine has the lock, or nobody ever will. */
+  /** Call when the engine has the lock, or when the write can no longer be applied. */
   unlock(lock: MemoryLock): void {
     // The splice is linear anyway, and comparing references is much cheaper than comparing keys.
     const at = this.#locks.indexOf(lock)
@@ -67,10 +67,10 @@ export class ConcurrencyManager {
     this.#locks.splice(at, 1)
   }
 
-  /** In the order of engine keys. */
+  /** All memory locks, sorted by engine key. */
   get held(): readonly MemoryLock[] { return this.#locks }
 
-  /** The earliest that anything which is under way in [start, end) may commit at; empty end: no bound. */
+  /** The lowest possible commit timestamp of the memory locks in [start, end). An empty `end` is unbounded. */
   earliestCommitTs(start: Uint8Array, end: Uint8Array): Ts | undefined {
     let earliest: Ts | undefined
     for (let at = this.#locks.length === 0 ? 0 : this.#indexOf(start); at < this.#locks.length; at++) {
@@ -81,14 +81,16 @@ export class ConcurrencyManager {
     return earliest
   }
 
-  /** A lock in memory that is in this reader's way. */
+  /** The error for a memory lock on this key that blocks the reader, if any. */
   blocking(reader: Reader, engineKey: Uint8Array): KeyError | undefined {
     if (this.#locks.length === 0) return undefined
     const at = this.#indexOf(engineKey)
     return this.#isAt(at, engineKey) ? verdict(reader, this.#locks[at]!) : undefined
   }
 
-  /** The first one in [start, end) of engine keys; empty end: no bound. */
+  /**
+   * The error for the first memory lock in [start, end) that blocks the reader. The bounds are engine keys; an empty `end` is unbounded.
+   */
   blockingIn(reader: Reader, start: Uint8Array, end: Uint8Array): KeyError | undefined {
     for (let at = this.#indexOf(start); at < this.#locks.length; at++) {
       const held = this.#locks[at]!
@@ -129,7 +131,7 @@ export class ConcurrencyManager {
   }
 }
 
-/** Who knows it committed is early by a moment: the engine has it soon. */
+/** A memory lock also blocks a reader that knows that its transaction is committed. The engine will have the lock shortly. */
 function verdict(reader: Reader, { key, lock }: MemoryLock): KeyError | undefined {
   const met = reader.meets(key, lock)
   return met === 'pass' ? undefined : met === 'committed' ? { kind: 'Locked', lock: lockInfo(key, lock) } : met

@@ -9,18 +9,18 @@ import { decodeLock, LockType } from './lock.js'
 import { missingValue } from './reader.js'
 import type { RecordSource } from './source.js'
 
-/** Looked at for one answer: whatever is in no cache is read one after the other. */
+/** Maximum keys read for one response, because keys that miss the cache are read from disk one at a time. */
 const keysMax = 256
 
 export interface FlushedRows {
   readonly rows: readonly Row[]
-  /** So many keys were looked at. */
+  /** How many of the requested keys were read. */
   readonly keysRead: number
 }
 
 /**
- * What a large transaction has flushed so far and no longer holds itself (TiKV's BufferBatchGet). Keys that it has not
- * written are left out; a deleted one has an empty value. The same key may be asked for many times, and each is answered.
+ * Reads the writes that a large transaction has flushed and no longer buffers (TiKV's BufferBatchGet). Keys that it has not
+ * written are omitted, and a deleted key has an empty value. A key that is requested several times is returned each time.
  */
 export function readFlushed(source: RecordSource, keys: readonly Uint8Array[], startTs: Ts): FlushedRows {
   const rows: Row[] = []

@@ -7,23 +7,25 @@ import { checkWrite, gcFenceAt, shortValueOf, writeStartTsAt, WriteType } from '
 import { typeOf } from './record-bytes.js'
 
 /**
- * keep: somebody who reads at the horizon or above may need it.
- * drop: nobody does, whatever else is there or is not.
- * end: the newest change, and it says that there is nothing. It goes when all that is older has gone: without it an older Put would count.
+ * What GC does with a commit record.
+ * - keep: a reader at or above the horizon may need it.
+ * - drop: no reader needs it, whichever other records exist.
+ * - end: the newest change, and a deletion. It is removed only after all older records, or an older Put would become visible.
  */
 export type Verdict = 'keep' | 'drop' | 'end'
 
 /**
- * Which commit records may go, when nobody reads below `horizon`, and nobody who began below it locks anything any more:
+ * Decides which commit records GC may delete, given that no read is below `horizon` and no transaction that started below it
+ * can acquire locks.
  *
  *   commit ts    above ── horizon ── newest Put or Delete ── older …
  *                keep                 keep       end          drop        and Locks and Rollbacks: drop
  *
- * So a reader at the horizon or above finds what he found before. What he jumps to (last-change.ts) is the newest Put or Delete below a
- * record that is kept, which is kept as well; or a Delete that has gone, and then there is nothing.
+ * Reads at or above the horizon keep their results. A kept record's last-change pointer (last-change.ts) leads either to a Put
+ * or Delete that is also kept, or to a removed Delete, which reads as no value.
  *
- * This is the reference. Native code (native/version_filter.cc) says the same in compactions, where not all records of a key meet: fewer
- * of them drop then, and never others.
+ * This is the reference implementation. native/mvcc/versions.cc applies the rule in compactions, which may see only some of a
+ * key's records. It then drops a subset of what this rule drops.
  */
 export class GcRule {
   readonly #horizon: Ts
@@ -32,7 +34,7 @@ export class GcRule {
 
   constructor(horizon: Ts) { this.#horizon = horizon }
 
-  /** Rows of CF write in order, any part of them. @throws StorageError corruption */
+  /** Classifies the next row. Rows of CF write must come in key order, and may have gaps. @throws StorageError corruption */
   judge({ key, value: record }: Row): Verdict {
     const at = key.length - tsBytes
     if (this.#engineKey?.length !== at || !this.#engineKey.every((byte, i) => byte === key[i])) {
@@ -47,7 +49,7 @@ export class GcRule {
     return type === WriteType.Delete || this.#isGhost(record) ? 'end' : 'keep'
   }
 
-  /** A rewriting has brought it back (Write.gcFence): to everybody who may still read there is nothing. */
+  /** Whether a rewrite restored the record after GC (Write.gcFence). All readers at or above the horizon treat it as a deletion. */
   #isGhost(record: Uint8Array): boolean {
     const at = gcFenceAt(record)
     const fence = at < 0 ? tsZero : readTs(record, at)
@@ -55,12 +57,12 @@ export class GcRule {
   }
 }
 
-/** Where a dropped record's value is in CF default; undefined: it carries it, or has none. @returns owned bytes */
+/** The key of a record's value in CF default; undefined if the value is inline or there is none. @returns owned bytes */
 export const longValueKey = ({ key, value: record }: Row): Uint8Array | undefined =>
   typeOf(record) === WriteType.Put && shortValueOf(record) === undefined
     ? versionKeyOfBytes(engineKeyOfVersion(key), record, writeStartTsAt) : undefined
 
-/** For an engine in memory, which does what native code does. */
+/** The GC rule for the in-memory engine, which mirrors the addon's compaction filter. */
 export const versionRules = {
   judgeAt: (horizon: Ts): (row: Row) => Verdict => {
     const rule = new GcRule(horizon)
@@ -69,19 +71,20 @@ export const versionRules = {
   longValueKey,
 }
 
-/** @param engineKey  of the key whose versions these are */
+/** The range of CF write that holds a key's versions at or below `horizon`. */
 export const versionsAt = (engineKey: Uint8Array, horizon: Ts): { readonly start: Uint8Array; readonly end: Uint8Array } =>
   ({ start: versionKey(engineKey, horizon), end: afterVersions(engineKey) })
 
-/** Rows to delete, in one batch. */
+/** A row for GC to delete. The rows of one key are deleted in one batch. */
 export interface Garbage {
   readonly cf: Cf
   readonly key: Uint8Array
 }
 
 /**
- * @param rows   what CF write has of a key, at and below the horizon at least
- * @param isAll  up to the oldest; else what hides older ones stays
+ * The rows of one key that GC may delete.
+ * @param rows   the key's records in CF write, including at least those at and below the horizon
+ * @param isAll  whether `rows` reaches the oldest record. If not, a deletion that hides older records is kept.
  */
 export function garbageOf(rows: readonly Row[], horizon: Ts, isAll = true): Garbage[] {
   const rule = new GcRule(horizon)

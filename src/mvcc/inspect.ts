@@ -11,20 +11,20 @@ import { bytesText, describeLock, describeWrite, tsText } from './text.js'
 import { decodeWrite } from './write.js'
 import type { Write } from './write.js'
 
-/** All that stands under one key, for people: `ctl mvcc` and TiKV's MvccGetByKey. Newest first. */
+/** All records of one key, newest first, for `ctl mvcc` and TiKV's MvccGetByKey. */
 export interface KeyInspection {
   readonly key: Uint8Array
   readonly lock: Lock | undefined
   readonly writes: readonly { readonly commitTs: Ts; readonly write: Write }[]
-  /** From CF default. */
+  /** The key's values in CF default. */
   readonly values: readonly { readonly startTs: Ts; readonly value: Uint8Array }[]
-  /** There is more than was asked for. */
+  /** Whether the key has more versions than were returned. */
   readonly more: boolean
 }
 
 const pageBytes = 4 << 20
 
-/** Records as they are stored; keys end with the timestamp. */
+/** A key's undecoded records. The row keys end with the timestamp. */
 export interface StoredVersions {
   readonly lock: Uint8Array | undefined
   readonly writes: readonly Row[]
@@ -49,7 +49,7 @@ export function decodeInspection(key: Uint8Array, { lock, writes, values, more }
   }
 }
 
-/** A line a record. */
+/** Formats an inspection with one line per record. */
 export function describeInspection({ key, lock, writes, values, more }: KeyInspection): string {
   const name = bytesText(key)
   const lines = lock === undefined ? [] : [`${name} lock ${describeLock(lock)}`]

@@ -15,13 +15,13 @@ export interface Version {
   readonly write: Write
 }
 
-/** How the transaction ended on this key, as far as the key knows. */
+/** A transaction's outcome according to the commit records of one key. */
 export type CommitRecord =
   | { readonly kind: 'committed'; readonly commitTs: Ts }
   | { readonly kind: 'rolledBack' }
   | NoRecord
 
-/** `overlapped`: another one's commit record stands where this one's rollback would; `gcFence`: the next newer change. */
+/** `overlapped`: another transaction's commit record at the position of this one's rollback. `gcFence`: the next newer change. */
 export interface NoRecord {
   readonly kind: 'none'
   readonly overlapped: Version | undefined
@@ -31,13 +31,13 @@ export interface NoRecord {
 const rolledBack: CommitRecord = { kind: 'rolledBack' }
 const noRecord: CommitRecord = { kind: 'none', overlapped: undefined, gcFence: tsZero }
 
-/** Thrown when a decision needs more than was fetched; `decide` catches it and says what to fetch. */
+/** Thrown when a command needs records that were not prefetched. `decide` catches it and reports what to fetch. */
 export class Unread {
-  /** @param what  versions, or the long value of a start ts */
+  /** @param what  the key's versions, or the long value with this start timestamp */
   constructor(readonly view: KeyView, readonly what: 'versions' | Ts) {}
 }
 
-/** One key as a transaction sees it while a command decides: questions of Percolator, answered from fetched memory. */
+/** One key's lock and versions as a transactional command sees them. All methods use prefetched records and do no I/O. */
 export class KeyView {
   readonly key: Uint8Array
   readonly engineKey: Uint8Array
@@ -54,9 +54,9 @@ export class KeyView {
   }
 
   get newest(): Version | undefined { return this.#decode(this.#versions.newest) }
-  /** 0: there is none. */
+  /** The commit timestamp of the newest record, or 0. */
   get newestTs(): Ts { return this.#commitTsOf(this.#versions.newest) }
-  /** Of the newest record that is no Rollback; 0: there is none. */
+  /** The commit timestamp of the newest record that is not a Rollback, or 0. */
   get newestCommitTs(): Ts { return this.#commitTsOf(this.#versions.newestCommit) }
   /** The newest record at or below the transaction's start. */
   get atStart(): Version | undefined { return this.#decode(this.#versions.atStart) }
@@ -67,7 +67,7 @@ export class KeyView {
     return version === undefined || isBehindFence(version.write, tsMax) ? undefined : version
   }
 
-  /** What the key is now, committed; undefined: it does not exist. */
+  /** The key's current committed value, or undefined if the key does not exist. */
   get put(): Version | undefined {
     const version = this.data
     return version?.write.type === WriteType.Put ? version : undefined
@@ -81,7 +81,7 @@ export class KeyView {
     return overlapped.write.hasOverlappedRollback ? rolledBack : { kind: 'none', overlapped, gcFence: this.#commitTsOf(dataAfterStart) }
   }
 
-  /** What a new Lock record above all others should say. */
+  /** The `lastChange` for a new Lock record that is newer than all existing records. */
   lastChange(): LastChange {
     const { newest } = this
     if (newest === undefined) return noChange
@@ -92,7 +92,7 @@ export class KeyView {
     return data === undefined ? noChange : changeAt(data.commitTs, this.#versions.versionsToData)
   }
 
-  /** @param put  a Put of this key @returns borrowed bytes */
+  /** The value of one of this key's Put records. @returns borrowed bytes */
   valueOf(put: Write): Uint8Array {
     if (put.shortValue !== undefined) return put.shortValue
     const { value } = this.#memory

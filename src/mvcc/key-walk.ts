@@ -10,14 +10,14 @@ const pageBytes = 1 << 20
 /** A key that has a lock, versions or both. */
 export interface WalkedKey {
   readonly engineKey: Uint8Array
-  /** Its lock record. */
+  /** The key's encoded lock record. */
   readonly lock: Uint8Array | undefined
   readonly hasVersions: boolean
 }
 
 interface Range { readonly start: Uint8Array; readonly end: Uint8Array; readonly isReverse: boolean }
 
-/** Rows of one column family in one direction, a page at a time. */
+/** Iterates over the rows of one column family in one direction, reading a page at a time. */
 class Cursor {
   #rows: readonly Row[] = []
   #at = 0
@@ -25,7 +25,7 @@ class Cursor {
 
   constructor(readonly source: RecordSource, readonly cf: Cf, readonly range: Range) {}
 
-  /** The next row not before `position`: upwards at or above it, downwards below it. */
+  /** The next row at or above `position`, or below it in a reverse scan. */
   seek(position: Uint8Array): Row | undefined {
     for (;;) {
       for (; this.#at < this.#rows.length; this.#at++) {
@@ -45,10 +45,10 @@ class Cursor {
   }
 }
 
-/** Empty: no bound. */
+/** An empty `end` is unbounded. */
 const isBelow = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
 
-/** Steps over the keys of a range, whatever number of versions they have; locks and versions are walked side by side. */
+/** Iterates over the keys of a range, once each however many versions they have, by merging CF lock and CF write. */
 export class KeyWalk {
   readonly #locks: Cursor | undefined
   readonly #versions: Cursor
@@ -60,7 +60,7 @@ export class KeyWalk {
     this.#position = range.isReverse ? range.end : range.start
   }
 
-  /** Where to go on: the next walk's start, or end when it goes downwards. */
+  /** The resume position: the next walk's start, or its end for a reverse walk. */
   get position(): Uint8Array { return this.#position }
 
   next(): WalkedKey | undefined {

@@ -7,11 +7,11 @@ import type { Ts } from '../common/ids.js'
 import { recordBytes } from './record-bytes.js'
 
 /**
- * Where records of a key stand (Percolator §2.2). Its *engine key* is the memcomparable encoding of the user's:
+ * The layout of a key's records (Percolator §2.2). The *engine key* is the memcomparable encoding of the user key:
  *
  *   CF lock     engine key                  → Lock       at most one
  *   CF write    engine key ‖ commit ts      → Write      newest first
- *   CF default  engine key ‖ start ts       → value      of a Write or Lock that does not carry it
+ *   CF default  engine key ‖ start ts       → value      of a Write or Lock that does not hold it inline
  */
 export function versionKey(engineKey: Uint8Array, ts: Ts): Uint8Array {
   const key = recordBytes(engineKey.length + tsBytes)
@@ -20,7 +20,7 @@ export function versionKey(engineKey: Uint8Array, ts: Ts): Uint8Array {
   return key
 }
 
-/** The same from a timestamp that is in its byte form already. */
+/** Like versionKey, for a timestamp that is already encoded in `source` at `at`. */
 export function versionKeyOfBytes(engineKey: Uint8Array, source: Uint8Array, at: number): Uint8Array {
   const key = recordBytes(engineKey.length + tsBytes)
   key.set(engineKey)
@@ -28,14 +28,14 @@ export function versionKeyOfBytes(engineKey: Uint8Array, source: Uint8Array, at:
   return key
 }
 
-/** The least key above all versions of this one, and below those of the next. */
+/** An upper bound of this key's versions that is below all versions of the next key. */
 export function afterVersions(engineKey: Uint8Array): Uint8Array {
   const key = recordBytes(engineKey.length + tsBytes + 1).fill(0xff)
   key.set(engineKey)
   return key
 }
 
-/** @returns a view */
+/** Strips the timestamp from a version key. @returns a view */
 export function engineKeyOfVersion(key: Uint8Array): Uint8Array {
   assert(key.length > tsBytes, 'a key with a timestamp')
   return key.subarray(0, key.length - tsBytes)

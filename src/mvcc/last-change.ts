@@ -3,13 +3,13 @@ import type { Ts } from '../common/ids.js'
 import { tsZero } from '../common/ts-codec.js'
 
 /**
- * Where the newest Put or Delete below a Lock or Rollback record stands, so that a reader need not walk over thousands
- * of records that change nothing. `versions` 0: not known; `ts` 0: there is none.
+ * Points from a Lock or Rollback record to the newest older Put or Delete, so that a reader can skip thousands of records that
+ * change nothing. `versions` is 0 if this is unknown, and `ts` is 0 if there is no such change.
  */
 export interface LastChange {
-  /** Its commit ts. */
+  /** The commit timestamp of that Put or Delete. */
   readonly ts: Ts
-  /** Records from here to it, itself included; an estimate. */
+  /** The estimated number of records up to and including that Put or Delete. */
   readonly versions: number
 }
 

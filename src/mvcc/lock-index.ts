@@ -9,52 +9,52 @@ import type { Lock } from './lock.js'
 import { userKey } from './keys.js'
 import { typeOf } from './record-bytes.js'
 
-/** Of one transaction, in one region: more are not remembered one by one. */
+/** A transaction with this many locks in one region is large, and its further locks are not tracked individually. */
 export const largeLocksMin = 1_024
 const recordHeaderBytes = 12
 /** Small, because an abandoned transaction keeps its sample for long. */
 const slab = new ByteSlab(4 << 10)
 
-/** A transaction that has prewritten keys here and is not known to be over. */
+/** A transaction that has prewritten keys in this region and is not known to have finished. */
 export interface OpenTxn {
   readonly startTs: Ts
-  /** Of the first key that was seen of it. */
+  /** The key and the record of the transaction's first lock that the index saw. */
   readonly sampleKey: Uint8Array
   readonly sampleLock: Uint8Array
-  /** Locks that are remembered. */
+  /** The number of its locks that are tracked individually. */
   locks: number
-  /** It has more than that: whether they are gone the engine knows. */
+  /** Whether it has untracked locks. Only an engine scan can then show that all are released. */
   isLarge: boolean
-  /** Counts those that were written since. */
+  /** Counts the transaction's lock writes, so that a scan can detect those that were applied while it ran. */
   more: number
-  /** It commits above this: its start, or later if a watcher has pushed its primary lock. */
+  /** A lower bound of its commit timestamp: its start, or later if a watcher has pushed its primary lock. */
   commitsAbove: Ts
 }
 
 /**
- * The prewritten locks of a region, in the order of its log: whoever has none is committed or rolled back. A transaction commits above
- * its start, so up to the oldest start here everything that is committed is in the log already. Locks that carry no data do not count.
+ * Tracks a region's prewritten locks as its log is applied, for the resolved timestamp. A transaction commits above its start
+ * timestamp, so all commits up to the oldest start in this index are already in the log. Locks that change no data are ignored.
  */
 export class LockIndex {
-  /** Engine keys as text: a character a byte. */
+  /** Indexed by engine key, as a string with one character per byte. */
   readonly #byKey = new Map<string, OpenTxn>()
-  /** Oldest first. */
+  /** Sorted by start timestamp. */
   readonly #open: OpenTxn[] = []
-  /** While the locks from before are read: keys of which newer is known. */
+  /** Set during the initial scan: the keys for which an applied entry supersedes what the scan finds. */
   #newer: Set<string> | undefined = new Set()
   #goneRanges: { readonly start: string; readonly end: string }[] = []
 
-  /** Those from before are not all here yet. */
+  /** Whether the initial scan of existing locks has finished. */
   get isComplete(): boolean { return this.#newer === undefined }
   get oldest(): OpenTxn | undefined { return this.#open[0] }
-  /** Oldest first. */
+  /** The open transactions, oldest first. */
   get open(): readonly OpenTxn[] { return this.#open }
   get size(): number { return this.#byKey.size }
   get large(): readonly OpenTxn[] { return this.#open.filter(({ isLarge }) => isLarge) }
 
   /**
-   * Records of an entry, packed as engine/api.ts has it; borrowed.
-   * @returns does any belong to a transaction?
+   * Updates the index from a Raft entry's records, which are borrowed and packed as in engine/api.ts.
+   * @returns whether any record is transactional
    */
   // hot path: bench put, bench txn
   apply(records: Uint8Array): boolean {
@@ -80,26 +80,26 @@ export class LockIndex {
     else this.#forget(name)
   }
 
-  /** A lock that stood before the first entry that was applied here. */
+  /** Adds a lock from the initial scan, unless an entry applied since then supersedes it. */
   found(engineKey: Uint8Array, record: Uint8Array): void {
     const name = textKey(engineKey)
     if (this.#newer?.has(name) !== false || this.#goneRanges.some(range => isIn(range, name)) || !hasData(record)) return
     this.#track(name, engineKey, record)
   }
 
-  /** All that stood before was told. */
+  /** Ends the initial scan. */
   complete(): void {
     this.#newer = undefined
     this.#goneRanges = []
   }
 
-  /** The engine has no lock of this transaction any more, and none was applied since it was asked. */
+  /** Removes a transaction after a scan found none of its locks in the engine, and none was applied during the scan. */
   isOver(txn: OpenTxn): void {
     for (const [name, holder] of this.#byKey) if (holder === txn) this.#byKey.delete(name)
     this.#remove(txn)
   }
 
-  /** What does not lie in [start, end) any more; empty end: no bound. */
+  /** Forgets the locks outside [start, end). An empty `end` is unbounded. */
   keep(start: Uint8Array, end: Uint8Array): void {
     const range = { start: textKey(start), end: textKey(end) }
     for (const name of this.#byKey.keys()) if (!isIn(range, name)) this.#forget(name)
@@ -129,7 +129,7 @@ export class LockIndex {
     for (const name of this.#byKey.keys()) if (isIn({ start, end }, name)) this.#forget(name)
   }
 
-  /** New ones are nearly always the youngest. */
+  /** Searches from the end, because a new transaction nearly always has the highest start timestamp. */
   #txnOf(startTs: Ts, engineKey: Uint8Array, record: Uint8Array): OpenTxn {
     let at = this.#open.length
     while (at > 0 && this.#open[at - 1]!.startTs > startTs) at--

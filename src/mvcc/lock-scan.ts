@@ -10,16 +10,16 @@ import type { Lock } from './lock.js'
 import type { RecordSource } from './source.js'
 import { TsSet } from './ts-set.js'
 
-/** Which locks of a range somebody looks for, as plain data. */
+/** The range and filters of a lock scan. */
 export interface LockScan {
   /** [start, end) in engine keys; empty end: no bound. */
   readonly start: Uint8Array
   readonly end: Uint8Array
-  /** Of transactions that started at or below this. */
+  /** Only locks whose start timestamp is at or below this. */
   readonly maxTs: Ts
-  /** Of these transactions alone. */
+  /** If set, only locks of these transactions. */
   readonly startTs: readonly Ts[] | undefined
-  /** Pessimistic ones alone, with a forUpdateTs at or below this. */
+  /** If set, only pessimistic locks whose forUpdateTs is at or below this. */
   readonly forUpdateTsMax: Ts | undefined
   readonly locksMax: number
 }
@@ -30,20 +30,20 @@ export interface FoundLock {
 }
 
 export interface LockPage {
-  /** May be none, with more to come. */
+  /** May be empty even if more pages follow. */
   readonly locks: readonly FoundLock[]
-  /** Where to go on; undefined: the range is done. */
+  /** The start of the next page, or undefined at the end of the range. */
   readonly resume: Uint8Array | undefined
 }
 
 const pageRows = 256
 const pageBytes = 1 << 20
-/** Looked at for one page, wanted or not: whoever looks for a few among very many gets an empty page and goes on. */
+/** Maximum locks examined for one page, matching or not. A selective scan may get an empty page and continue. */
 const lookedMax = 4_096
-/** Of records. A lock may name thousands of others. */
+/** Maximum bytes of lock records in one page. One async commit lock may list thousands of secondary keys. */
 const lockBytesMax = limits.responseBytesMax
 
-/** Locks that are in memory alone are the caller's to add (`withUnwritten`). */
+/** Scans the locks in the engine. The caller adds those that exist only in memory (`withUnwritten`). */
 export function scanLocks(source: RecordSource, scan: LockScan): LockPage {
   assert(scan.locksMax >= 1, 'a scan asks for at least one lock')
   const isWanted = lockFilter(scan)
@@ -66,14 +66,14 @@ export function scanLocks(source: RecordSource, scan: LockScan): LockPage {
   }
 }
 
-/** Which of the locks in its range a scan is about. */
+/** The predicate that selects a scan's locks, apart from the key range. */
 export function lockFilter({ maxTs, startTs, forUpdateTsMax }: LockScan): (lock: Lock) => boolean {
   const txns = startTs && new TsSet(startTs)
   return lock => lock.startTs <= maxTs && txns?.has(lock.startTs) !== false &&
     (forUpdateTsMax === undefined || (lock.type === LockType.Pessimistic && lock.forUpdateTs <= forUpdateTsMax))
 }
 
-/** A page with locks of the same scan that the engine did not have when they were looked up. Where it has one by now, that is newer. */
+/** Merges the scan's in-memory locks into a page. If the engine has a lock on the same key by now, that one is newer and wins. */
 export function withUnwritten(page: LockPage, unwritten: readonly FoundLock[], locksMax: number): LockPage {
   if (unwritten.length === 0) return page
   const { resume } = page

@@ -11,37 +11,37 @@ import { recordBytes, shortValueBytesOf, typeOf, writeHead } from './record-byte
 import { readLastChange, shortValueBytesMax, writeLastChange } from './write.js'
 import type { WriteType } from './write.js'
 
-/** The first three are prewritten: they become the Write of the same type. */
+/** The first three types are prewritten locks. A commit turns each into the Write of the same type. */
 export const LockType = { Put: 1, Delete: 2, Lock: 3, Pessimistic: 4 } as const
 export type LockType = (typeof LockType)[keyof typeof LockType]
 
 /** What a transaction holds on a key until it is committed or rolled back. */
 export interface Lock {
   readonly type: LockType
-  /** The key whose lock decides for all. */
+  /** The key whose lock decides the transaction's outcome. */
   readonly primary: Uint8Array
   readonly startTs: Ts
-  /** Milliseconds from the physical part of startTs; behind them anybody may roll the transaction back. */
+  /** Milliseconds from the physical part of startTs. After that, any client may roll the transaction back. */
   readonly ttl: bigint
-  /** Put without it: the value is in CF default under startTs. */
+  /** The inline value. A Put without one has its value in CF default under startTs. */
   readonly shortValue: Uint8Array | undefined
-  /** Not 0: of a pessimistic transaction. */
+  /** Non-zero for a pessimistic transaction. */
   readonly forUpdateTs: Ts
   readonly txnSize: bigint
-  /** It will not commit below this: who reads below need not care. 0: nobody may push it. */
+  /** The transaction will not commit below this, so reads below it ignore the lock. 0: readers cannot push it. */
   readonly minCommitTs: Ts
   readonly useAsyncCommit: boolean
-  /** Of locks in memory only: a reader of "the latest" must not pass it. */
+  /** Set only on memory locks. A read of the latest version must not ignore a 1PC lock. */
   readonly useOnePc: boolean
-  /** All other keys of the transaction: in the primary lock of an async commit. */
+  /** In the primary lock of an async commit: all other keys of the transaction. */
   readonly secondaries: readonly Uint8Array[]
-  /** Start timestamps of others that were rolled back here meanwhile, and might be this one's commit ts. */
+  /** Start timestamps of other transactions that were rolled back on this key while it was locked. One may equal the commit ts. */
   readonly rollbackTs: readonly Ts[]
   readonly lastChange: LastChange
   readonly txnSource: bigint
-  /** Fair locking: granted although there was a newer version than the client knew. */
+  /** Fair locking: the lock was granted although the key had a version newer than the request's forUpdateTs. */
   readonly isLockedWithConflict: boolean
-  /** Counts the flushes of a large transaction, from 1; 0: not flushed. */
+  /** The number of the large transaction's flush that wrote this lock, from 1. 0 if no flush wrote it. */
   readonly generation: bigint
 }
 
@@ -112,7 +112,7 @@ function writeRare(record: Uint8Array, at: number, lock: Lock): number {
   return at
 }
 
-/** Steps through a record whose lengths may lie. */
+/** A bounds-checked reader for a lock record, whose length fields may be corrupt. */
 class LockReader {
   #at = valueAt
   constructor(readonly record: Uint8Array) {}
@@ -136,7 +136,7 @@ class LockReader {
     return keys
   }
 
-  /** Of things that take `bytes` each at least: nobody makes us reserve room for what is not there. */
+  /** Reads a count of items of at least `bytes` each. Checks that they fit, so that a corrupt count cannot cause a huge allocation. */
   count(bytes: number): number {
     const at = this.take(4)
     const count = readBigU32(this.record, at)
@@ -153,7 +153,7 @@ const notALock = (record: Uint8Array): BadRecordError =>
 const noKeys: readonly Uint8Array[] = []
 const noTs: readonly Ts[] = []
 
-/** Keys and value are views. @throws BadRecordError */
+/** Decodes a lock. Its keys and value are views of `record`. @throws BadRecordError */
 export function decodeLock(record: Uint8Array): Lock {
   const type = typeOf(record)
   const flags = record[1] ?? 0
@@ -180,7 +180,7 @@ export function decodeLock(record: Uint8Array): Lock {
   }
 }
 
-/** A lock with all that is seldom said left out. */
+/** Creates a lock, with defaults for the optional fields. */
 export const newLock = (fields: Pick<Lock, 'type' | 'primary' | 'startTs' | 'ttl'> & Partial<Lock>): Lock => ({
   type: fields.type, primary: fields.primary, startTs: fields.startTs, ttl: fields.ttl, shortValue: fields.shortValue,
   forUpdateTs: fields.forUpdateTs ?? tsZero, txnSize: fields.txnSize ?? 0n, minCommitTs: fields.minCommitTs ?? tsZero,
@@ -198,7 +198,7 @@ export const lockInfo = (key: Uint8Array, lock: Lock): LockInfo => ({
   lockForUpdateTs: lock.forUpdateTs, useAsyncCommit: lock.useAsyncCommit, minCommitTs: lock.minCommitTs, secondaries: lock.secondaries,
 })
 
-/** What a prewritten lock becomes when it is committed. */
+/** The type of the commit record for a prewritten lock. */
 export function writeTypeOf(type: LockType): WriteType {
   assert(type !== LockType.Pessimistic, 'a pessimistic lock is no change')
   return type as WriteType

@@ -4,15 +4,15 @@ import { readU32, writeSized, writeU32 } from '../common/u32.js'
 import type { Row } from '../engine/api.js'
 import type { KeyMemory, KeyRead, KeyVersions } from './prefetch.js'
 
-/** Prefetched keys in one piece: LAYOUT.md. */
+/** Flags for what to prefetch of a key. LAYOUT.md defines the packed request and response. */
 const part = { versions: 1, newestValue: 2, valueAt: 4 } as const
-/** In front of each key that is asked for. */
+/** Size of the header before each requested key. */
 export const readEntryBytes = 4 + 2 * tsBytes + 4
 
 const partsOf = ({ withVersions, value }: KeyRead): number =>
   (withVersions ? part.versions : 0) | (value === 'newest' ? part.newestValue : value === 'none' ? 0 : part.valueAt)
 
-/** @returns the position behind it */
+/** @returns the offset after the entry */
 export function writeReadEntry(request: Uint8Array, at: number, read: KeyRead): number {
   const { engineKey, startTs, value } = read
   writeU32(request, at, partsOf(read))
@@ -24,7 +24,7 @@ export function writeReadEntry(request: Uint8Array, at: number, read: KeyRead): 
 const headerBytes = 16
 const noRow = 0xff
 
-/** @param answer  owned */
+/** Decodes the addon's prefetch response. @param answer  owned bytes */
 // hot path: bench/micro/records
 export function decodeMemories(answer: Uint8Array, reads: readonly KeyRead[]): KeyMemory[] {
   let at = 0

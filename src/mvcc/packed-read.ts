@@ -16,27 +16,27 @@ import type { RecordSource } from './source.js'
 import { newerThanRead, Reader } from './visibility.js'
 
 /**
- * A read in both its forms: by the reference, from any source, and by native code, which is asked in one piece of bytes and
- * answers in one (LAYOUT.md).
+ * A read with two implementations: the reference, which works on any RecordSource, and the addon, which takes one request
+ * buffer and returns one response buffer (LAYOUT.md).
  */
 export interface PackedRead<Answer> {
   readonly request: () => Uint8Array
-  /** @param answer  owned */
+  /** Decodes the addon's response. @param answer  owned bytes */
   readonly decode: (answer: Uint8Array) => Answer
   readonly reference: (source: RecordSource) => Answer
-  /** Where in time it looks. Absent: at what is newest. */
+  /** The read timestamp. Absent for a read of the newest records. */
   readonly readTs?: Ts
 }
 
-/** What a service passes on: rows in one piece, and apart from them why others cannot be told. */
+/** The result of a get or scan, ready to send: the packed rows, and separately the errors of keys that could not be read. */
 export interface RowsAnswer {
   readonly rows: PackedRows
-  /** One for each row, when asked for. */
+  /** The commit timestamp of each row, if requested. */
   readonly commitTs: readonly Ts[]
   readonly errors: readonly KeyError[]
-  /** Of a get: so many keys were looked at. */
+  /** For a get: how many of the requested keys were read. */
   readonly keysRead: number
-  /** Of a scan: where to go on; undefined: the range is done. */
+  /** For a scan: the position of the next page, or undefined at the end of the range. */
   readonly resume: Uint8Array | undefined
   readonly statistics: ReadStatistics
 }
@@ -69,7 +69,7 @@ const headerBytes = 36
 const u32Max = 0xffff_ffff
 const noTs: readonly Ts[] = []
 
-/** What the kinds of requests say each in its own way. */
+/** The header fields that depend on the kind of request. */
 interface Header {
   readonly kind: number
   readonly flags: number
@@ -79,13 +79,13 @@ interface Header {
   readonly sampleStep: number
 }
 
-/** Whoever wants commit timestamps finds none in a lock. */
+/** A lock has no commit timestamp, so a read that needs those cannot take values from committed locks. */
 const committedLocks = (at: ReadAt): readonly Ts[] => at.needCommitTs ? noTs : at.committedLocks
 
 const newRequest = (at: ReadAt, bodyBytes: number): Uint8Array =>
   recordBytes(headerBytes + tsBytes * (at.resolvedLocks.length + committedLocks(at).length) + bodyBytes)
 
-/** @returns where the body begins */
+/** @returns the offset of the request's body */
 function writeHeader(request: Uint8Array, at: ReadAt, header: Header): number {
   const committed = committedLocks(at)
   request[0] = header.kind
@@ -155,7 +155,7 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
     position = end
   }
   return {
-    // What came before a conflict counts as work alone.
+    // A conflict discards the rows read before it. They count only in the statistics.
     rows: isConflict ? PackedRows.of([]) : new PackedRows(answer.subarray(answerHeaderBytes, rowsEnd), rows),
     commitTs: isConflict ? noTs : commitTs, errors, keysRead: readU32(answer, 12),
     resume: flags & answerFlag.resume ? answer.subarray(position) : undefined,
@@ -166,7 +166,7 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
   }
 }
 
-/** @param why  the lock that is in the way, or the commit ts of something newer */
+/** The error for a key that could not be read. @param why  the blocking lock, or the commit timestamp of a newer version */
 export function blockedRead(at: ReadAt, key: Uint8Array, why: Uint8Array): KeyError {
   if (why.length === tsBytes) return newerThanRead({ ts: at.ts, key, primary: emptyBytes, startTs: tsZero, commitTs: readTs(why, 0) })
   const met = new Reader(at).meets(key, decodeLock(why))

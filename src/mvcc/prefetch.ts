@@ -9,46 +9,46 @@ import { checkWrite, lastChangeAt, readLastChange, shortValueOf, writeStartTsAt,
 import { typeOf } from './record-bytes.js'
 
 /**
- * What a command must see of one key, asked before it decides. Its lock is always read. Plain data: native code serves
- * many of these in one call, `prefetch` is the reference for what it must bring.
+ * What to prefetch of one key before a command runs. The lock is always read. The addon serves many of these in one call, and
+ * `prefetch` is the reference implementation.
  */
 export interface KeyRead {
-  /** As the client knows it. */
+  /** The user key. */
   readonly key: Uint8Array
   readonly engineKey: Uint8Array
-  /** Of the transaction in question. */
+  /** The start timestamp of the command's transaction. */
   readonly startTs: Ts
   readonly withVersions: boolean
-  /** newest: that of `data`, when it is a Put with its value in CF default; a Ts: what is there under this start ts. */
+  /** Which value to read from CF default: that of the newest Put or Delete, if it has one there, or the one with this start ts. */
   readonly value: 'none' | 'newest' | Ts
 }
 
-/** What was found. Bytes are borrowed until the command has decided. */
+/** The prefetched records of one key. The bytes are borrowed until the command has run. */
 export interface KeyMemory {
   readonly lock: Uint8Array | undefined
-  /** undefined: not asked for. */
+  /** undefined if the versions were not requested. */
   readonly versions: KeyVersions | undefined
-  /** From CF default; its key ends with the start ts. */
+  /** The requested row of CF default. Its key ends with the start timestamp. */
   readonly value: Row | undefined
 }
 
 /**
- * The write records that can matter to a transaction, out of however many there are: found in one pass, newest first,
- * which ends below its start ts as soon as `data` is known. Their keys end with the commit ts. One record may be several.
+ * The few commit records of a key that can affect a transaction. One pass finds them, newest first, and stops below the start
+ * timestamp as soon as `data` is known. The row keys end with the commit timestamp. Several fields may refer to one record.
  */
 export interface KeyVersions {
   readonly newest: Row | undefined
-  /** The newest that is no Rollback. */
+  /** The newest record that is not a Rollback. */
   readonly newestCommit: Row | undefined
-  /** The newest Put or Delete; behind a Lock that knows where, without looking at what lies between. */
+  /** The newest Put or Delete. A last-change pointer may lead to it without reading the records in between. */
   readonly data: Row | undefined
-  /** Records from the newest to `data`, itself included; an estimate. */
+  /** The estimated number of records from the newest up to and including `data`. */
   readonly versionsToData: number
-  /** The record of the transaction itself. */
+  /** The transaction's own commit or rollback record. */
   readonly own: Row | undefined
-  /** The newest at or below its start ts. */
+  /** The newest record at or below the transaction's start timestamp. */
   readonly atStart: Row | undefined
-  /** The oldest Put or Delete above its start ts. */
+  /** The oldest Put or Delete above the transaction's start timestamp. */
   readonly dataAfterStart: Row | undefined
 }
 

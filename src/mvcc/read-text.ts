@@ -3,8 +3,8 @@ import { tsText, bytesText, describeKeyError, parseBytes, parseTs } from './text
 import type { GetAnswer, GetRead, Isolation, ReadAt, ReadRow, ScanAnswer, ScanRead } from './read.js'
 
 /**
- * Reads and their answers as text. Two readers agree when the texts of their answers are equal, and a read that they
- * disagree on is replayed from its line.
+ * Formats a read as one line. Tests compare two readers by the text of their results, and use this line to replay a read on
+ * which they disagree.
  */
 export function describeRead(read: GetRead | ScanRead): string {
   const words: string[] = [read.kind, `ts=${tsText(read.ts)}`, `isolation=${read.isolation}`]
@@ -26,7 +26,7 @@ export function describeRead(read: GetRead | ScanRead): string {
 
 const isolations: readonly string[] = ['SI', 'RC', 'RcCheckTs'] satisfies readonly Isolation[]
 
-/** The inverse of describeRead. What is left out has a default: SI, no limit, the whole range. @throws StorageError invalid */
+/** The inverse of describeRead. Omitted fields default to SI, no limit and the whole range. @throws StorageError invalid */
 export function parseRead(text: string): GetRead | ScanRead {
   const [kind, ...words] = text.trim().split(/\s+/)
   const facts = new Map(words.map(word => {
@@ -53,7 +53,7 @@ export function parseRead(text: string): GetRead | ScanRead {
 const describeRow = (row: ReadRow): string => row.error !== undefined ? `${bytesText(row.key)} ! ${describeKeyError(row.error)}` :
   `${bytesText(row.key)} = ${bytesText(row.value)}${row.commitTs === undefined ? '' : ` @${row.commitTs}`}`
 
-/** A line a row, then where it ended and what it cost. */
+/** Formats a result: one line per row, then the resume position and the statistics. */
 export function describeAnswer(answer: GetAnswer | ScanAnswer): string {
   const lines = answer.rows.map(describeRow)
   if ('keysRead' in answer) lines.push(`keys ${answer.keysRead}`)

@@ -2,42 +2,42 @@ import type { Ts } from '../common/ids.js'
 import type { KeyError } from '../common/key-error.js'
 
 /**
- * Reads as plain data: what the reference reader (reader.ts) and the native one are asked and answer. Both must agree
- * to the byte; read-text.ts has the text in which they are compared.
+ * The requests and results of MVCC reads. The reference reader (reader.ts) and the native one must return identical results,
+ * which tests compare in the text form of read-text.ts.
  */
 export type Isolation =
-  /** A snapshot: locks that might commit at or below ts are in the way. */
+  /** Snapshot isolation: locks that might commit at or below ts block the read. */
   | 'SI'
-  /** What is committed; locks are ignored. */
+  /** Read committed: locks are ignored. */
   | 'RC'
-  /** What is committed, provided that nothing newer is: else WriteConflict, and the statement reads again. */
+  /** Read committed, but a newer version or lock causes WriteConflict, and the statement reads again. */
   | 'RcCheckTs'
 
 export interface ReadAt {
-  /** tsMax: the latest. */
+  /** The read timestamp. tsMax reads the latest version. */
   readonly ts: Ts
   readonly isolation: Isolation
-  /** Start timestamps of transactions that are rolled back, or commit above ts: their locks are passed. */
+  /** Start timestamps of transactions that are rolled back or commit above ts. Their locks are ignored. */
   readonly resolvedLocks: readonly Ts[]
   /**
-   * Of such as are committed at or below ts: their locks are read as if they were commit records. A large transaction, which reads at
-   * its start ts, names itself to see what it has flushed.
+   * Start timestamps of transactions that are committed at or below ts. Their locks are read like commit records. A large
+   * transaction, which reads at its start timestamp, lists itself to see its flushed writes.
    */
   readonly committedLocks: readonly Ts[]
-  /** On another replica than the leader "the latest" may not pass a lock by being its primary key. */
+  /** On a follower, a read of the latest version must not ignore a primary lock, because the replica may lag behind its commit. */
   readonly isReplicaRead: boolean
-  /** Answer commit timestamps; locks of committed transactions have none, and are in the way then. */
+  /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
   readonly needCommitTs: boolean
 }
 
 export interface GetRead extends ReadAt {
   readonly kind: 'get'
-  /** As the client knows them. */
+  /** User keys, not engine keys. */
   readonly keys: readonly Uint8Array[]
   readonly bytesMax: number
 }
 
-/** Spelled out: to spread `at` would cost a third of a get. */
+/** Lists the fields explicitly, because spreading `at` would cost a third of a get. */
 export const getRead = (at: ReadAt, keys: readonly Uint8Array[], bytesMax: number): GetRead => ({
   ts: at.ts, isolation: at.isolation, resolvedLocks: at.resolvedLocks, committedLocks: at.committedLocks, isReplicaRead: at.isReplicaRead,
   needCommitTs: at.needCommitTs, kind: 'get', keys, bytesMax,
@@ -45,51 +45,51 @@ export const getRead = (at: ReadAt, keys: readonly Uint8Array[], bytesMax: numbe
 
 export interface ScanRead extends ReadAt {
   readonly kind: 'scan'
-  /** [start, end) in engine keys, so that a region's boundary fits; empty end: no bound. `reverse` walks it down from end. */
+  /** [start, end) in engine keys, so that a region boundary can be used. An empty `end` is unbounded. A reverse scan starts at `end`. */
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly isReverse: boolean
   readonly rowsMax: number
   readonly bytesMax: number
-  /** So many keys are looked at, visible or not: over a million deleted ones a page ends without any row. */
+  /** Maximum keys examined, visible or not. A scan over many deleted keys may therefore return an empty page. */
   readonly keysMax: number
   readonly keysOnly: boolean
-  /** Every so manieth row, from the first; 0 and 1: all. Locked keys are answered always and not counted. */
+  /** Return every nth row, starting with the first; 0 and 1 return all. Locked keys are always returned and are not counted. */
   readonly sampleStep: number
 }
 
-/** Something that is there, or that cannot be told because of `error`. */
+/** A key with its value, or with the error that prevented reading it. */
 export interface ReadRow {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly commitTs: Ts | undefined
   readonly error: KeyError | undefined
-  /** What it weighs against bytesMax: key and value, or what is in the way of it. At least one is answered, whatever it weighs. */
+  /** The size that counts toward bytesMax: the key plus its value or blocking lock. The first row is returned whatever its size. */
   readonly bytes: number
 }
 
 /** TiKV's ScanDetailV2. */
 export interface ReadStatistics {
-  /** Rows answered without an error, and the bytes of their keys and values. */
+  /** The number of rows returned without an error, and the bytes of their keys and values. */
   readonly processedVersions: number
   readonly processedVersionsSize: number
-  /** Write records whose content was looked at. Newer ones than ts are passed by a seek and do not count. */
+  /** The number of commit records examined. A seek skips those newer than ts, so they do not count. */
   readonly totalVersions: number
 }
 
 export interface GetAnswer {
-  /** In the order of keys; absent ones are left out. */
+  /** In the order of the requested keys. Keys that do not exist are omitted. */
   readonly rows: readonly ReadRow[]
-  /** So many keys were looked at when bytesMax ended it: at least one, as long as there is one. */
+  /** How many of the requested keys were read before bytesMax was reached; at least one if any was requested. */
   readonly keysRead: number
   readonly statistics: ReadStatistics
 }
 
 export interface ScanAnswer {
   readonly rows: readonly ReadRow[]
-  /** A limit ended the page: the next one has this `start` (reverse: this `end`). undefined: the range is done. */
+  /** Set if a limit ended the page: the next page's `start`, or its `end` in reverse. undefined at the end of the range. */
   readonly resume: Uint8Array | undefined
-  /** RcCheckTs alone: something newer ended all; there are no rows. */
+  /** RcCheckTs only: the conflict that aborted the scan. No rows are returned with it. */
   readonly error: KeyError | undefined
   readonly statistics: ReadStatistics
 }

@@ -17,15 +17,15 @@ import { newerThanRead, Reader } from './visibility.js'
 import { checkWrite, gcFenceAt, lastChangeAt, shortValueOf, writeStartTsAt, WriteType } from './write.js'
 import { typeOf } from './record-bytes.js'
 
-/** From so many versions on, a reader goes where `lastChange` points instead of walking there. */
+/** A reader follows the `lastChange` pointer if it skips at least this many versions. Otherwise it iterates. */
 export const lastChangeJumpMin = 8
 const versionsBytesMax = 1 << 20
 
 /**
- * The reference: what a read of MVCC data must answer, told as plainly as it can be. A scan is the gets of the keys it
- * meets. The simulator's engine reads with it, and the native reader (native/mvcc/mvcc_reader.cc, mvcc_scan.cc) is held equal to it.
+ * The reference implementation of MVCC reads, kept as simple as possible: a scan is a get of each key in its range. The
+ * simulator's engine uses it, and tests compare the native reader (native/mvcc/mvcc_reader.cc, mvcc_scan.cc) with it.
  *
- * Locks that are in memory alone are not seen here: who serves the read asks ConcurrencyManager first.
+ * It does not see memory locks. The caller must check ConcurrencyManager first.
  */
 export function readKeys(source: RecordSource, read: GetRead): GetAnswer {
   const reader = new KeyReader(source, read, false)
@@ -66,10 +66,10 @@ export function scanKeys(source: RecordSource, read: ScanRead): ScanAnswer {
   }
 }
 
-/** Reads one key after another at the same timestamp. Works on the bytes of records; a lock is rare enough to be decoded. */
+/** Reads keys one by one at the same timestamp. Commit records are read in place; locks are rare enough to be decoded. */
 class KeyReader {
   readonly #reader: Reader
-  /** The read's ts as it stands in keys. */
+  /** The read timestamp, encoded as in a version key. */
   readonly #tsBytes: Uint8Array
   #processedVersions = 0
   #processedVersionsSize = 0
@@ -86,7 +86,7 @@ class KeyReader {
     }
   }
 
-  /** Counts a row that is answered. */
+  /** Adds a returned row to the statistics. */
   count(row: ReadRow): ReadRow {
     if (row.error === undefined) {
       this.#processedVersions++
@@ -143,7 +143,7 @@ class KeyReader {
     return undefined
   }
 
-  /** Below a record that changed nothing. */
+  /** The next record to examine after a Lock or Rollback record. */
   #olderVersion(row: Row, engineKey: Uint8Array): Row | undefined {
     const at = lastChangeAt(row.value)
     if (at >= 0) {
@@ -165,7 +165,7 @@ class KeyReader {
     return page.rows[0]
   }
 
-  /** isBehindFence on bytes: a fence that is set and at or below ts. */
+  /** isBehindFence on an encoded record: true if its GC fence is set and at or below the read timestamp. */
   #isGhost(record: Uint8Array): boolean {
     const at = gcFenceAt(record)
     if (at < 0 || isTsZeroAt(record, at)) return false

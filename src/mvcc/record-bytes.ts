@@ -1,15 +1,15 @@
 import { ByteSlab } from '../common/byte-slab.js'
 
-/** Up to here V8 keeps the bytes on its own heap, which is as quick as a slab. */
+/** V8 allocates typed arrays up to this size on its own heap, which is as fast as a slab. */
 const onHeapBytesMax = 64
 const slab = new ByteSlab()
 
-/** Zeros for a key or a record that is copied into a batch before long. */
+/** Allocates zeroed bytes for a short-lived key or record that will be copied into a batch. */
 export const recordBytes = (length: number): Uint8Array => length <= onHeapBytesMax ? new Uint8Array(length) : slab.take(length)
 
 /**
- * Locks and commit records begin alike (LAYOUT.md): type, flags, length of the short value. Its high four bits stand above the type, for it
- * was a byte long at first.
+ * Writes the header that locks and commit records share (LAYOUT.md): type, flags and the short value's length. The length was
+ * originally one byte, so its high four bits are stored in the high half of the type byte.
  */
 export function writeHead(record: Uint8Array, type: number, flags: number, shortValueBytes: number): void {
   record[0] = type | shortValueBytes >> 8 << 4

@@ -1,4 +1,4 @@
 import type { EngineReader } from '../engine/api.js'
 
-/** All that the pure side reads from: an engine, a snapshot of it, or anything that answers alike. */
+/** The read interface that this module needs: an engine, an engine snapshot or an equivalent. */
 export type RecordSource = Pick<EngineReader, 'get' | 'scan'>

@@ -10,12 +10,12 @@ import { WriteType } from './write.js'
 import type { Write } from './write.js'
 
 /**
- * Stable text of records and errors, one line each: for `ctl mvcc`, for golden tests, and to compare two readers.
- * What is not said has its usual value.
+ * Stable one-line text forms of records and errors, for `ctl mvcc`, golden tests and comparing readers. Fields with their
+ * default value are omitted.
  */
 const plain = /^(?!0x)[\w./:-]+$/
 
-/** Simple words stay readable, everything else is 0x and hex digits. */
+/** Formats bytes as text if they are a simple word, otherwise as 0x and hex digits. */
 export function bytesText(bytes: Uint8Array): string {
   const text = bytes.every(byte => byte < 0x80) ? fromUtf8(bytes) : ''
   return plain.test(text) ? text : `0x${toHex(bytes)}`

@@ -1,6 +1,6 @@
 import type { Ts } from '../common/ids.js'
 
-/** Timestamps to look up: a sorted array, since no Map takes a bigint cheaply. Made when first asked, which is seldom. */
+/** A set of timestamps in a sorted array, because bigint keys are slow in a Map. It is sorted on the first look-up, which is rare. */
 export class TsSet {
   #sorted: BigUint64Array | undefined
 

@@ -9,7 +9,7 @@ import { TsSet } from './ts-set.js'
 
 const none: readonly Ts[] = []
 
-/** A reader, as far as locks care: where it reads and which transactions' fate it knows. */
+/** Decides which locks block a read, from its timestamp and the transactions whose outcome it knows. */
 export class Reader {
   readonly ts: Ts
   readonly isolation: Isolation
@@ -26,9 +26,9 @@ export class Reader {
   }
 
   /**
-   * What a lock on `key` means to this reader.
+   * Checks a lock on `key` against this read.
    *
-   * @returns pass: as if it were not there; committed: its value is the answer
+   * @returns `pass` to ignore the lock, `committed` to return the lock's value, or the error for a blocking lock
    */
   meets(key: Uint8Array, lock: Lock): 'pass' | 'committed' | KeyError {
     if (this.isolation === 'RC' || lock.type === LockType.Lock || lock.type === LockType.Pessimistic) return 'pass'
@@ -42,8 +42,8 @@ export class Reader {
 
   #mayCommitBelow(key: Uint8Array, lock: Lock): boolean {
     if (lock.startTs > this.ts || lock.minCommitTs > this.ts) return false
-    // "The latest" of a primary key needs no decision: as long as its lock stands, the transaction is not committed.
-    // An async commit or 1PC may be without the lock having gone; so may any, on a replica that lags.
+    // A read of the latest version may ignore a primary lock: while the lock exists, the transaction is not committed. This
+    // does not hold for async commit and 1PC, or on a replica that may lag.
     const isUndecided = this.ts === tsMax && !lock.useAsyncCommit && !lock.useOnePc && !this.#isReplicaRead
     return !(isUndecided && equalBytes(lock.primary, key))
   }

@@ -11,35 +11,35 @@ import { recordBytes, shortValueBytesOf, typeOf, writeHead } from './record-byte
 export const WriteType = { Put: 1, Delete: 2, Lock: 3, Rollback: 4 } as const
 export type WriteType = (typeof WriteType)[keyof typeof WriteType]
 
-/** Longer values stand in CF default: they are written once, and found by a second look. */
+/** The largest value stored inline. Longer values go to CF default, where they are written once but cost a second look-up. */
 export const shortValueBytesMax = 1_024
-/** What nodes without the feature `kilobyteValues` can read. */
+/** The largest inline value that nodes without the feature `kilobyteValues` can read. */
 export const oldShortValueBytesMax = 255
 
 /** A commit record: what the transaction `startTs` did to the key at the commit ts in the record's own key. */
 export interface Write {
   readonly type: WriteType
   readonly startTs: Ts
-  /** Put without it: the value is in CF default under startTs. */
+  /** The inline value. A Put without one has its value in CF default under startTs. */
   readonly shortValue: Uint8Array | undefined
-  /** Of a Rollback: a later one does not take it away. */
+  /** For a Rollback: a later rollback must not delete this record. */
   readonly isProtected: boolean
   /**
-   * The transaction whose start ts is this record's commit ts was rolled back. Its own record would have had this very
-   * place, so that the two share it. Async commit makes such equal timestamps, PD never does.
+   * Set if the transaction whose start ts equals this record's commit ts was rolled back. Its Rollback record would have the
+   * same key, so the two share this record. Only async commit produces such equal timestamps; PD never does.
    */
   readonly hasOverlappedRollback: boolean
   /**
-   * Set when that mark was put on a record that stood already, because a late replica may apply this after its GC took
-   * the record away: the commit ts of the next newer Put or Delete then, 0 if there was none. A reader who finds this
-   * record as the newest, though the fence is at or below his ts, looks at a ghost.
+   * Set when hasOverlappedRollback was added to an existing record: the commit ts of the next newer Put or Delete at that time,
+   * or 0 if there was none. A lagging replica may apply the rewrite after its GC deleted the record, which would restore it. A
+   * reader that finds this record as the newest, although the fence is at or below its timestamp, must treat it as deleted.
    */
   readonly gcFence: Ts | undefined
   readonly lastChange: LastChange
   readonly txnSource: bigint
 }
 
-/** LAYOUT.md: type u8, flags u8, short value's length u8, start ts, short value, and what the flags name, in their order. */
+/** The layout (LAYOUT.md): type u8, flags u8, short value's length u8, start ts, short value, then the optional fields in flag order. */
 export const writeStartTsAt = 3
 export const writeValueAt = writeStartTsAt + tsBytes
 
@@ -96,7 +96,7 @@ export const readLastChange = (record: Uint8Array, at: number): LastChange => ({
   ts: readTs(record, at), versions: readBigU32(record, at + tsBytes),
 })
 
-/** The short value is a view. @throws BadRecordError */
+/** Decodes a commit record. Its short value is a view of `record`. @throws BadRecordError */
 export function decodeWrite(record: Uint8Array): Write {
   checkWrite(record)
   const flags = record[1]!
@@ -120,7 +120,7 @@ export function decodeWrite(record: Uint8Array): Write {
   }
 }
 
-/** @throws BadRecordError */
+/** Validates the type, flags and length of an encoded commit record. @throws BadRecordError */
 export function checkWrite(record: Uint8Array): void {
   const type = typeOf(record)
   const flags = record[1] ?? 0
@@ -131,20 +131,20 @@ export function checkWrite(record: Uint8Array): void {
 
 /**
  * @param write   the newest record at or below `readTs`
- * @returns       false: GC took it away long ago and the rewriting of a late replica brought it back
+ * @returns       true if GC had deleted the record and a late rewrite restored it (Write.gcFence)
  */
 export const isBehindFence = (write: Write, readTs: Ts): boolean =>
   write.gcFence !== undefined && write.gcFence !== tsZero && write.gcFence <= readTs
 
-// ---- Row loops look at the bytes: no object, no bigint. ----
+// ---- Accessors for encoded records. Loops over rows use them to avoid creating objects and bigints. ----
 
 /** @returns a view, or undefined when the value is in CF default */
 export const shortValueOf = (record: Uint8Array): Uint8Array | undefined =>
   record[1]! & flag.shortValue ? record.subarray(writeValueAt, writeValueAt + shortValueBytesOf(record)) : undefined
 
-/** Where the gc fence is, or -1. */
+/** The offset of the GC fence, or -1. */
 export const gcFenceAt = (record: Uint8Array): number => record[1]! & flag.gcFence ? writeValueAt + shortValueBytesOf(record) : -1
 
-/** Where the last change is, or -1. */
+/** The offset of the last-change pointer, or -1. */
 export const lastChangeAt = (record: Uint8Array): number =>
   record[1]! & flag.lastChange ? writeValueAt + shortValueBytesOf(record) + (record[1]! & flag.gcFence ? tsBytes : 0) : -1
