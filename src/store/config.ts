@@ -41,10 +41,10 @@ export const defaultStoreConfig: StoreConfig = {
   gcCheckMs: 10_000,
 }
 
-/** A follower counts whole ticks, the first of which may be short; clocks of two stores drift apart by less than 5 %. */
+/** The margin for clock drift between two stores, assumed below 5 %. The lease also omits one tick, because the first may be short. */
 const driftShare = 0.95
 
-/** @returns every mistake at once, in words that name the fields; empty when the configuration is good */
+/** @returns a message for each invalid setting, naming the fields; empty if the configuration is valid */
 export function storeConfigMistakes(config: StoreConfig): readonly string[] {
   const mistakes: string[] = []
   const check = (good: boolean, text: string): void => { if (!good) mistakes.push(text) }
@@ -58,7 +58,7 @@ export function storeConfigMistakes(config: StoreConfig): readonly string[] {
   check(leaseTicks > heartbeatTicks, `leaseTicks (${leaseTicks}) must exceed heartbeatTicks (${heartbeatTicks})`)
   const leaseMsMax = (leaseTicks - 1) * tickMs * driftShare
   check(leaseMs < leaseMsMax, `leaseMs (${leaseMs}) must be below (leaseTicks - 1) * tickMs * ${driftShare} = ${leaseMsMax}`)
-  // With less between them a region would be cut, and its parts merged again.
+  // With a smaller gap, a region would be split and its parts merged again.
   for (const [max, split] of [['regionMaxBytes', 'regionSplitBytes'], ['regionMaxKeys', 'regionSplitKeys']] as const) {
     check(config[max] >= 1.25 * config[split], `${max} (${config[max]}) must be 1.25 times ${split} (${config[split]}) or more`)
   }
@@ -66,145 +66,145 @@ export function storeConfigMistakes(config: StoreConfig): readonly string[] {
   return mistakes
 }
 
-/** Fixed sizes that are nobody's knob. */
+/** Limits that are not configurable. */
 export const storeLimits = {
-  /** An entry is closed when it has grown to this; one request alone may be larger (limits.entryBytesMax). */
+  /** An entry takes no more requests at this size. A single request may be larger (limits.entryBytesMax). */
   entryBytesAim: 1 << 20,
   loneWriteBytesMin: 16 << 10,
-  /** Of one region in one turn of the loop: they are copied to the log and to each follower. The others wait for the next. */
+  /** Bytes that one region proposes per turn, because they are copied to the log and to each follower. The rest waits. */
   proposeTurnBytes: 256 << 10,
-  /** Sections of one entry: they are counted in 16 bits. */
+  /** Requests per entry. The header counts them in 16 bits. */
   entrySectionsMax: 0xffff,
-  /** Conditional operations read the engine at apply: an entry of them is over in a few ms. */
+  /** Requests per conditional entry. They read the engine at apply, and one entry should take only a few ms. */
   conditionalSectionsMax: 1024,
-  /** Committed bytes handed out to apply and not done yet, per region. */
+  /** Committed bytes per region that Raft has handed out and that are not applied yet. */
   applyingBytesMax: 8 << 20,
-  /** A follower of a busy region lets this much wait before it applies it (apply-deferral.ts). Below `replicaLagEntriesMax`. */
+  /** The backlog at which a follower of a busy region applies (apply-deferral.ts). Must be below `replicaLagEntriesMax`. */
   deferredApplyEntriesMax: 32,
   deferredApplyBytesMax: 64 << 10,
-  /** What a leader withholds from a lazy follower at most. With the deferred entries, below `replicaLagEntriesMax`. */
+  /** The most that a leader withholds from a lazy follower. Together with the deferred entries, below `replicaLagEntriesMax`. */
   withheldProposalsMax: 64,
   withheldBytesMax: 256 << 10,
-  /** Entries applied in one turn, over all regions; the rest waits for the next. */
+  /** Bytes of entries applied in one turn, over all regions. The rest waits for the next turn. */
   applyTurnBytes: 2 << 20,
-  /** After so long a turn applies no further conditional entries. */
+  /** A turn applies no further conditional entries after this time. */
   applyTurnMs: 4,
-  /** One engine batch of a turn; the next one begins beyond. */
+  /** The size at which the applier writes its engine batch and starts another. */
   applyBatchBytesAim: 1 << 20,
-  /** Vote requests kept for children that are not split off yet. */
+  /** Vote requests that are buffered for regions whose split is not applied here yet. */
   parkedMessagesMax: 4096,
-  /** For so long. A candidate asks again. */
+  /** How long such a vote request is buffered. A candidate repeats its request. */
   parkedMsMax: 10_000,
-  /** Peers that are no members as far as we know, and where they wrote from; per replica. */
+  /** Per replica, the number of senders outside the known membership whose stores are remembered, for responses. */
   strangersMax: 16,
-  /** Replicas that a message called into being, and that have no region yet. */
+  /** Uninitialized replicas, which a Raft message created and which have no region yet. */
   unbornMax: 4_096,
-  /** How long a request without a budget of its own waits. */
+  /** The timeout of a request that specifies none. */
   requestTimeoutMs: 10_000,
-  /** States of the engine that readers hold on to beyond a turn of the loop, and how long each may without getting on. */
+  /** Engine snapshots that readers hold across turns, and how long each may be held without renewal. */
   pinsMax: 4_096,
   pinMsMax: 600_000,
-  /** A follower keeps this many entries behind its applied index, for the day it leads. */
+  /** A follower keeps this many entries before its applied index, in case it becomes leader. */
   followerKeepEntries: 4096,
-  /** At so many times the size limit the log is cut although a living follower still needs it. */
+  /** At this multiple of the size limit, the log is truncated even if a live follower still needs it. */
   logGcPatience: 4,
-  /** A long log makes the engine flush when this share of its limit is new since the last flush. */
+  /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
   logGcFlushShare: 8,
-  /** Log GC goes round all regions in slices: regions of a slice, those of them for which the engine is asked, pause. */
+  /** Log GC visits regions in slices: the regions per slice, the engine reads per slice, and the pause between slices. */
   logGcSliceRegions: 4096,
   logGcSliceLooks: 128,
   logGcSlicePauseMs: 20,
-  /** A region that had nothing to cut is looked at again after this long, if nothing else calls for it. */
+  /** A region with nothing to truncate is checked again after this time, unless a flush or new entries prompt it sooner. */
   logGcLookAgainMs: 5_000,
-  /** Compaction below this many entries is not worth a record. */
+  /** Truncating fewer entries is not worth a log record. */
   compactEntriesMin: 256,
-  /** A peer that was not heard for this long is reported as down. */
+  /** A peer that has sent nothing for this long is reported as down. */
   peerDownMs: 10_000,
-  /** A transfer target that is farther behind is refused: proposals stand still meanwhile. */
+  /** A transfer target that lags further is rejected, because proposals are blocked while it catches up. */
   transferLagEntriesMax: 1024,
-  /** So is one that has not even been sent more than so many committed entries. */
+  /** A transfer target is also rejected if more committed entries than this have not even been sent to it. */
   transferUnsentEntriesMax: 16,
-  /** A store that stops and leads nothing goes after this long though clients go on asking it, unless `stopQuietMs` is longer. */
+  /** A stopping store without leaders exits after this time (or `stopQuietMs`, if longer), even if requests keep arriving. */
   stopLingerMsMax: 1_000,
   /** A replica that is farther behind is reported as pending. */
   pendingLagEntries: 512,
-  /** A replica that is farther behind what a read must show refuses it; another is quicker. */
+  /** A replica that is further behind a read's index rejects the read, because another replica will be faster. */
   replicaLagEntriesMax: 100,
-  /** And so does one that does not catch up in this time. */
+  /** A replica also rejects a read if it does not catch up within this time. */
   replicaWaitMsMax: 1_000,
-  /** A region without writes and reads for this long is quiet: no lease is kept for it, and it heartbeats less. */
+  /** A region without reads or writes for this long is quiet: its leader lets the lease lapse and sends fewer heartbeats. */
   quietMs: 1_000,
-  /** Chunks of one snapshot on their way. */
+  /** Chunks of one snapshot in flight. */
   snapshotWindow: 4,
-  /** Chunks of one snapshot that wait for the receiver's disk: a window, and what streams that broke have left. */
+  /** Chunks per snapshot that may wait for the receiver's disk: one window, plus those left by broken streams. */
   snapshotUnwrittenMax: 16,
-  /** Pause before an ingest that found no room is tried again. */
+  /** The pause before an ingest is retried on a full disk. */
   ingestRetryMs: 500,
-  /** Between two engine flushes that only let the logs of removed replicas go. */
+  /** The minimum interval between engine flushes whose only purpose is to free the logs of destroyed replicas. */
   flushRestMs: 5_000,
   snapshotStallMs: 30_000,
-  /** How long a store or a replica that took no snapshot is left alone: at first, and at most. */
+  /** The initial and maximum backoff for a store or replica that did not accept a snapshot. */
   snapshotBackoffMs: [500, 30_000],
-  /** The same of a replica whose range is somebody else's for now: asking costs little. */
+  /** The backoff if the snapshot overlaps another replica on the receiver. It is shorter, because such a retry is cheap. */
   snapshotOverlapBackoffMs: [250, 2_000],
-  /** Pauses after which a broken stream goes on; when none of them brings a block through, the snapshot is given up. */
+  /** The pauses before resuming a broken stream. If none of the attempts delivers a chunk, the snapshot is abandoned. */
   snapshotResumeMs: [100, 400, 1_000],
-  /** A snapshot that arrives keeps others out of its range, unless nothing of it has come for so long. */
+  /** An incoming snapshot reserves its range, until nothing of it has arrived for this long. */
   snapshotClaimMs: 3_000,
-  /** Pages of entries that a restart replays at a time. */
+  /** Bytes of entries that recovery reads from the log at a time. */
   replayBytes: 4 << 20,
-  /** Appends sent to one follower of a region and not answered: a stopped one must not fill our memory. */
+  /** Unacknowledged append bytes per follower of a region. A stalled follower must not fill the leader's memory. */
   inflightBytesMax: 16 << 20,
-  /** Regions whose size is looked at in one run of the split checker; parts that one is cut into at once, and pauses after failures. */
+  /** The split checker: regions measured per run, parts per split, and the initial and maximum backoff after a failure. */
   splitLooksPerRun: 32,
   splitPartsMax: 4,
   splitBackoffMs: [500, 120_000],
-  /** It is looked at when this share (one in …) of a region's size was written to it. */
+  /** A region's size is checked whenever 1/n of the split size has been written to it. */
   splitCheckShare: 16,
-  /** Regions that PD is told of in one turn of the loop. */
+  /** Region heartbeats built per turn. */
   beatsPerTurn: 128,
-  /** How often a store looks at what has no clock of its own: disk space, waiting requests, stale peers. */
+  /** The interval of periodic checks that have no timer of their own: disk space, request timeouts, stale peers. */
   patrolMs: 1_000,
-  /** Expired rows are taken away when they are this share (one in …) of a region's bytes: no more is wasted, nor read in vain. */
+  /** Expired rows are swept when they are 1/n of a region's bytes. That bounds both the wasted space and the wasted reads. */
   expiredShare: 8,
-  /** Below so much, files are not rewritten for them. */
+  /** Fewer expired bytes than this do not justify a compaction. */
   expiredBytesMin: 1 << 20,
-  /** One page of a sweep: rows, their keys, what they take on disk. */
+  /** Limits of one page of a sweep: rows, key bytes, and bytes read from disk. */
   sweepRows: 1024,
   sweepKeyBytes: 256 << 10,
   sweepReadBytes: 8 << 20,
-  /** After each page a sweep rests for this many times as long as that took, and at least so long. */
+  /** After each page, a sweep pauses for this multiple of the page's duration, and for at least `sweepRestMsMin`. */
   sweepRest: 4,
   sweepRestMsMin: 10,
-  /** A busy store is asked again after this long. */
+  /** How long a sweep waits if the store is busy. */
   sweepBusyMs: 1_000,
-  /** Regions whose files are looked at in one turn. */
+  /** Regions whose expiry statistics are checked in one turn. */
   sweepSliceRegions: 64,
-  /** Writes to a region while one of its pages is read; with more, the sweep ends and another round goes on. */
+  /** Bytes of writes to a region that are tracked while a page is read. With more, the sweep stops and a later round resumes it. */
   watchedBytesMax: 4 << 20,
-  /** Deleted keys that are seen to in one turn, what is read of each, and the pause behind a batch of deletes. */
+  /** GC of deleted keys: keys per turn, rows and bytes read per key, and the pause after a batch of deletes. */
   gcKeys: 64,
   gcRows: 256,
   gcBytes: 256 << 10,
   gcRestMs: 5,
-  /** A file is rewritten for old versions when it is older than so many checks. */
+  /** GC rewrites a file only if it is older than this many check intervals. */
   gcFileRestChecks: 6,
-  /** A store that stops asks each replica so often to take a region over. */
+  /** How many times a stopping store tries to transfer a region's leadership to each replica. */
   heirTriesMax: 2,
-  /** A transfer, a stop or a split waits so long for those who have something in memory to bring through raft first. */
+  /** How long a transfer, stop, split or merge waits for observers to replicate their in-memory state. */
   observersMsMax: 1_000,
-  /** A leader in a joint configuration tries so often to leave it. */
+  /** The interval at which a leader retries leaving a joint configuration. */
   jointExitMs: 10,
-  /** A leadership hand-over that has not happened by then is given up. */
+  /** A leader transfer that has not completed within this time is abandoned. */
   transferTimeoutMs: 3_000,
-  /** Writes to a region wait so long until all of its replicas have all entries, so that it can become part of its neighbour. */
+  /** How long a merge blocks writes to the source region while its replicas catch up. */
   mergeFreezeMsMax: 300,
-  /** How often a merge is looked at while it is new, for so long, and how often afterwards. */
+  /** A merge is polled every `mergePollMs` during its first `mergeFreshMs`, and every `mergeFreshMs` afterwards. */
   mergePollMs: 5,
   mergeFreshMs: 1_000,
-  /** How often a leader looks whether voters have answered before it changes who votes. */
+  /** Before a change of voters, the leader polls at this interval whether the voters have responded. */
   votesPollMs: 5,
 } as const
 
-/** Log and apply of a region begin here, so that "nothing" and "an empty region" differ. */
+/** A new region's log and applied index start here, so that an empty region differs from an uninitialized replica. */
 export const initialLog = { index: 5, term: 5 } as const

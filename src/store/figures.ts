@@ -16,7 +16,7 @@ import type { SnapshotSender } from './snapshot/snapshot-sender.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { WritePressure } from './write/write-pressure.js'
 
-/** Those parts of a store that have something to count. */
+/** The components of a store that report metrics. */
 export interface CountedParts {
   readonly shared: StoreShared
   readonly pump: ApplyPump
@@ -36,7 +36,7 @@ function countOf(peers: StoreShared['peers'], isCounted: (peer: Peer) => boolean
   return count
 }
 
-/** For /metrics. */
+/** The store's counters and gauges for /metrics. */
 export function storeFigures(parts: CountedParts): Readonly<Record<string, number>> {
   const { shared, pump, lifecycle, quarantine, sweeper, versions, disk, sender, receiver, pressure } = parts
   const { counters, peers, engine, log, applier, ledger } = shared
@@ -79,7 +79,7 @@ export function storeFigures(parts: CountedParts): Readonly<Record<string, numbe
   }
 }
 
-/** For PD. */
+/** The statistics for a store heartbeat to PD. */
 export function storeStats(
   shared: StoreShared, disk: DiskWatch, now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
 ): StoreStats {
@@ -109,7 +109,7 @@ export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
   }
 }
 
-/** How long calls into the engine kept the loop. */
+/** Metrics of how long engine calls blocked the event loop. */
 function callMetrics(calls: EngineCalls | undefined): Readonly<Record<string, number>> {
   if (calls === undefined) return {}
   const over = (us: number): number => calls.counts.reduce((sum, count, log2us) => 2 ** log2us > us ? sum + count : sum, 0)

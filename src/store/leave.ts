@@ -6,19 +6,19 @@ import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
 export interface Leaving {
-  /** Requests so far that another store had to serve. As long as they come, clients have not noticed yet. */
+  /** The number of requests redirected to other stores. While it grows, some clients still have stale routes. */
   readonly sentElsewhere: () => number
-  /** For PD, which then sends no more leaders here. */
+  /** The store heartbeat that makes PD stop moving leaders to this store. */
   readonly stats: () => StoreStats
-  /** @returns whom it asked to take over */
+  /** Starts a leader transfer to a voter that is not in `but`. @returns the target */
   readonly handOver: (peer: Peer, but: ReadonlySet<PeerId>) => PeerId | undefined
-  /** Nothing more is begun: whoever waits hears so. */
+  /** Stops all work and fails the requests that are still waiting. */
   readonly end: () => void
 }
 
 /**
- * Hands over, answers what is under way, then stays until no request comes any more that belongs to another store: a client
- * whose connection ends under a write cannot know what became of it.
+ * Shuts a store down gracefully: transfers its leaders, completes the requests in progress, and then waits until clients stop
+ * sending requests that it must redirect. A client whose connection closes during a write cannot know the write's outcome.
  */
 export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, handOver, end, stats }: Leaving, done: () => void): void {
   const { env, peers, ledger, applier, observers } = shared
@@ -30,7 +30,7 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
   const finish = (): void => {
     shared.guarded(() => {
       end()
-      // What was handed out is committed, and the engine's close waits for it.
+      // Applied entries are committed, and closing the engine waits for them, so they can be acknowledged.
       applier.flush()
       for (const answer of applier.takeOwed()) answer()
     })
@@ -38,7 +38,7 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
     done()
   }
   const since = { quietMs: env.clock.monotonicMs(), idleMs: undefined as number | undefined, elsewhere: sentElsewhere() }
-  // An heir that stops, too, gives a region back at once: each is asked a few times only, and a region that nobody keeps is let go.
+  // A target that is also stopping transfers leadership straight back. Try each only a few times, then give up on the region.
   const asked = new Map<Peer, PeerId[]>()
   const isRefused = (peer: Peer): boolean => {
     const ids = asked.get(peer) ?? []
@@ -50,7 +50,7 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
     const heir = handOver(peer, spent)
     if (heir !== undefined) asked.set(peer, [...ids, heir])
   }
-  // Also of regions that nobody takes over: the next start leads them from the log.
+  // Observers also replicate their state for regions that keep their leader, which recovers it from the log after the restart.
   let preparing = 0
   for (const peer of peers.values()) {
     if (!peer.isLeader) continue

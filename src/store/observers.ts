@@ -13,15 +13,15 @@ interface ObservedStore {
 }
 
 /**
- * Tells the observers of a store what its regions go through, in an order on which they can build: a leadership is announced
- * once, and is over before the next one of the same region begins, also when it was lost and won within a turn.
+ * Dispatches region events to a store's observers, in a reliable order. Each leadership is announced once, and ends before the
+ * next one of the same region begins, even if it was lost and regained within one turn.
  */
 export class Observers {
   readonly #store: ObservedStore
   readonly #all: RegionObserver[] = []
-  /** Those that hear of entries. */
+  /** The observers that implement `onApplied`. */
   readonly #readers: RegionObserver[] = []
-  /** Leaderships that were announced and are not over. */
+  /** The leaderships that were announced and have not ended. */
   readonly #led = new Map<RegionId, Term>()
 
   constructor(store: ObservedStore) { this.#store = store }
@@ -73,14 +73,14 @@ export class Observers {
   }
 
   /**
-   * Gives them the time to bring what they hold in memory through raft.
-   * @param go  once: at once when nobody needs time, at the latest after `observersMsMax`
+   * Lets the observers replicate their in-memory state before an event.
+   * @param go  runs once: synchronously if no observer needs time, and at the latest after `observersMsMax`
    */
   before(event: BeforeEvent, peer: Peer, go: () => void): void {
     const { region, node: { term } } = peer
     let busy = 1
     const end = (): void => { if (--busy === 0) go() }
-    // Who cannot write has nothing to wait for.
+    // A replica that cannot apply entries cannot complete the observers' writes, so do not wait.
     if (region !== undefined && !peer.isStuck && this.#led.get(peer.regionId) === term) {
       for (const observer of this.#all) {
         if (observer.before === undefined) continue

@@ -3,22 +3,22 @@ import { compareBytes } from '../common/bytes.js'
 import type { RegionId } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 
-/** A block that grows beyond is cut in two. */
+/** A larger block is split in two. */
 const blockMax = 256
 
-/** A place between regions: before `blocks[block][at]`; behind all: block = blocks.length. */
+/** A position between regions, before `blocks[block][at]`. After the last region, block = blocks.length. */
 interface Place {
   block: number
   at: number
 }
 
 /**
- * The ranges that this store holds or is about to receive, sorted by start key. No two overlap, ever: the door for a new
- * range is `overlapping`. Sorted blocks of a few hundred: a look-up is O(log n), a change moves one block, so that a store
- * with a hundred thousand regions recovers in a moment.
+ * The regions that this store holds or is about to receive, sorted by start key. They never overlap, so callers must check
+ * `overlapping` before adding one. They are stored in sorted blocks of a few hundred: a look-up is O(log n) and a change shifts
+ * one block, so a store with a hundred thousand regions recovers quickly.
  */
 export class RegionTable {
-  /** None is empty. */
+  /** No block is empty. */
   readonly #blocks: Region[][] = []
   readonly #byId = new Map<RegionId, Region>()
 
@@ -26,7 +26,7 @@ export class RegionTable {
 
   get(regionId: RegionId): Region | undefined { return this.#byId.get(regionId) }
 
-  /** Adds or replaces. */
+  /** Adds a region, or replaces the one with the same id. */
   set(region: Region): void {
     this.delete(region.regionId)
     assert(this.overlapping(region.startKey, region.endKey).length === 0,
@@ -38,7 +38,7 @@ export class RegionTable {
   #insert(place: Place, region: Region): void {
     const blocks = this.#blocks
     if (blocks.length === 0) blocks.push([])
-    // Behind all: the last block takes it.
+    // A region that sorts after all others goes into the last block.
     const index = Math.min(place.block, blocks.length - 1)
     const block = blocks[index]!
     block.splice(place.block === index ? place.at : block.length, 0, region)
@@ -61,7 +61,7 @@ export class RegionTable {
     return found[0]
   }
 
-  /** All regions that share a key with [start, end), ascending; empty end = no bound; undefined end = just the one key. */
+  /** The regions that overlap [start, end), in key order. An empty `end` is unbounded, and undefined means only the key `start`. */
   overlapping(start: Uint8Array, end: Uint8Array | undefined): Region[] {
     const found: Region[] = []
     const place = this.#lowerBound(start)
@@ -77,7 +77,7 @@ export class RegionTable {
     return found
   }
 
-  /** Up to `count` regions directly left of this one, nearest first, as long as they touch: a split leaves them there. */
+  /** Up to `count` contiguous regions to the left of this one, nearest first. That is where a split puts its new regions. */
   leftNeighbours(region: Region, count: number): Region[] {
     const found: Region[] = []
     const place = this.#lowerBound(region.startKey)
@@ -95,7 +95,7 @@ export class RegionTable {
 
   #before({ block, at }: Place): Region | undefined { return at > 0 ? this.#blocks[block]![at - 1] : this.#blocks[block - 1]?.at(-1) }
 
-  /** @returns what is there now */
+  /** Advances `place`. @returns the region at the new position */
   #forward(place: Place): Region | undefined {
     if (++place.at >= this.#blocks[place.block]!.length) {
       place.block++

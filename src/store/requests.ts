@@ -11,17 +11,17 @@ import type { KeyRange } from './api.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
-/** Regions told beside the one asked for, when an epoch is stale: a split leaves its new regions to the left. */
+/** The most neighbours that an EpochNotMatch error lists besides the requested region. A split creates its new regions on the left. */
 const neighboursMax = 16
 
-/** Of the keys that this cluster keeps: kvproto's API v2, with modes and keyspaces. */
+/** The key format that this cluster stores: kvproto's API V2, with key modes and keyspaces. */
 const apiVersion = 2
 
-/** The checks of TiKV's `check_region_epoch` and its neighbours, in that order. */
+/** Finds the leader peer for a request. It runs the checks of TiKV's `check_region_epoch` and related functions, in the same order. */
 export const leaderFor = (shared: StoreShared, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
   peerFor(shared, context, range, true)
 
-/** The same for who reads any replica. */
+/** Like leaderFor, for a read that any replica may serve. */
 export const replicaFor = (shared: StoreShared, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
   peerFor(shared, context, range, false)
 
@@ -39,7 +39,7 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
     shared.elections.askedFor(peer)
     return err(peer.notLeader())
   }
-  // A raft snapshot that is being written has no whole rows yet.
+  // While a Raft snapshot is being installed, the rows are incomplete.
   if (region === undefined || peer.isInstalling) return err({ kind: 'RegionNotInitialized', regionId: context.regionId })
   if (extras !== undefined && extras.term !== 0 && extras.term !== peer.node.term) return err({ kind: 'StaleCommand' })
   if (context.epoch.version !== region.epoch.version) return err(epochNotMatch(shared, region, context.epoch.version))
@@ -49,14 +49,14 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
   return ok(peer)
 }
 
-/** Did it come to whom it was meant for? */
+/** Checks that the request's store id and API version match this store. */
 function addressMistake({ storeId, apiVersion: asked }: RequestExtras, actualStoreId: StoreId): ServerError | undefined {
   if (storeId !== 0 && storeId !== actualStoreId) return { kind: 'StoreNotMatch', requestStoreId: storeId, actualStoreId }
   if (asked === 0 || asked === apiVersion) return undefined
   return { kind: 'InvalidArgument', reason: `this store uses API version ${apiVersion}, not ${asked}` }
 }
 
-/** No old state is known to be whole before there are timestamps up to which it is. */
+/** Rejects a stale read with DataIsNotReady. The store tracks no safe timestamp, so it cannot know that an old state is complete. */
 export function staleReadRefusal({ regionId, peerId, extras }: RequestContext): RegionError | undefined {
   return extras?.readMode === 'stale' ? { kind: 'DataIsNotReady', regionId, peerId, safeTs: tsZero } : undefined
 }

@@ -26,39 +26,39 @@ import { SafePoint } from './gc/safe-point.js'
 import { Timetable } from './peer/timetable.js'
 import { WriteLedger } from './write/write-ledger.js'
 
-/** Counters of one life, for /metrics. */
+/** Counters since the process started, for /metrics. */
 export interface StoreCounters {
   turns: number
-  /** Regions that a tick had something to do for. */
+  /** Ticks of individual regions that had work due. */
   regionTicks: number
   appends: number
   syncs: number
-  /** For how long a sync has been under way and none has ended. */
+  /** How long a log sync has been in progress without any completing. */
   diskHungMs: number
   writes: number
   leaseReads: number
   indexReads: number
-  /** By others than the leader. */
+  /** Reads served by a replica other than the leader. */
   replicaReads: number
   messagesIn: number
-  /** From outside, and impossible. */
+  /** Raft messages that failed validation. */
   messagesRefused: number
   messagesOut: number
   splits: number
   merges: number
-  /** Regions that unsafe recovery has made here. */
+  /** Regions that unsafe recovery has created on this store. */
   salvaged: number
   snapshotsSent: number
   snapshotsReceived: number
   snapshotsFailed: number
   elections: number
-  /** Entries of others that a full disk had no room for. */
+  /** Appends that were dropped because the disk is full. */
   appendsRefused: number
   followersDemoted: number
   snapshotsRefused: number
 }
 
-/** A read for background work. @returns undefined if it failed, which is reported as a failed read of a request is */
+/** Runs a read for background work, and reports a failure like that of a client's read. @returns undefined if it failed */
 export function readOf<T>(shared: StoreShared, regionId: RegionId, read: () => T): T | undefined {
   try {
     return read()
@@ -69,18 +69,18 @@ export function readOf<T>(shared: StoreShared, regionId: RegionId, read: () => T
   }
 }
 
-/** What the parts of a store have in common. Only `stop` and `fail` change `isStopped`. */
+/** The state that all components of a store share. Only shutdown and a fatal error set `isStopped`. */
 export class StoreShared {
   readonly env: Env
   readonly config: StoreConfig
   readonly engine: Engine
   readonly log: RaftLog
-  /** New ones come by `adopt`. */
+  /** Add peers with `adopt`. */
   readonly peers = new Map<RegionId, Peer>()
   readonly timetable = new Timetable<Peer>(() => { this.#onTicksNeeded() })
-  /** Peers whose logs may have something to cut: they grew since log GC found them short. */
+  /** The peers whose logs have grown since log GC last found them short. */
   readonly grown = new Set<Peer>()
-  /** Peers that are gone, whose rows are being deleted: their ranges stay taken until then. */
+  /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
   readonly leaving = new Set<RegionId>()
   readonly elections = new Elections()
   readonly table = new RegionTable()
@@ -99,9 +99,9 @@ export class StoreShared {
     messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
     elections: 0, salvaged: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0,
   }
-  /** Replicas whose own records cannot be read: silent, so that they break no promise, until the region has others instead. */
+  /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
   readonly lost = new Map<RegionId, PeerId>()
-  /** Leaders that somebody has asked lately: those that have a `load`. */
+  /** The leaders that had recent requests, and so have a `load`. */
   readonly asked = new Set<Peer>()
   /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
   readonly warmedLogs = new Set<RegionId>()
@@ -109,18 +109,18 @@ export class StoreShared {
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
   readonly snapshotTimes = new Histogram()
-  /** It hands its leaderships over, and then stops. */
+  /** The store is transferring its leaders before it stops. */
   isStopping = false
   isStopped = false
   #onTicksNeeded: () => void = () => {}
-  /** Bits of what is on in the cluster. None until PD has said so in this life. */
+  /** The bits of the features that the cluster has enabled. Empty after a restart until PD reports them. */
   features = 0n
-  /** The engine could not read something of this region; see Quarantine. */
+  /** Called when the engine cannot read a region's data; see Quarantine. */
   onUnreadable: (regionId: RegionId, reason: string) => void = () => {}
   onReadFailed: (regionId: RegionId, error: StorageError) => void = () => {}
   /** A read found a bad record; see Quarantine. */
   onBadRecord: (suspect: SuspectReplica) => void = () => {}
-  /** The older region whose raft snapshot is on its way here with some of these keys; see SnapshotReceiver. */
+  /** An older region that overlaps `wanted` and whose Raft snapshot is being received, if any; see SnapshotReceiver. */
   arrivingIn: (wanted: Omit<Region, 'peers'>) => Region | undefined = () => undefined
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}
@@ -145,7 +145,7 @@ export class StoreShared {
     })
   }
 
-  /** Runs store code that somebody else calls. Whatever it throws is a broken invariant or disk: the store stops. */
+  /** Runs store code from an entry point or callback. An exception means a broken invariant or disk, and stops the store. */
   guarded(run: () => void): void {
     if (this.isStopped) return
     try {
@@ -162,12 +162,12 @@ export class StoreShared {
     this.timetable.plan(peer)
   }
 
-  /** Does every replica of every region understand it? */
+  /** Whether every node of the cluster supports the feature. */
   supports(feature: Feature): boolean { return hasFeature(this.features, feature) }
 
   /**
-   * As long as some replica has something to do in time.
-   * @param tick  @returns must there be another one in any case?
+   * Runs ticks while any replica has a timer running.
+   * @param tick  returns true to request another tick regardless
    */
   tickWhileNeeded(tick: () => boolean): void {
     let isTicking = false

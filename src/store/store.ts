@@ -52,10 +52,10 @@ import { noOptions } from './write/write-ledger.js'
 import type { QueuedWrite, WriteDone } from './write/write-ledger.js'
 import { WritePressure } from './write/write-pressure.js'
 
-/** @throws Error when the configuration cannot work */
+/** @throws Error if the configuration is invalid */
 export function createStore(deps: StoreDependencies): StoreApi { return new Store(deps) }
 
-/** The door of the room: takes requests, messages and ticks to the peers, and leaves the work to `Turn`. */
+/** The entry point of this module. It routes requests, Raft messages and ticks to the peers, and `Turn` does the resulting work. */
 class Store implements StoreApi {
   readonly #shared: StoreShared
   readonly #turn: Turn
@@ -81,7 +81,7 @@ class Store implements StoreApi {
   readonly #pressure: WritePressure
   readonly #source: ViewSource
   readonly #replicaReads: ReplicaReads
-  /** Requests that another store has to serve. As long as they come, clients have not noticed yet. */
+  /** The number of requests redirected to other stores. While it grows, some clients still have stale routes. */
   #sentElsewhere = 0
   #isStarted = false
   readonly checks: CheckPoints
@@ -174,7 +174,7 @@ class Store implements StoreApi {
     }
   }
 
-  // --- life ---------------------------------------------------------------------------------------------------------
+  // --- start and stop -----------------------------------------------------------------------------------------------
 
   bootstrapRegion(region: Region): void { writeFirstRegion(this.#shared, region) }
 
@@ -193,7 +193,7 @@ class Store implements StoreApi {
     for (const start of recovered.peers) {
       const peer = new Peer(this.#context, start)
       if (peer.region !== undefined) table.set(peer.region)
-      // Nobody else's vote counts, so nobody was ever granted a lease by this one.
+      // A sole voter has granted no lease, so it can campaign at once.
       if (peer.isSoleVoter) peer.node.campaign()
       else peer.driver.hurry(env.random.below(5))
       this.#shared.adopt(peer)
@@ -230,7 +230,7 @@ class Store implements StoreApi {
     }, true)
   }
 
-  /** @returns must there be another one, whatever replicas need? */
+  /** @returns whether another tick is needed even if no replica is due */
   #tick(): boolean {
     if (this.#shared.ledger.count > 0 || this.#pressure.refusal !== undefined || this.#turn.pump.pendingBytes > 0) {
       this.#pressure.look(this.#turn.pump.pendingBytes, this.#shared.engine.stats())
@@ -252,7 +252,7 @@ class Store implements StoreApi {
     this.#turn.schedule()
   }
 
-  /** What was proposed here is committed, perhaps, and is carried out by who leads next. */
+  /** Pending proposals fail with `Undetermined`: they may be committed, and the next leader would then apply them. */
   #onStuck(peer: Peer, error: StorageError): void {
     this.#quarantine.take(peer, `a committed entry cannot be applied: ${error.message}`)
     peer.pending.timeOut('rows of this replica are damaged', this.#turn.answers, Infinity)
@@ -293,11 +293,11 @@ class Store implements StoreApi {
   get traffic(): StoreApi['traffic'] { return this.#shared.traffic }
   get isBusy(): boolean { return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined }
 
-  /** @param share  of the limits that the writer may make use of */
+  /** @param share  the fraction of the limits that this write may use */
   #tooMuchUnderWay(bytes: number, share: number): string | undefined {
     const { ledger, config } = this.#shared
     if (ledger.count >= config.proposalsPendingMax * share) return 'too many writes are in progress'
-    // A write that is larger than all that may be under way goes alone.
+    // A write that exceeds the byte limit by itself is admitted if no other is in progress.
     const isFull = ledger.count > 0 && ledger.bytes + bytes > config.writesPendingBytesMax * share
     return isFull ? 'too many bytes of writes are in progress' : undefined
   }
@@ -359,7 +359,7 @@ class Store implements StoreApi {
     this.#turn.markDirty(peer)
   }
 
-  /** The round was confirmed and its index is applied. What the region is may have changed meanwhile. */
+  /** Continues a read after its ReadIndex round. It repeats the checks, because the region may have changed. */
   #resume(isSafe: boolean, asked: Peer, context: RequestContext, range: KeyRange,
     done: (result: Result<RegionView, ServerError>) => void): void {
     const found = leaderFor(this.#shared, context, range)
@@ -408,9 +408,9 @@ class Store implements StoreApi {
     if (!this.#isStarted) return
     this.#shared.guarded(() => {
       this.#shared.counters.messagesIn++
-      // Snapshots come by their own door, behind their rows.
+      // Snapshot messages arrive only through the snapshot RPCs, together with their rows.
       if (envelope.message.type === MessageType.Snapshot) return
-      // As if it were lost: heartbeats go on, and the leader sends it again when there may be room.
+      // Drop the append as if it were lost. Heartbeats continue, and the leader resends it until there is space.
       if (this.#disk.isCritical && envelope.message.type === MessageType.Append && envelope.message.entries.length > 0) {
         this.#shared.counters.appendsRefused++
         return
@@ -422,7 +422,7 @@ class Store implements StoreApi {
     })
   }
 
-  /** A message that no peer could have sent is dropped: believed, it would end the process, now or at the next start. */
+  /** Drops messages that no correct peer could have sent. Stepping one could crash the process, now or at the next start. */
   #step(peer: Peer, envelope: RaftEnvelope): void {
     const damaged = peer.damaged.size
     this.#hibernation.disturb(peer, envelope.message)
@@ -468,7 +468,7 @@ class Store implements StoreApi {
 
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void { this.#disk.learn(full, low) }
 
-  // --- what is known ------------------------------------------------------------------------------------------------
+  // --- status -------------------------------------------------------------------------------------------------------
 
   peers(regionId: RegionId | 0): readonly PeerInfo[] {
     const { peers, log } = this.#shared

@@ -15,15 +15,15 @@ import { LazyFollowers } from './peer/lazy-followers.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
-/** What a turn tells the rest of the store; all calls come from inside the turn. */
+/** The events that a turn reports to the rest of the store. All calls come from inside the turn. */
 export interface TurnEvents extends Pick<PumpEvents, 'sourceOf' | 'onMerge'> {
   onRole(peer: Peer): void
-  /** A leader has applied an entry of its own term: from now on it knows what the region is. */
+  /** A leader has applied an entry of its own term, so its view of the region is now current. */
   onLeading(peer: Peer): void
-  /** The regions of a split, left to right; the engine batch under way has them. */
+  /** A split was applied. The regions are in key order, and the current engine batch has their metadata. */
   onSplit(peer: Peer, regions: readonly NonNullable<Peer['region']>[]): void
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
-  /** A raft snapshot was accepted: write it, then call `finish` of the turn. */
+  /** Raft accepted a snapshot. The handler installs it and then calls `Turn.finish`. */
   onInstall(peer: Peer, work: Message): void
   onUnreadable(peer: Peer, error: StorageError): void
   onSnapshotMessage(peer: Peer, message: Message): void
@@ -39,31 +39,31 @@ interface Gathered {
   sync: boolean
   /** Delivered when the batch is durable. */
   readonly after: Responses[]
-  /** Everything they promise is durable already. */
+  /** Delivered at once, because the state that they promise is already durable. */
   readonly now: Responses[]
 }
 
 /**
- * The heartbeat of a store. Whatever arrives marks its peer dirty; at the end of the event loop's turn all dirty peers are
- * stepped and their Readys carried out together:
+ * The store's main loop. Every event marks its peer dirty. At the end of the event-loop iteration, one *turn* handles the
+ * Readys of all dirty peers together:
  *
  *   propose → Ready ─┬─ entries, votes of all peers ─► one log append, one sync ─► durable: acknowledge, next turn
  *                    ├─ messages ─► one frame per store, while the sync runs (Ongaro §10.2.1)
- *                    └─ committed entries of all peers ─► the pump ─► engine batches ─► visible: answers, reads
+ *                    └─ committed entries of all peers ─► ApplyPump ─► engine batches ─► visible: responses, reads
  */
 export class Turn {
   readonly #shared: StoreShared
   readonly #events: TurnEvents
   #dirty: Peer[] = []
   #isScheduled = false
-  /** Of the appends whose sync is under way, oldest first. */
+  /** The responses that wait for each log sync in progress, oldest first. */
   readonly #syncing: Responses[][] = []
   #answers: (() => void)[] = []
-  /** The end of the turn under way answers what becomes visible in it. */
+  /** While set, the current turn will itself respond to whatever becomes visible, so no other needs to be scheduled. */
   #isGathering = false
   readonly pump: ApplyPump
   readonly lazyFollowers: LazyFollowers
-  /** Peers that have committed entries which the pump has no room for. */
+  /** The peers whose committed entries are held back because the pump is full. */
   readonly #held = new Set<Peer>()
 
   constructor(shared: StoreShared, events: TurnEvents) {
@@ -88,7 +88,7 @@ export class Turn {
     this.schedule()
   }
 
-  /** Runs at the end of a turn. */
+  /** Schedules a callback for the end of a turn. */
   answer(run: () => void): void {
     this.#answers.push(run)
     this.schedule()
@@ -175,7 +175,7 @@ export class Turn {
     else this.refuseReads(peer)
   }
 
-  /** Reads that nobody here can answer any more: their callers look again, and learn of the leader. */
+  /** Fails the waiting reads that this peer cannot serve. Their callers repeat the checks, and so learn the new leader. */
   refuseReads(peer: Peer, askedBeforeMs?: number): void {
     for (const read of [...peer.driver.rounds.drop(askedBeforeMs), ...peer.awaiting.drop(askedBeforeMs)]) {
       this.#answers.push(() => { read.resume(false) })
@@ -222,7 +222,7 @@ export class Turn {
       return
     }
     if (asked.responses.length === 0) return
-    // Nothing is written, but what they promise may still be on its way to the disk, or go there with this very turn.
+    // Nothing new is written, but the responses may depend on an earlier write that is still syncing or is part of this turn's batch.
     const isWriting = work.after[work.after.length - 1]?.peer === peer
     const last = isWriting ? work.after : this.#syncing[this.#syncing.length - 1]
     if (peer.syncsPending > 0 && last !== undefined) {
@@ -245,8 +245,8 @@ export class Turn {
   }
 
   /**
-   * Writes what a new replica begins with.
-   * @returns to be told of the replica: what it answers waits until that is durable, for a crash may undo the split that made it
+   * Writes a new replica's initial log records.
+   * @returns a function to call with the new peer. Its responses then wait for this write, because a crash may undo its split.
    */
   bear(batch: LogBatch): (peer: Peer) => void {
     const shared = this.#shared
@@ -287,7 +287,7 @@ export class Turn {
     this.markDirty(peer)
   }
 
-  /** Steps what a finished piece of storage work has to say. */
+  /** Delivers the responses of completed storage work. */
   finish(peer: Peer, messages: readonly Message[]): void { this.#deliver({ peer, messages }) }
 
   #send(peer: Peer, message: Message): void {
@@ -303,7 +303,7 @@ export class Turn {
 
   // --- apply --------------------------------------------------------------------------------------------------------
 
-  /** The engine has what these responses speak of: raft may count on it, and so may readers. */
+  /** Called when applied entries are in the engine. Reports that to Raft, and serves the reads that waited for them. */
   #onVisible(peer: Peer, responses: readonly Message[]): void {
     if (peer.isRemoved) return
     for (const response of responses) peer.node.step(response)
@@ -319,16 +319,16 @@ export class Turn {
   }
 
   /**
-   * What follows from a committed split or change of members may not reach the log before the HardState that proves the
-   * commit (docs/design/recovery.md): the log is durable in order. Synced all the same: a voter that was removed is gone
-   * soon, and a leader of two that forgot the commit would need its vote.
+   * Persists the commit index. The effects of a committed split or membership change must not reach the log before the
+   * HardState that proves the commit (docs/design/recovery.md), and the log becomes durable in order. The write is also synced:
+   * a removed voter is soon destroyed, and the leader of a two-voter group that forgot the commit would need its vote.
    */
   saveCommit(peer: Peer): void {
     // The merge has stored its commit index and term. Raft's older values must not overwrite them.
     if (peer.isTaken) return
     const batch = this.#shared.log.batch()
     const { hardState } = peer
-    // What was committed with entries that this turn has not written yet: the log must never end before its commit index.
+    // The commit index may cover entries that this turn has not written yet. The stored one must never exceed the end of the log.
     const last = this.#shared.log.region(peer.regionId)?.lastIndex ?? hardState.commit
     const commit = hardState.commit < last ? hardState.commit : last
     batch.hardState(peer.regionId, { ...hardState, commit })

@@ -24,8 +24,8 @@ import { Overlay } from './overlay.js'
 import { applyKey, encodeApplyState, encodeRegion, mergeKey, regionKey } from './state-records.js'
 
 /**
- * What a region's log prefix has made of it. The applier alone changes it, apart from raft snapshots. Two indexes: what was
- * *applied* is on its way to the engine, in order; what is *visible* is in it. README.md says who goes by which.
+ * A replica's applied state. Only the applier and Raft snapshots change it. Entries up to the *applied* index have been sent to
+ * the engine, in order; those up to the *visible* index are in it. docs/design/apply.md says which consumer uses which.
  */
 export interface ReplicaState {
   region: Region
@@ -36,50 +36,50 @@ export interface ReplicaState {
   visibleTerm: Term
 }
 
-/** A state whose data the engine has up to there. */
+/** Creates the state of a replica whose entries up to `index` are all in the engine. */
 export const visibleState = (region: Region, index: LogIndex, term: Term, merge = noMerges): ReplicaState =>
   ({ region, merge, appliedIndex: index, appliedTerm: term, visibleIndex: index, visibleTerm: term })
 
-/** Entries that raft handed out together. */
+/** The committed entries of one Ready. */
 export interface ApplyWork {
   readonly entries: readonly Entry[]
   readonly responses: readonly Message[]
   readonly bytes: number
-  /** The next one. */
+  /** The position in `entries` of the next one to apply. */
   at: number
 }
 
-/** What became of one entry, for the proposer and for the store. */
+/** The outcome of applying one entry, for its proposer and for the store. */
 export type Applied =
   /** `results`: one list for each request, in order; undefined when no request has any. */
   | { readonly kind: 'data'; readonly results: readonly (readonly Uint8Array[])[] | undefined }
-  /** The region had been split since: nothing was changed. */
+  /** The entry had no effect, because the region's epoch changed after it was proposed. */
   | { readonly kind: 'stale' }
-  /** All regions, left to right, of which the last has the old id. */
+  /** The regions after a split, in key order. The last keeps the parent's id. */
   | { readonly kind: 'split'; readonly regions: readonly Region[] }
-  /** A merge has frozen the region, let it go, or brought it another one, which is `taken`. */
+  /** Merge steps. `frozen`: PrepareMerge. `thawed`: RollbackMerge. `grown`: CommitMerge, which absorbed the region `taken`. */
   | { readonly kind: 'frozen' | 'thawed' }
   | { readonly kind: 'grown'; readonly taken: RegionId }
-  /** `change` undefined: voided. `peers`: whom its changes are about, in their order. */
+  /** A membership change. `change` is undefined if it had no effect. `peers` are the subjects of its changes, in order. */
   | { readonly kind: 'conf'; readonly change: ConfChangeV2 | undefined; readonly peers: readonly PeerRef[] }
   | { readonly kind: 'empty' }
-  /** The engine has all earlier entries of the region, and no later one. */
+  /** A consistency check: the engine has all earlier entries of the region, and no later one. */
   | { readonly kind: 'check'; readonly region: Region }
-  /** It depends on rows that cannot be read here: nothing was changed, and nothing behind it can be applied. */
+  /** The entry needs rows that this replica cannot read. It changed nothing, and no later entry can be applied. */
   | { readonly kind: 'unreadable'; readonly error: StorageError }
 
 /**
- * What a split makes of a new region on this store: usually a fresh one. After a crash the store may know that its peer
- * was removed since; then the rows it would have had go at once.
+ * What a split does with a new region on this store. Usually it is created. During replay after a crash, the store may know
+ * that its peer was removed later, and then the split deletes its rows at once.
  */
 export type ChildFate = 'create' | 'gone'
 
-/** Where the rows of a region are, ascending. */
+/** The column families that hold a region's rows, in ascending order. */
 export const rowFamilies = [Cf.Default, Cf.Lock, Cf.Write] as const
 
-/** A batch on its way: what becomes true, and what is owed, when the engine has it. */
+/** A batch that was submitted to the engine, with the indexes to mark visible and the callbacks to run when it is written. */
 interface Handed {
-  /** For whoever times it. */
+  /** Ends the latency measurement. */
   readonly written: (() => void) | undefined
   readonly bytes: number
   readonly marks: readonly Mark[]
@@ -99,22 +99,22 @@ export interface ApplierPorts {
   readonly diskTimes?: DiskTimes | undefined
   /** Called before the rows of a range are deleted, while their size can still be measured. */
   readonly onClearing?: (range: Pick<Region, 'startKey' | 'endKey'>) => void
-  /** Around what the engine calls. */
+  /** Wraps engine callbacks, so that an exception stops the store. */
   readonly guarded: (run: () => void) => void
 }
 
 /**
- * The replicated state machine over one engine. Batches of many regions gather in one writer; `flush` hands them to the
- * engine together with the apply states of the regions they speak of, so that data and applied index never part.
+ * The replicated state machine of a store. It collects the writes of many regions in one batch. `flush` adds their apply states
+ * and sends the batch to the engine, so that data and applied index are always written atomically.
  *
- *   apply ─► gathered ─► flush ─┬─ small, the engine is idle: written inside the call ──────────┬─► visible: takeVisible
- *                               └─ else: handed to the engine's thread, in order … it says done ─┘
+ *   apply ─► batch ─► flush ─┬─ small, and the engine is idle: written synchronously ──┬─► visible: takeVisible
+ *                            └─ otherwise: submitted to the engine's thread, in order ─┘
  */
 export class Applier {
   readonly #ports: ApplierPorts
   readonly #writer = new BatchWriter()
   readonly #touched = new Set<ReplicaState>()
-  /** Owed when what is gathered is visible. */
+  /** Callbacks to run when the current batch is visible. */
   #runs: (() => void)[] = []
   readonly #handed: Handed[] = []
   #handedBytes = 0
@@ -122,28 +122,29 @@ export class Applier {
   #counted = 0
   #rangesCleared = 0
   #isReplaying = true
-  /** Something has become visible: `takeVisible` wants to be called. */
+  /** Called when `takeVisible` may have callbacks to return. */
   onVisible: () => void = () => {}
 
   constructor(ports: ApplierPorts) { this.#ports = ports }
 
   get isDirty(): boolean { return this.#touched.size > 0 }
-  /** Nothing is gathered and nothing is on its way. */
+  /** Whether every applied entry is visible. */
   get isDrained(): boolean { return this.#touched.size === 0 && this.#handed.length === 0 }
-  /** Bytes that the engine was given and has not said it has. */
+  /** Bytes that were submitted to the engine and are not yet confirmed as written. */
   get handedBytes(): number { return this.#handedBytes }
-  /** Entries applied since the start. */
+  /** The number of entries applied since startup. */
   get entriesApplied(): number { return this.#counted }
 
-  /** The end of recovery, which wants every batch in the engine before it goes on: nobody waits for its loop. */
+  /** Ends recovery. Until then every batch is written synchronously, which is acceptable because the store serves no requests yet. */
   endReplay(): void {
     this.flush()
     this.#isReplaying = false
   }
 
   /**
-   * @param source  of a merge that takes effect: the other region, as it is here
-   * @returns undefined when the entry reads the engine, which has not yet all of its region: ask again later
+   * Applies the replica's next entry.
+   * @param source  for a CommitMerge that takes effect: the local state of the source region
+   * @returns undefined if the entry reads the engine, and earlier entries of its region are not visible yet. Retry later.
    */
   apply(state: ReplicaState, entry: Entry, source?: ReplicaState): Applied | undefined {
     assert(entry.index === state.appliedIndex + 1, () =>
@@ -164,7 +165,7 @@ export class Applier {
     return state.visibleIndex === state.appliedIndex
   }
 
-  /** The state of a region that a split has just made; the engine hears of it with what is gathered. */
+  /** Creates the state of a region that a split has just produced. It becomes visible with the current batch. */
   bear(region: Region, parent: MergeFacts): ReplicaState {
     const { index, term: inTerm } = initialApplied
     const merge = inheritedFacts(parent)
@@ -173,22 +174,22 @@ export class Applier {
     return state
   }
 
-  /** Runs when everything applied so far is visible; see takeVisible. */
+  /** Registers a callback for when everything applied so far is visible; see takeVisible. */
   whenVisible(run: () => void): void { this.#runs.push(run) }
 
-  /** @returns what is to run now, in order: its data is in the engine */
+  /** @returns the callbacks whose data is now in the engine, in order */
   takeVisible(): readonly (() => void)[] {
     const visible = this.#visible
     if (visible.length > 0) this.#visible = []
     return visible
   }
 
-  /** At the end: everything that is owed, whether the engine has said so or not. */
+  /** For shutdown: returns the callbacks of all flushed batches, whether or not the engine has confirmed them. */
   takeOwed(): readonly (() => void)[] {
     return [...this.#visible.splice(0), ...this.#handed.splice(0).flatMap(handed => handed.runs)]
   }
 
-  /** Hands out everything applied so far. Often the engine has it when this returns. */
+  /** Sends everything applied so far to the engine. A small batch is often written before this returns. */
   flush(): void {
     if (this.#touched.size === 0) return this.#settleRuns()
     for (const state of this.#touched) {
@@ -202,23 +203,23 @@ export class Applier {
     this.#writer.clear()
   }
 
-  /** All rows of a range that a replica gives up. The caller writes the batch before it returns. */
+  /** Adds the deletion of all rows in a range to `writer`. The caller must write that batch before it returns. */
   deleteRows(writer: BatchWriter, range: Pick<Region, 'startKey' | 'endKey'>): void {
     this.#rangesCleared++
     this.#ports.onClearing?.(range)
     for (const cf of rowFamilies) writer.deleteRange(cf, range.startKey, range.endKey)
   }
 
-  /** Counts `deleteRows`. */
+  /** The number of calls to `deleteRows`. */
   get rangesCleared(): number { return this.#rangesCleared }
 
-  /** A batch that is nobody's entry, behind everything applied so far. */
+  /** Writes a batch that belongs to no Raft entry, after everything applied so far. */
   write(batch: Uint8Array, whenVisible: () => void): void {
     this.flush()
     this.#hand(batch, [], [whenVisible])
   }
 
-  /** Owed for entries that wrote nothing, or for none. */
+  /** Schedules callbacks that have no batch of their own, after the last batch in flight. */
   #settleRuns(): void {
     if (this.#runs.length === 0) return
     const last = this.#handed[this.#handed.length - 1]
@@ -232,7 +233,7 @@ export class Applier {
     const { engine, guarded, diskTimes } = this.#ports
     const written = diskTimes?.onEngineWrite()
     if (this.#isReplaying) engine.write(batch)
-    // What is under way may be in the engine and not have been told yet: nothing is told before it.
+    // A submitted batch may be written but not yet confirmed. Later batches queue behind it, so that confirmations stay in order.
     else if (this.#handed.length > 0 || !engine.tryWrite(batch)) {
       const marks: Mark[] = []
       for (const state of states) marks.push({ state, index: state.appliedIndex, term: state.appliedTerm })
@@ -299,7 +300,7 @@ export class Applier {
     }
   }
 
-  /** Reads see earlier entries through the engine, and earlier operations of this one through an overlay: it stays atomic. */
+  /** Evaluates a conditional entry. Reads see earlier entries in the engine, and this entry's writes in an overlay, so it stays atomic. */
   #evaluateAll(records: Uint8Array, wallMs: number): readonly (readonly Uint8Array[])[] {
     const overlay = new Overlay()
     const results: Uint8Array[][] = []
@@ -357,7 +358,7 @@ export class Applier {
     return { kind: 'split', regions }
   }
 
-  /** Takes the other region's records away in the batch that makes this one larger. Its rows stay where they are. */
+  /** Applies a merge entry. A commit extends this region and deletes the source's metadata in one batch. No rows move. */
   #merge(state: ReplicaState, entry: Entry, source: ReplicaState | undefined): Applied {
     const header = readEntryHeader(entry.data)
     if (takes(state, entry) && !isAttempt(source, entry)) {
@@ -393,19 +394,19 @@ export class Applier {
   }
 }
 
-/** Only the engine, with all earlier entries of the region in it, can say what it does. */
+/** Whether applying the entry reads the engine, which must then have all earlier entries of the region. */
 function readsEngine({ type, data }: Entry): boolean {
   if (type !== EntryType.Normal || data.length < 2) return false
   return data[0] === EntryKind.Data ? (data[1]! & EntryFlag.Conditional) !== 0 : data[0] === EntryKind.Check
 }
 
-/** A fresh region's records: those of a child go into the batch of the split that made it. */
+/** Writes the metadata of a new region. For a split's child, this goes into the split's own batch. */
 export function writeNewRegion(writer: BatchWriter, region: Region, merge = noMerges): void {
   writeRecords(writer, region, merge)
   writer.put(Cf.Raft, applyKey(region.regionId), encodeApplyState(initialApplied))
 }
 
-/** What a region is; how far it has come is another record. */
+/** Writes a region's descriptor and merge history. Its apply state is a separate record. */
 export function writeRecords(writer: BatchWriter, region: Region, merge: MergeFacts): void {
   writer.put(Cf.Raft, regionKey(region.regionId), encodeRegion(region))
   if (merge !== noMerges) writer.put(Cf.Raft, mergeKey(region.regionId), encodeMergeFacts(merge))
@@ -413,7 +414,7 @@ export function writeRecords(writer: BatchWriter, region: Region, merge: MergeFa
 
 export const initialApplied = { index: logIndex(initialLog.index), term: term(initialLog.term) }
 
-/** A region's own records. */
+/** Deletes a region's metadata, but not its rows. */
 export function deleteRecords(writer: BatchWriter, id: RegionId): void {
   writer.del(Cf.Raft, regionKey(id))
   writer.del(Cf.Raft, applyKey(id))

@@ -12,7 +12,7 @@ export class ApplyDeferral {
   readonly #node: RawNode
   /** Entries up to here are applied without delay. */
   #dueIndex = 0
-  /** Received since the wait began. */
+  /** Bytes of entries received since the wait began. */
   #bytes = 0
 
   constructor(node: RawNode) { this.#node = node }
@@ -27,7 +27,7 @@ export class ApplyDeferral {
     else if (node.applied >= this.#dueIndex) node.holdApply(true)
   }
 
-  /** What is committed now goes into the next Ready. */
+  /** Ends the wait: all committed entries go into the next Ready. */
   end(): void {
     this.#node.holdApply(false)
     this.#dueIndex = this.#node.committed

@@ -12,27 +12,26 @@ import type { StoreShared } from '../shared.js'
 
 const staleCommand: ServerError = { kind: 'StaleCommand' }
 
-/** What became of an entry of a merge. */
+/** The outcome of a merge entry that took effect. */
 export type AppliedMerge = Extract<Applied, { kind: 'frozen' | 'thawed' | 'grown' }>
 
 export interface PumpEvents {
-  /** Of a committed merge: the region that it brings. `wait`: its replica here is not as far as it was taken, and will be. */
+  /** The source state for a CommitMerge. `wait`: the local source replica is still catching up to its PrepareMerge. */
   sourceOf(peer: Peer, entry: Entry): ReplicaState | undefined | 'wait'
   onMerge(peer: Peer, applied: AppliedMerge): void
   onSplit(peer: Peer, regions: readonly NonNullable<Peer['region']>[]): void
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
-  /** What follows from the next entry needs a log that proves its commit. */
+  /** Persists the commit index, because the effects of the next entry must not be durable before its commit is. */
   saveCommit(peer: Peer): void
-  /** An entry needs rows that cannot be read here: this replica applies nothing any more. */
+  /** An entry needs rows that cannot be read, so this replica stops applying. */
   onUnreadable(peer: Peer, error: StorageError): void
-  /** The engine has all of this piece of work, and what it was asked for by. */
+  /** The entries of one StorageApply are visible, and its responses can be delivered. */
   onVisible(peer: Peer, responses: readonly Message[]): void
 }
 
 /**
- * Committed entries on their way from raft to the applier: in order for each region, a bounded piece a turn over all regions,
- * and no more than the engine keeps up with. A conditional entry waits until the engine has all that its region handed out,
- * and holds up its own region only.
+ * Feeds committed entries from Raft to the applier, in order for each region. It limits the work per turn over all regions, and the bytes
+ * that wait for the engine. A conditional entry waits until the earlier entries of its region are visible, and blocks only that region.
  */
 export class ApplyPump {
   readonly #shared: StoreShared
@@ -48,9 +47,9 @@ export class ApplyPump {
 
   /** Committed bytes that are not visible yet. */
   get pendingBytes(): number { return this.#waitingBytes + this.#shared.applier.handedBytes }
-  /** Raft shall hand out no more for now. */
+  /** Whether Raft should stop handing out committed entries for now. */
   get isFull(): boolean { return this.pendingBytes >= this.#shared.config.applyPendingBytesMax }
-  /** The last turn's budget was not enough. */
+  /** Whether the last turn ran out of budget with entries left to apply. */
   get isHungry(): boolean { return this.#isHungry }
 
   take(peer: Peer, { entries, responses }: Pick<Message, 'entries' | 'responses'>): void {
@@ -72,7 +71,7 @@ export class ApplyPump {
     this.#peers.add(peer)
   }
 
-  /** A raft snapshot takes the place of what was to be applied. @returns what raft is to hear all the same */
+  /** Discards a peer's unapplied entries, as when a Raft snapshot replaces them. @returns their responses, which Raft still needs */
   drop(peer: Peer): readonly Message[] {
     const responses = peer.applying.flatMap(work => work.responses)
     for (const work of peer.applying.splice(0)) this.#waitingBytes -= work.bytes
@@ -89,7 +88,7 @@ export class ApplyPump {
       const isDone = this.#apply(peer, turn)
       if (isDone) this.#peers.delete(peer)
       else if (this.#isHungry) {
-        // The others come first in the next turn.
+        // Move this peer to the back, so that the others go first in the next turn.
         this.#peers.delete(peer)
         this.#peers.add(peer)
         break
@@ -101,7 +100,7 @@ export class ApplyPump {
     env.failpoint('store.after-apply')
   }
 
-  /** @returns is nothing left? */
+  /** @returns whether the peer has nothing left to apply */
   #apply(peer: Peer, turn: Budget): boolean {
     for (let work = peer.applying[0]; work !== undefined; work = peer.applying[0]) {
       if (peer.isRemoved || peer.state === undefined) {
@@ -145,8 +144,8 @@ export class ApplyPump {
   }
 
   /**
-   * A change of members is applied when our log proves its commit: what others hear of it, from us or through PD, makes peers
-   * go for ever. So does a merge, of which the peer of the other region here dies.
+   * A membership change is applied only when its commit index is durable in the local log. Once others learn of the change, directly or
+   * through PD, they destroy peers permanently. The same holds for a CommitMerge, which destroys the local source peer.
    */
   #isProven(peer: Peer, { index }: Entry): boolean {
     if (peer.provenIndex >= index) return true
@@ -154,7 +153,7 @@ export class ApplyPump {
     return false
   }
 
-  /** What raft handed out is in the log. What it is to hear of it, it hears when a snapshot has taken the place of the rows. */
+  /** Stops applying. The entries remain in the log, and Raft gets their responses when a snapshot has replaced the rows. */
   #giveUp(peer: Peer, error: StorageError): false {
     peer.isStuck = true
     const responses = this.drop(peer)

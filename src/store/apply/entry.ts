@@ -11,19 +11,19 @@ import type { Entry } from '../../raft/types.js'
 import type { SplitIds } from '../../wire/messages.js'
 
 /**
- * Payload of a normal raft entry, little-endian:
+ * The payload of a normal Raft entry, little-endian:
  *   u8 kind, u8 flags, u16 requests, u32 confVer, u32 version, f64 wall ms of the proposer, then by kind:
- *   1 data: packed batch records (engine/api.ts). With `conditional` each request is opened by a Section record.
- *   2 split: new regions from left to right, each with the key that ends it; the old region keeps the rightmost part
+ *   1 data: packed batch records (engine/api.ts). With the Conditional flag, a Section record precedes each request.
+ *   2 split: the new regions in key order, each with its end key; the parent keeps the rightmost part
  *   3 to 5 merge: prepare, commit, rollback (merge-records.ts)
  *   6 consistency check: the horizon, a timestamp (check-points.ts)
- * Empty data is raft's own.
+ * An entry with empty data is a no-op.
  */
 export const EntryKind = { Data: 1, Split: 2, PrepareMerge: 3, CommitMerge: 4, RollbackMerge: 5, Check: 6 } as const
 export const EntryFlag = { Conditional: 1 } as const
 export const entryHeaderBytes = 20
 
-/** What was proposed before and comes behind it in the log may find another epoch, and be void. */
+/** Whether the entry may change the epoch, so that writes that follow it in the log may turn out stale. */
 export const endsEpoch = ({ type, data }: Entry): boolean => type === EntryType.Normal && data.length > 0 && data[0] !== EntryKind.Data
 
 export interface EntryHeader {
@@ -52,12 +52,12 @@ export function readEntryHeader(data: Uint8Array): EntryHeader {
 }
 
 /**
- * What the operations of one request ask of the entry they are in. Conditional ones are resolved by the state machine, which
- * would have to remember each range that was deleted before them: the two never share an entry.
+ * What a request's operations require of their entry. Conditional operations never share an entry with range deletes, because
+ * the state machine would have to track every range that was deleted before them.
  */
 export type RequestKind = 'plain' | 'ranges' | 'conditional'
 
-/** Walks the records without making objects. */
+/** Classifies packed records without allocating. */
 export function requestKind(records: Uint8Array): RequestKind {
   let at = 0
   let kind: RequestKind = 'plain'
@@ -98,18 +98,18 @@ export function decodeSplit(data: Uint8Array): readonly SplitPart[] {
   return parts
 }
 
-/** Who the changes of an entry are about, in their order, and the conf version that they were proposed at. */
+/** The context of a membership change: the affected peers, in the order of the changes, and the conf version at proposal. */
 export interface MembersContext {
   readonly peers: readonly PeerRef[]
   readonly confVer: number
 }
 
-/** Of a ConfChange entry, which has one change. */
+/** Encodes the context of a ConfChange entry, which has one change. */
 export function encodePeerContext(peer: PeerRef, confVer: number): Uint8Array {
   return writePeer(new ByteWriter('wide'), peer).uint(confVer).finish()
 }
 
-/** Of a ConfChangeV2 entry, which has any number. */
+/** Encodes the context of a ConfChangeV2 entry, which has any number of changes. */
 export function encodeMembersContext({ peers, confVer }: MembersContext): Uint8Array {
   const writer = new ByteWriter('wide').uint(confVer).uint(peers.length)
   for (const peer of peers) writePeer(writer, peer)

@@ -10,34 +10,34 @@ interface Holder {
 }
 
 /**
- * Engine flushes for replicas that come and go. Under load each flush leaves a small file that spans all keys, and every few of those
- * make the engine rewrite a whole level: so who can wait shares one.
+ * Batches the engine flushes that creating and destroying replicas needs. Under load each flush leaves a small file that spans
+ * all keys, and a few of those make the engine rewrite a whole level. Callers that can wait therefore share one flush.
  */
 export class Flushes {
   readonly #holder: Holder
   #waiting: (() => void)[] = []
   #isResting = false
-  /** `Applier.rangesCleared` of the latest flush that has ended; none has covered recovery at first. */
+  /** `Applier.rangesCleared` as of the last completed flush. -1 at first, because no flush has covered recovery's deletes. */
   #rangesFlushed = -1
 
   constructor(holder: Holder) { this.#holder = holder }
 
-  /** Could a crash bring back a replica, or a part of one, whose range is free now? */
+  /** Whether a range delete is not flushed yet, so that a crash could restore rows in a range that is now free. */
   get isClearingUnflushed(): boolean { return this.#rangesFlushed < this.#holder.applier.rangesCleared }
 
-  /** `done` runs when everything applied so far survives a crash. */
+  /** Flushes at once. `done` runs when everything applied so far is durable. */
   now(done: () => void): void {
     this.#waiting.push(done)
     this.hurry()
   }
 
-  /** The same, within `flushRestMs`. */
+  /** Like `now`, but the flush may be delayed by up to `flushRestMs`. */
   soon(done: () => void): void {
     this.#waiting.push(done)
     if (!this.#isResting) this.#flushAndRest()
   }
 
-  /** Whoever waits, waits no longer. */
+  /** Starts the delayed flush now, if any caller is waiting for one. */
   hurry(): void {
     if (this.#waiting.length === 0) return
     const { applier, engine } = this.#holder

@@ -7,8 +7,8 @@ const keyText = (key: Uint8Array): string => {
 }
 
 /**
- * What the earlier operations of one entry have made of CF default, in front of the engine. A deleted range is an interval:
- * nobody lists what lies under it.
+ * The changes that the earlier operations of one entry made to CF default, layered over the engine. A deleted range is stored
+ * as an interval, so its keys are never enumerated.
  */
 export class Overlay {
   readonly #points = new Map<string, Value>()
@@ -23,7 +23,7 @@ export class Overlay {
     this.#ranges.push(range)
   }
 
-  /** @param beneath asked when no operation of this entry says what the key holds */
+  /** @param beneath reads the engine; called only if this entry has not written or deleted the key */
   get(key: Uint8Array, beneath: (key: Uint8Array) => Value): Value {
     const name = keyText(key)
     if (this.#points.has(name)) return this.#points.get(name)

@@ -11,12 +11,12 @@ import { noMerges, readMergeFacts, writeMergeFacts } from '../merge/merge-record
 import type { MergeFacts } from '../merge/merge-records.js'
 
 /**
- * What a store remembers of a region.
+ * The persistent state of a replica.
  *
- *   engine, CF raft   applyKey  → ApplyState       in the same batch as the data it speaks of
+ *   engine, CF raft   applyKey  → ApplyState       in the same batch as the data that it covers
  *                     regionKey → Region           in the batch of the entry that changed it
- *                     mergeKey  → MergeFacts       the same; only where there are any
- *   raft log          LogStateKind.Region → LogRecord    life and death of the peer
+ *                     mergeKey  → MergeFacts       likewise; only for regions with a merge history
+ *   Raft log          LogStateKind.Region → LogRecord    the peer's lifecycle state
  */
 export interface ApplyState {
   readonly index: LogIndex
@@ -24,12 +24,15 @@ export interface ApplyState {
 }
 
 /**
- * `created`: there is a peer with this id (perhaps without data). `initial`: as `created`, and the region it began with
- * (bootstrap), in case the engine forgets it. `applying`: a raft snapshot is being written; what the engine has of the
- * region is not to be trusted unless it is at `index`; `swallowed`: peers of regions that are part of it by now, and go with its old rows.
- * `tombstone`: this peer id, and all before it, are gone for ever; `into`: because another region has taken theirs. `invited`: a message
- * called it into being, from a region whose members had this `confVer`, and no rows have come yet. `ending`: new regions are about
- * to take its rows (salvage.ts); it lives as long as the engine has its records.
+ * A peer's lifecycle state, stored in the Raft log.
+ * - `created`: a peer with this id exists, perhaps without data.
+ * - `initial`: like `created`, plus the bootstrap region, in case the engine loses it in a crash.
+ * - `applying`: a Raft snapshot is being installed. The region's data in the engine is valid only if it is at `index`.
+ *   `swallowed` lists the peers of regions that were merged into this one, which are deleted with its old rows.
+ * - `tombstone`: this peer id and all lower ones are destroyed permanently. `into` is the region that it was merged into, if any.
+ * - `invited`: a message from a region at `confVer` created the peer, and it has no data yet.
+ * - `ending`: unsafe recovery is about to give its rows to new regions (salvage.ts). The peer exists as long as the engine has
+ *   its metadata.
  */
 export type LogRecord =
   | { readonly state: 'created' | 'ending'; readonly peerId: PeerId }
@@ -41,35 +44,35 @@ export type LogRecord =
 
 export type Swallowed = Pick<Doomed, 'regionId' | 'peerId'>
 
-/** A peer that is gone for ever, of which something is still there. */
+/** A destroyed peer whose rows, metadata or log are not fully deleted yet. */
 export interface Doomed {
   readonly regionId: RegionId
   readonly peerId: PeerId
   readonly region: Region | undefined
-  /** Which region has taken its rows, or was told to have. */
+  /** The region that it was merged into, according to the local log or another peer. */
   readonly into?: RegionId | undefined
 }
 
-/** What `RaftSnapshot.data` says: the region at the snapshot's index and the stream that brings the rows. */
+/** The contents of `RaftSnapshot.data`: the region at the snapshot's index, and the id of the stream that carries the rows. */
 export interface SnapshotData {
   readonly snapshotId: string
   readonly region: Region
-  /** Below it versions may be missing among the rows; 0: none are. */
+  /** The sender's GC safe point: older versions may be missing from the rows. 0 if none are. */
   readonly safePoint: Ts
   readonly merge: MergeFacts
 }
 
 const recordVersion = 1
-/** With a safe point. Of feature `gc`. */
+/** Snapshot data that includes a safe point. Requires the feature `gc`. */
 const gcSnapshotVersion = 2
-/** With what merges have made of the region. Of feature `merge`, as the states merged and swallowing. */
+/** Snapshot data that includes the merge history. Requires the feature `merge`, as do the states `merged` and `swallowing`. */
 const snapshotVersion = 3
 const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merged', 'swallowing', 'ending'] as const
 
 const applyKind = 1
 const regionKind = 2
 const keyPrefix = 1
-/** 2 is what a store says of itself (server/store/identity.ts). */
+/** Prefix 2 holds the store's identity (server/store/identity.ts). */
 const mergePrefix = 3
 
 function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {
@@ -84,7 +87,7 @@ function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {
 export const applyKey = (id: RegionId): Uint8Array => raftKey(id, applyKind)
 export const regionKey = (id: RegionId): Uint8Array => raftKey(id, regionKind)
 export const mergeKey = (id: RegionId): Uint8Array => raftKey(id, 1, mergePrefix)
-/** All keys of CF raft that each region has. */
+/** The range of CF raft that holds every region's apply state and descriptor. */
 export const raftKeysStart: Uint8Array = Uint8Array.of(keyPrefix)
 export const raftKeysEnd: Uint8Array = Uint8Array.of(keyPrefix + 1)
 export const mergeKeysStart: Uint8Array = Uint8Array.of(mergePrefix)
@@ -183,7 +186,7 @@ export function encodeSnapshotData({ snapshotId, region, safePoint, merge }: Sna
   return writer.finish()
 }
 
-/** @returns undefined when the bytes, which another store sent, are malformed */
+/** Decodes snapshot data from another store. @returns undefined if it is malformed */
 export function decodeSnapshotData(bytes: Uint8Array): SnapshotData | undefined {
   try {
     const reader = new ByteReader(bytes, 'snapshot data', 'wide')

@@ -12,7 +12,7 @@ import { WriteWatch } from '../write/write-watch.js'
 
 export interface SweeperPorts {
   readonly markDirty: (peer: Peer) => void
-  /** Then a sweep waits: clients come first. */
+  /** A sweep pauses while the store is busy, so that client requests have priority. */
   readonly isBusy: () => boolean
 }
 
@@ -28,19 +28,19 @@ interface Sweep {
 const never: ExpiryEstimate = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0, expiredBytes: 0, freshBytes: 0 }
 
 /**
- * Takes expired rows away, so that their space comes back:
+ * Deletes expired rows to reclaim their space:
  *
- *   leader       files say that much has expired ─► reads the region, a page at a time ─► proposes plain deletes
- *   every store  files hold expired rows, and the deletes for them ─► has the engine rewrite them
+ *   leader       file statistics show many expired rows ─► scans the region page by page ─► proposes plain deletes
+ *   every store  files hold expired rows and their tombstones ─► requests a compaction
  *
- * The log says which rows go, and where between the writes; nothing depends on a replica's clock, and a replay does the same
- * again. One region at a time, one page under way; a region is read only when its files promise that it pays.
+ * The log determines which rows are deleted and in what order, so the result does not depend on a replica's clock and replay repeats it.
+ * One page of one region is in progress at a time. A region is scanned only if its file statistics show that it is worthwhile.
  */
 export class ExpirySweeper {
   readonly #shared: StoreShared
   readonly #rows: ExpiringRows
   readonly #ports: SweeperPorts
-  /** Up to when a region's rows were looked at, by whoever leads it here. */
+  /** For each local leader, the wall time up to which its expired rows have been swept. */
   readonly #sweptMs = new WeakMap<Peer, number>()
   #round: Iterator<Peer> | undefined
   #clock: { readonly atMs: number; readonly wallMs: number } | undefined
@@ -69,7 +69,7 @@ export class ExpirySweeper {
     if (this.#round !== undefined) return
     const { start, end } = this.#rows
     const all = this.#shared.engine.estimateExpired(start, end, 0, nowMs)
-    // One question for all regions, of which there may be thousands.
+    // One estimate for the whole store avoids visiting thousands of regions when nothing has expired.
     if (all.expiredRows === 0 && all.deletions === 0) {
       this.#waitingBytes = this.#expiredBytes = 0
       return
@@ -109,7 +109,7 @@ export class ExpirySweeper {
 
   #next(): void { this.#shared.later(storeLimits.sweepRestMsMin, () => { this.#slice(this.#nowMs()) }) }
 
-  /** @returns what is to be swept */
+  /** Checks one region, and requests a compaction if that pays. @returns the sweep to run, if any */
   #look(peer: Peer, nowMs: number): Sweep | undefined {
     const { region } = peer
     if (region === undefined || peer.isRemoved || peer.isInstalling) return undefined
@@ -137,7 +137,7 @@ export class ExpirySweeper {
     }
   }
 
-  /** Reads a page as soon as the engine has all that was proposed before the watch. */
+  /** Reads the next page, as soon as all writes that were proposed before the watch began are visible. */
   #page(sweep: Sweep): void {
     const { peer } = sweep
     if (this.#ports.isBusy()) return this.#shared.later(storeLimits.sweepBusyMs, () => { this.#page(sweep) })
@@ -151,7 +151,7 @@ export class ExpirySweeper {
         bytesMax: storeLimits.sweepKeyBytes, valueTailBytes: this.#rows.tailBytes, isOnce: true,
       }, result => {
         this.#shared.guarded(() => {
-          // Damage is for those to report who ask for rows; here it only keeps them.
+          // A failed scan only leaves the rows in place. Client reads will report the damage.
           if (result.ok) this.#sweep(sweep, watch, result.value, sinceMs)
           else this.#end(sweep)
         })
@@ -184,7 +184,7 @@ export class ExpirySweeper {
     this.#ports.markDirty(peer)
   }
 
-  /** The next page, after a rest that leaves most of the time to others. */
+  /** Schedules the next page after a pause, which leaves most of the time to other work. */
   #rest(sweep: Sweep, page: ScanPage, sinceMs: number): void {
     sweep.peer.watch = undefined
     const last = page.rows[page.rows.length - 1]
@@ -199,7 +199,7 @@ export class ExpirySweeper {
     this.#shared.later(restMs, () => { this.#page(sweep) })
   }
 
-  /** What was not done comes in another round, or from another leader. */
+  /** Ends a sweep. A later round, or another leader, deletes any remaining rows. */
   #end({ peer }: Sweep): void {
     peer.watch = undefined
     this.#next()

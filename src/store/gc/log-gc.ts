@@ -9,16 +9,18 @@ import type { StoreShared } from '../shared.js'
 import { applyKey, decodeApplyState } from '../apply/state-records.js'
 
 /**
- * Does a region keep the oldest segments of a log that has grown large? Then nothing is kept for a day that may never come.
- * If that does not help, a dead follower's needs count no more, and a living one's, which may be on its way through a
- * snapshot, until the log is several times as large.
+ * How aggressively to truncate the regions that pin the oldest segments of an oversized log.
+ * - `no`: the log is within its limit.
+ * - `for followers`: keep only what followers need now, and nothing for a future leadership.
+ * - `for the living`: also ignore followers that are down. A live one may be installing a snapshot.
+ * - `for all`: the log is several times its limit, so ignore all followers.
  */
 type Pins = 'no' | 'for followers' | 'for the living' | 'for all'
 
-/** Regions looked at for the segments that they pin. */
+/** How many of the regions that pin the oldest segments are truncated per run. */
 const oldestMax = 64
 
-/** What a look at a region found that was not worth cutting, or not yet possible. */
+/** The state at a region's last check, used to decide when another check is worthwhile. */
 interface Look {
   readonly flushes: number
   readonly lastIndex: number
@@ -26,16 +28,16 @@ interface Look {
 }
 
 /**
- * Cuts the logs of all regions, and flushes the engine when it stands in the way: entries go only when the engine would
- * find its way without them after a crash, and, up to a limit, when no follower needs them.
+ * Truncates the Raft logs of all regions, and flushes the engine when that is what prevents it. An entry is removed only if the
+ * engine has flushed it and, up to a limit, no follower needs it.
  *
- * A run goes round the regions with long logs in slices, so that ten thousand busy ones neither hold a turn nor wait for long.
- * A region that had nothing to cut is left alone until something has changed that could matter; one with a short log, until it grows.
+ * A run visits the regions with long logs in slices, so that ten thousand busy regions neither block a turn nor wait long. A
+ * region with nothing to truncate is skipped until something relevant changes, and one with a short log until it grows.
  */
 export class LogGc {
   readonly #shared: StoreShared
   readonly #looks = new WeakMap<Peer, Look>()
-  /** Of the peers whose logs have grown, those that the round under way has not come to. */
+  /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
   #flushes = 0
   #entriesAtFlush = 0
@@ -64,7 +66,7 @@ export class LogGc {
     this.#slice()
   }
 
-  /** What counts is what is needed, and what stays because of it: files kept for later do not shrink when entries go. */
+  /** Uses the live and pinned bytes, not the disk size: files that are kept for reuse do not shrink when entries are removed. */
   #pinsOf({ liveBytes, pinnedBytes }: LogSpace): Pins {
     const limit = this.#shared.config.logGcBytesLimit
     const now = this.#shared.env.clock.monotonicMs()
@@ -100,7 +102,7 @@ export class LogGc {
     return !peer.isRemoved && known !== undefined && known.lastIndex - known.truncatedIndex >= this.#leastEntries
   }
 
-  /** Less is not worth a record. */
+  /** Truncating fewer entries is not worth a log record. */
   get #leastEntries(): number { return Math.min(storeLimits.compactEntriesMin, this.#shared.config.logGcCountLimit) }
 
   #append(batch: LogBatch): void {
@@ -109,7 +111,7 @@ export class LogGc {
     this.#shared.log.append(batch, false, () => {})
   }
 
-  /** @returns whether the engine was asked */
+  /** Truncates one region's log if possible. @returns whether it read the engine */
   #cut(regionId: RegionId, batch: LogBatch, pins: Pins): boolean {
     const { log, engine, config, peers } = this.#shared
     const peer = peers.get(regionId)
@@ -120,10 +122,10 @@ export class LogGc {
     if (pins === 'no' && !this.#isWorthALook(peer, known.lastIndex, least)) return false
     const bytes = readOf(this.#shared, regionId, () => engine.getPersisted(Cf.Raft, applyKey(regionId)))
     if (bytes === undefined) return true
-    // The engine may be ahead of what raft has heard, which is told of entries by the piece: it still counts on those behind that.
+    // The engine may be ahead of Raft's applied index, which advances once per batch. Raft still needs the entries after that index.
     const persisted = Math.min(decodeApplyState(bytes).index, peer.node.applied, known.lastIndex)
     const wanted = this.#wanted(peer, persisted, pins)
-    // What a slow follower would need is kept up to a limit; behind it a snapshot is cheaper.
+    // Keep entries for a slow follower only up to a limit. Beyond it, a snapshot is cheaper.
     const floor = persisted - config.logGcCountLimit
     const to = logIndex(Math.max(0, Math.min(persisted, Math.max(wanted, floor))))
     const term = to - known.truncatedIndex < least ? undefined : log.term(regionId, to)
@@ -131,7 +133,7 @@ export class LogGc {
     return true
   }
 
-  /** After a flush, or with many new entries, or when followers had time to catch up. */
+  /** A region is checked again after a flush, after many new entries, or when its followers have had time to catch up. */
   #isWorthALook(peer: Peer, lastIndex: LogIndex, least: number): boolean {
     const last = this.#looks.get(peer)
     const now = this.#shared.env.clock.monotonicMs()
@@ -141,7 +143,7 @@ export class LogGc {
     return isWorth
   }
 
-  /** Up to where nobody needs entries any more, as far as this peer can tell. */
+  /** The highest index that no replica needs any more, as far as this peer knows. */
   #wanted(peer: Peer, persisted: number, pins: Pins): number {
     if (pins === 'for all') return persisted
     const keep = pins === 'no' ? Math.min(storeLimits.followerKeepEntries, this.#shared.config.logGcCountLimit) : 0
@@ -149,7 +151,7 @@ export class LogGc {
     let match = persisted
     for (const one of peer.node.status().progress.values()) {
       if (pins === 'for the living' && one.state !== 'snapshot' && this.#isSilent(peer, one.id)) continue
-      // One that gets a snapshot goes on behind it.
+      // A follower that is receiving a snapshot needs the entries after it.
       const needs: LogIndex = one.state === 'snapshot' ? one.pendingSnapshot : one.match
       match = Math.min(match, needs)
     }
@@ -162,8 +164,8 @@ export class LogGc {
   }
 
   /**
-   * A quiet engine is flushed in time, so that no region pins the log; a long log makes it flush sooner, once a good part
-   * of it is new since the last flush: what that one did not free, another would not either.
+   * Flushes the engine periodically, so that no idle region pins the log. An oversized log triggers an earlier flush, but only
+   * if a good part of it was appended since the last one: what that flush did not free, another would not free either.
    */
   #flush({ appendedBytes }: LogSpace, isLarge: boolean): void {
     const { applier, engine, env, config } = this.#shared

@@ -15,9 +15,9 @@ const splitShare = 32
 /** While the deleting goes on, only when large values or ranges have left half of its bytes dead, and a quarter of the split size. */
 const busyDeadShare = 2
 const busySplitShare = 4
-/** Of each kind of write, for one region between two runs. */
+/** Sampled writes of each kind, per region and run. */
 const samplesMax = 256
-/** Each is a call into the engine on the event loop. The remaining regions wait for the next run. */
+/** Each measurement is an engine call on the event loop. The remaining regions wait for the next run. */
 const measurementsPerRun = 1_024
 const regionsPerRun = 256
 /** A put counts as freeing space if it is small and its key's older value is large. A key's size is only known to a block of 16 KiB. */
@@ -29,7 +29,7 @@ type Range = Pick<Region, 'startKey' | 'endKey'>
 interface Span {
   readonly cf: Cf
   readonly start: Uint8Array
-  /** undefined: `start` alone. */
+  /** undefined: only the key `start`. */
   readonly end?: Uint8Array
 }
 
@@ -40,7 +40,7 @@ class Dead {
   bytes = 0
   /** The part of `bytes` in large values and ranges. */
   largeBytes = 0
-  /** Not yet measured. */
+  /** Sampled writes whose dead bytes are not measured yet. */
   readonly deletes = new Sample<Span>(samplesMax)
   readonly ranges = new Sample<Span>(samplesMax)
   readonly puts = new Sample<Span>(samplesMax)
@@ -90,7 +90,7 @@ export class Reclaimer {
     return dead
   }
 
-  /** A replica has moved away, or a snapshot replaces its rows. Nobody writes there again, so no automatic compaction would come. */
+  /** Queues a compaction of a range that a replica left or a snapshot replaces. Without new writes, the engine would never compact it. */
   onClearing({ startKey, endKey }: Range): void {
     const bytes = dataFamilies.reduce<number>((sum, cf) => sum + this.engine.approximateBytes(cf, startKey, endKey), 0)
     if (bytes >= this.config.regionSplitBytes / splitShare) this.#clearing.push({ startKey, endKey })
@@ -129,7 +129,7 @@ export class Reclaimer {
     })
   }
 
-  /** @returns false: look again in the next run */
+  /** Compacts the region if enough of it is dead. @returns false if the next run should check it again */
   #settle(region: Region, dead: Dead): boolean {
     const { engine, config } = this
     const { isGoingOn, tombstones, rangeRows } = dead

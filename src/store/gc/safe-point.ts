@@ -7,9 +7,9 @@ import type { RaftLog } from '../../engine/api.js'
 const storeRecord = regionId(0)
 
 /**
- * Below it versions may be missing here: because PD let them go, or because a raft snapshot came from a store where they had gone.
- * Requests are refused from the moment it is known; rows go only when it is durable, since after a restart nothing else would say that
- * they were there.
+ * The store's GC safe point. Older versions may be missing, because PD allowed their deletion or a Raft snapshot came from a
+ * store that had deleted them. Reads below it are rejected as soon as it is known. Versions are deleted only once it is
+ * durable, because after a restart nothing else would show that they are missing.
  */
 export class SafePoint {
   readonly #log: RaftLog
@@ -25,7 +25,7 @@ export class SafePoint {
   get ts(): Ts { return this.#ts }
   get durable(): Ts { return this.#durable }
 
-  /** What is appended to the log from now on is durable behind it. @param guarded  runs what the log calls back */
+  /** Advances the safe point. It is durable before any later log append is. @param guarded  wraps the log's callback */
   learn(safePoint: Ts, guarded: (run: () => void) => void): void {
     if (safePoint <= this.#ts) return
     this.#ts = safePoint

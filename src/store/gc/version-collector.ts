@@ -13,15 +13,15 @@ import type { StoreShared } from '../shared.js'
 const everything = { start: emptyBytes, end: emptyBytes }
 
 /**
- * Lets old versions go, on each replica for itself:
+ * Garbage-collects old MVCC versions, on each replica independently:
  *
- *   safe point known ─► requests below are refused ─► durable ─► nobody is pinned below ─► horizon: compactions leave versions out
- *                                                                                              │ what they may not leave out alone
- *   files are rewritten when that pays ◄── flushed ◄── deleted in the order of all writes ◄────┘
+ *   safe point known ─► older reads rejected ─► durable ─► no older pins ─► horizon: compactions drop versions
+ *                                                                              │ those that they cannot drop alone
+ *   files are rewritten if that pays ◄── flushed ◄── deleted by the applier ◄──┘
  *
- * What a compaction may not do: drop a record whose value lies in CF default, because without a log of its own the engine could lose
- * the value's delete and keep the file; and drop a Delete, because an older version may lie in another file. Both go in one batch, with
- * all that belongs to them. Nothing of this is remembered: what a crash has undone, the next compaction finds again.
+ * A compaction cannot drop a record whose value is in CF default: the engine has no WAL, so a crash could lose the value's delete and keep
+ * the new file. Nor can it drop a Delete, because another file may hold an older version. Both kinds are deleted in one batch with their
+ * related rows. No progress is persisted: the next compaction finds again whatever a crash has undone.
  */
 export class VersionCollector {
   readonly #shared: StoreShared
@@ -30,7 +30,7 @@ export class VersionCollector {
   #horizon = tsZero
   #ended: readonly Uint8Array[] = []
   #isCollecting = false
-  /** Deletes that a crash would undo: files that need them are not looked for. */
+  /** The number of unflushed delete batches. Files are not rewritten while a crash could undo them. */
   #unflushed = 0
   #versions = 0
 
@@ -55,7 +55,7 @@ export class VersionCollector {
     this.#collect()
   }
 
-  /** Readers are told before anything goes: those who stand on an old state stay where they are, and hold it up. */
+  /** Advances the horizon, but not past a pinned read. Unpinned reads in progress are invalidated before any version is deleted. */
   #advance(): void {
     const { safePoint, pins, engine } = this.#shared
     const { oldestReadTs } = pins
@@ -66,7 +66,7 @@ export class VersionCollector {
     engine.setHorizon(next)
   }
 
-  /** One piece a turn, and a rest. */
+  /** Processes one batch of garbage per turn, with pauses in between. */
   #collect(): void {
     const { engine } = this.#shared
     if (this.#isBusy()) return this.#later(storeLimits.sweepBusyMs)
@@ -86,7 +86,7 @@ export class VersionCollector {
     this.#shared.applier.write(deletes, () => { this.#later(restMs) })
   }
 
-  /** All is deleted that was found. Files are rewritten for it when a crash cannot undo that any more. */
+  /** Ends a run. Files are rewritten only after a flush, when a crash can no longer undo the deletes. */
   #end(): void {
     const { engine, config } = this.#shared
     const tidy = (): void => {
@@ -102,7 +102,7 @@ export class VersionCollector {
     })
   }
 
-  /** Keys that are deleted: their last versions go together. */
+  /** Collects the next deleted keys. The remaining versions of a key are removed in one batch. */
   #next(): void {
     const writer = new BatchWriter()
     const keys = this.#ended.slice(0, storeLimits.gcKeys)
@@ -120,7 +120,7 @@ export class VersionCollector {
     this.#fetch(cold, writer)
   }
 
-  /** What is on disk alone is read on another thread, one key after the other. */
+  /** Reads the keys that missed the cache on a read thread, one at a time. */
   #fetch(keys: readonly Uint8Array[], writer: BatchWriter): void {
     const [key, ...others] = keys
     if (key === undefined) return writer.count === 0 ? this.#later(0) : this.#delete(writer.finish(), storeLimits.gcRestMs)
@@ -129,7 +129,7 @@ export class VersionCollector {
     const { era } = pins
     const asked = peer && engine.scanLater(this.#olderThanHorizon(key), result => {
       this.#shared.guarded(() => {
-        // A snapshot that came meanwhile may have brought older versions.
+        // A Raft snapshot that was installed during the read may have brought older versions.
         const isSame = this.#placeOf(key) === peer && pins.endedSince(era, peer.region!) === undefined
         if (result.ok && isSame) readOf(this.#shared, peer.regionId, () => { this.#add(writer, result.value) })
         this.#fetch(others, writer)
@@ -148,7 +148,7 @@ export class VersionCollector {
     this.#versions += garbage.length
   }
 
-  /** A replica that has all of its rows. While a snapshot comes in, nobody can say that there are no older versions. */
+  /** The complete replica that holds the key. While a snapshot is being installed, older versions may still appear. */
   #placeOf(key: Uint8Array): Peer | undefined {
     const { table, peers } = this.#shared
     const region = table.at(key)

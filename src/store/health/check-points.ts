@@ -10,7 +10,7 @@ import { leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
-/** The store's part of a consistency check: an entry that changes nothing, and at which each replica pins its rows. */
+/** The store's part of a consistency check: it proposes a no-op entry, at which each replica pins its rows for comparison. */
 export class CheckPoints implements StoreChecks {
   readonly #shared: StoreShared
   readonly #turn: Turn

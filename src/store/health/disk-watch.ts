@@ -8,23 +8,23 @@ import { readBatch } from '../../engine/batch-writer.js'
 export interface DiskSpace {
   readonly capacityBytes: number
   readonly availableBytes: number
-  /** Of these, not for writes. */
+  /** The part of `availableBytes` that writes may not use. */
   readonly heldBackBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace
 }
 
-/** Below this part of the reserve a follower takes no more entries: what is left is for deletes, compactions and a restart. */
+/** Below 1/n of the reserve, a follower accepts no more entries. The rest is needed for deletes, compactions and a restart. */
 const criticalShare = 4
-/** … and never more than this, however large a reserve somebody asks for. */
+/** The upper bound of that threshold, however large the configured reserve is. */
 const criticalBytesMax = 2 ** 30
 const criticalBytesOf = (reserveBytes: number): number => Math.min(reserveBytes / criticalShare, criticalBytesMax)
-/** With less than so many reserves free a store tells PD of it each second, and asks about the others. */
+/** With less than this multiple of the reserve free, a store sends PD a heartbeat every second, and learns of other stores' space. */
 const nearReserves = 8
 
 /**
- * Who has space for one more write. A leader stops taking writes before a majority of its region would run full; a store that
- * is nearly full itself takes no more entries, whoever sends them.
+ * Admission control for disk space. A leader rejects writes when its own disk is full or a majority of the region would lack
+ * space. A store that is nearly out of space also refuses entries from other leaders.
  */
 export class DiskWatch {
   readonly #storeId: StoreId
@@ -32,9 +32,9 @@ export class DiskWatch {
   #own: DiskSpace | undefined
   #full: ReadonlySet<StoreId> = new Set()
   #isAnyLow = false
-  /** The engine found no room for what it has in memory. */
+  /** The engine could not flush its memtables for lack of space. */
   #isEngineFull = false
-  /** Nobody is short of anything, as far as we know: no write has to be looked at. */
+  /** No store is known to be full, so writes need no check. */
   isAmple = true
 
   constructor(storeId: StoreId, reserveBytes: number) {
@@ -51,7 +51,7 @@ export class DiskWatch {
   get isCritical(): boolean {
     return this.#isBelow(criticalBytesOf(this.#reserveBytes)) || this.#isLogBelow(criticalBytesOf(this.#logReserveBytes))
   }
-  /** Things may change within seconds. */
+  /** Whether some store is so short of space that its status may change within seconds. */
   get isUrgent(): boolean { return this.#isAnyLow || this.isFull || this.#isBelow(this.#reserveBytes * nearReserves) }
 
   get #isDataFull(): boolean { return this.#isEngineFull || this.#isBelow(this.#reserveBytes + (this.#own?.heldBackBytes ?? 0)) }
@@ -62,7 +62,7 @@ export class DiskWatch {
   #isLogBelow(bytes: number): boolean { return (this.#own?.raftLog?.availableBytes ?? Infinity) < bytes }
   #isBelow(bytes: number): boolean { return this.#own !== undefined && this.#own.availableBytes < bytes }
 
-  /** @returns did it become full, or ceased to be? */
+  /** Records the local disk's space. @returns whether `isFull` changed */
   look(space: DiskSpace | undefined, isEngineFull = false): boolean {
     const before = this.isFull
     this.#isEngineFull = isEngineFull
@@ -71,7 +71,7 @@ export class DiskWatch {
     return this.isFull !== before
   }
 
-  /** What PD knows of all stores. */
+  /** Records PD's lists of the stores that are full or low on space. */
   learn(full: readonly StoreId[], low: readonly StoreId[]): void {
     this.#full = new Set(full)
     this.#isAnyLow = low.length > 0
@@ -80,7 +80,7 @@ export class DiskWatch {
 
   #update(): void { this.isAmple = !this.isFull && (this.#full.size === 0 || (this.#full.size === 1 && this.#full.has(this.#storeId))) }
 
-  /** May this write be replicated? Deletes may: they are how a disk gets room again. */
+  /** The error for a write that lacks space, or undefined. Deletes are allowed, because they free space. */
   refusal(region: Region, records: Uint8Array): ServerError | undefined {
     const full = this.#fullAmong(region)
     const voters = region.peers.filter(votes).length
@@ -98,7 +98,7 @@ export class DiskWatch {
     return region.peers.filter(peer => votes(peer) && isFull(peer.storeId)).map(peer => peer.storeId)
   }
 
-  /** Is there room for a snapshot, beside the reserve? */
+  /** The error for a snapshot that does not fit beside the reserve, or undefined. */
   snapshotRefusal(bytes: number): ServerError | undefined {
     if (this.#own === undefined || this.#own.availableBytes >= bytes + this.#reserveBytes) return undefined
     const { availableBytes } = this.#own

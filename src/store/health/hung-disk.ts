@@ -8,9 +8,10 @@ const handOverMs = 3_000
 const endMs = 45_000
 
 /**
- * A disk that hangs reports no error, and raft's heartbeats need no disk: its leaders would stay for ever. So a store whose log syncs
- * nothing gives its regions away, without PD, and later ends. Patrols are counted, not time: a paused process has no hung disk.
- * @returns to be called once a patrol; throws HungDiskError when the store has to end
+ * Detects a hung disk. It reports no error, and Raft heartbeats need no disk, so its leaders would keep their regions forever.
+ * A store whose log syncs stall therefore transfers its leaders, without PD, and later exits. The stall is counted in patrols,
+ * not by the clock, so that a paused process is not mistaken for a hung disk.
+ * @returns a function to call once per patrol; it throws HungDiskError when the store must exit
  */
 export function watchForHungDisk({ counters, peers, env }: StoreShared, turn: Turn, handOver: HandOver): () => void {
   let waitingAt: number | undefined

@@ -1,17 +1,17 @@
 import type { Clock } from '../../common/env.js'
 
-/** The figure is the median of so many seconds … */
+/** The latency is the median over this many seconds. */
 const windowSeconds = 5
-/** … if at least so many of them had something to measure. */
+/** A latency is reported only if at least this many of those seconds had a measurement. */
 const measuredSecondsMin = 3
 
 /**
- * How long one kind of work on the disk takes. Of each second the fastest piece counts: a busy event loop or a large batch makes some
- * of them slow, a bad disk all. Work that does not end counts with its age.
+ * Measures the latency of one kind of disk operation. Each second contributes its fastest operation: a busy event loop or a
+ * large batch slows some operations, but a bad disk slows all. An operation that does not complete counts with its age.
  */
 export class LatencyWatch {
   readonly #clock: Clock
-  /** Of the work under way, which ends in the order in which it began. */
+  /** The start times of the operations in progress, which complete in order. */
   readonly #begunAtMs: number[] = []
   #fastestMs = Infinity
   readonly #seconds: number[] = []
@@ -21,7 +21,7 @@ export class LatencyWatch {
   // hot path: bench put
   begin(): void { this.#begunAtMs.push(this.#clock.monotonicMs()) }
 
-  /** @returns how long it took, in ms */
+  /** Ends the oldest operation. @returns its duration in ms */
   end(): number {
     const ms = this.#clock.monotonicMs() - this.#begunAtMs.shift()!
     this.#fastestMs = Math.min(this.#fastestMs, ms)
@@ -37,7 +37,7 @@ export class LatencyWatch {
     this.#fastestMs = Infinity
   }
 
-  /** 0: there was too little work to tell. */
+  /** The latency, or 0 if there were too few operations to measure it. */
   get ms(): number {
     const measured = this.#seconds.filter(ms => ms < Infinity).sort((left, right) => left - right)
     return measured.length < measuredSecondsMin ? 0 : Math.max(0.001, measured[(measured.length - 1) >> 1]!)

@@ -13,15 +13,15 @@ import type { StoreShared } from '../shared.js'
 const badRecordLogMs = 1_000
 
 export interface QuarantinePorts {
-  /** To a voter whose rows are good; `orAny`: better to a damaged one than to nobody. */
+  /** Transfers leadership to an intact voter. With `orAny`, falls back to a damaged one. */
   readonly handOver: (peer: Peer, orAny: boolean) => boolean
 }
 
 /**
- * Replicas with rows in damaged blocks of the engine. Their raft logs are whole: they go on voting and keeping entries, and
- * answer what they can read. One that leads gives its leadership away; one that follows says so in its answers to heartbeats.
- * The leader tells PD, who has it replaced: by a good copy elsewhere if there is another store, else by a new one in its place.
- * The last copy stays, and says that it is the last.
+ * Handles replicas that have rows in damaged blocks of the engine. Their Raft logs are intact, so they keep voting and
+ * appending, and serve the rows that they can read. A damaged leader transfers its leadership, and a damaged follower reports
+ * the damage in its heartbeat responses. The leader informs PD, which replaces the replica: on another store if there is one,
+ * otherwise in place. The only copy of a region is kept, and a log message says so.
  */
 export class Quarantine {
   readonly #shared: StoreShared
@@ -48,7 +48,7 @@ export class Quarantine {
     }
   }
 
-  /** @returns what the reader is told */
+  /** Records a failed read. @returns the error for the client */
   readFailed(regionId: RegionId, error: StorageError): ServerError {
     this.#failedReads++
     if (error instanceof BadRecordError) return this.#badRecord(regionId, error.message)
@@ -85,7 +85,7 @@ export class Quarantine {
     if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file))
   }
 
-  /** Those that are gone, or have got good rows. */
+  /** Forgets the replicas that were destroyed or repaired. */
   #forgetHealed(): void { for (const peer of this.#damaged) if (peer.isRemoved || !peer.isDamaged) this.#damaged.delete(peer) }
 
   #found(damage: EngineDamage): void {
@@ -107,12 +107,12 @@ export class Quarantine {
     this.#shared.timetable.plan(peer)
   }
 
-  /** A damaged replica that leads shall not. */
+  /** Transfers leadership away from a damaged replica. */
   treat(peer: Peer): void {
     if (peer.isLeader && !peer.isSoleVoter && peer.node.leadTransferee === 0) this.#ports.handOver(peer, peer.isStuck)
   }
 
-  /** A damaged file of which nobody needs a row any more goes, and compactions run again. */
+  /** Drops a damaged file once no replica or reader needs its range, so that compactions can resume. @returns whether it did */
   #dropped(file: EngineDamage): boolean {
     const { engine, env, leaving, peers, pins } = this.#shared
     if (file.cf === Cf.Raft || this.#inside(file).length > 0 || leaving.size > 0) return false

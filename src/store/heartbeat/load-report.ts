@@ -2,7 +2,7 @@ import { busiestMax, slowMsMin } from '../../wire/schedule-messages.js'
 import type { RegionFlow, StoreLoad } from '../../wire/schedule-messages.js'
 import type { StoreShared } from '../shared.js'
 
-/** Once a second. @returns is the disk so slow that PD should not wait for the next heartbeat? */
+/** Call it once a second. @returns whether the disk is so slow that PD should be informed before the next heartbeat */
 export function lookAtLatency({ syncLatency, applyLatency, applier }: StoreShared): boolean {
   syncLatency.endSecond()
   applyLatency.endSecond()
@@ -13,7 +13,7 @@ export function lookAtLatency({ syncLatency, applyLatency, applier }: StoreShare
   return syncLatency.ms >= slowMsMin.syncMs || applyLatency.ms >= slowMsMin.applyMs
 }
 
-/** For PD's schedulers. */
+/** The store's load and its busiest regions, for PD's schedulers. */
 export function storeLoad({ asked, syncLatency, applyLatency, isStopping }: StoreShared): StoreLoad {
   const flows: RegionFlow[] = []
   for (const { regionId, load, isLeader } of asked) if (isLeader && load !== undefined) flows.push({ regionId, ...load.flow })

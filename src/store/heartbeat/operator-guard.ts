@@ -8,16 +8,17 @@ import type { Peer } from '../peer/peer.js'
 const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 
 /**
- * The leader knows best who answers and who has what: it looks again at what PD wishes, with the rules of PD's checker.
- * @param silentMsMax  a replica that was not heard for longer does not count
- * @returns why the wish is not carried out, this time
+ * Validates an operator on the leader, with the rules of PD's checker. The leader has fresher data than PD on which replicas
+ * are responsive and caught up.
+ * @param silentMsMax  a replica that has sent nothing for longer counts as unavailable
+ * @returns the reason to reject the operator for now, or undefined
  */
 export function operatorMistake(peer: Peer, operator: Operator, nowMs: number, silentMsMax: number): string | undefined {
   if (operator.kind === 'transferLeader') return transferMistake(peer, operator.peer.peerId, nowMs, silentMsMax)
   return membersMistake(peer, operator, one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId))
 }
 
-/** @param isReady  who counts as one that answers and has what the leader has */
+/** Validates a membership change. @param isReady  whether a peer is responsive and caught up */
 export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady): string | undefined {
   if (operator.kind === 'splitRegion' || operator.kind === 'mergeRegion') return undefined
   const { peers } = peer.region!
@@ -40,14 +41,14 @@ export function membersMistake(peer: Peer, operator: Operator, isReady: IsReady)
       if (subject === undefined || !votes(subject)) return undefined
       const rest = voters.filter(one => one !== subject)
       if (rest.length === 0) return 'it is the last copy'
-      // What is rotten here may be whole there.
+      // Rows that are damaged on the leader may be intact on that voter.
       if (peer.isDamaged && !isForced) return 'the leader is damaged, so other voters must stay'
       return isForced ? undefined : minorityText(rest, isReady)
     }
   }
 }
 
-/** Does it decide whose votes make a majority? Who forces it answers for that. */
+/** Whether the operator changes the quorum and needs a liveness check. Forced operators skip it, at the user's risk. */
 export function changesVoters(peer: Peer, operator: Operator): boolean {
   switch (operator.kind) {
     case 'promoteLearner': case 'changePeers': return operator.isForced !== true
@@ -59,7 +60,7 @@ export function changesVoters(peer: Peer, operator: Operator): boolean {
 
 type IsReady = (one: PeerRef) => boolean
 
-/** Who votes afterwards must be able to go on alone; who votes now has to agree first. */
+/** Validates a joint change: both the new and the current voters must have an available majority. */
 function jointMistake(
   peer: Peer, { peers: wanted, isForced }: Extract<Operator, { kind: 'changePeers' }>, isReady: IsReady,
 ): string | undefined {

@@ -16,11 +16,11 @@ export interface OperatorTools {
   readonly splits: Splits
   readonly handOver: HandOver
   readonly merges: Merges
-  /** PD has to hear of this region soon. */
+  /** Schedules a region heartbeat to PD. */
   readonly changed: (peer: Peer) => void
 }
 
-/** Carries out what PD wishes, unless the region's leader knows better. */
+/** Executes PD's operators on region leaders, after checking that they are safe. */
 export class Operators {
   readonly #shared: StoreShared
   readonly #tools: OperatorTools
@@ -52,8 +52,8 @@ export class Operators {
   }
 
   /**
-   * Who was heard a second ago may be dead by now, and without that vote nobody could undo the change. So whoever counts has to
-   * have an entry first that was proposed after the wish came.
+   * Changes voters only after they prove to be alive. A peer that responded a second ago may have died, and without its vote the change
+   * could not be undone. The voters must therefore acknowledge an entry that was proposed after the operator arrived.
    */
   #whenAnswered(peer: Peer, operator: Operator): void {
     if (peer.isCountingVotes) return
@@ -82,7 +82,7 @@ export class Operators {
       case 'removePeer': return this.#change(peer, [{ type: 'removeNode', peer: operator.peer }])
       case 'changePeers': return this.#change(peer, operator.peers.map(asWished))
       case 'transferLeader':
-        // A hand-over to somebody else would be broken off. PD asks again.
+        // Do not abort a transfer that is already in progress. PD will resend the operator.
         if (operator.peer.peerId !== peer.peerId && peer.node.leadTransferee === 0) this.#tools.handOver.handOver(peer, operator.peer)
         return
       case 'mergeRegion':
@@ -96,16 +96,17 @@ export class Operators {
   }
 
   #mistake(peer: Peer, operator: Operator): string | undefined {
-    // PD asks for it only when all know it; a wish of people may be faster.
+    // PD schedules joint changes only when all nodes support them, but a manual operator may come earlier.
     if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers')) return 'not every node supports joint consensus'
-    // It would come to nothing, after writes have waited for it.
+    // Changing the target's epoch would abort the merge, for which the source's writes have already been blocked.
     if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer)) return 'the region is the target of a merge in progress'
     return operatorMistake(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
   }
 
   /**
-   * A leader that takes its own vote away may be the last to know of it: it hands over first, and its heir is asked again. Where
-   * nobody stays who could lead, the joint configuration has to come first; who leads it out of there sees to the rest.
+   * Proposes a membership change. A leader that removes or demotes itself could be the only peer that knows of the commit, so
+   * it transfers leadership first, and PD resends the operator. If no current voter remains, the joint configuration must come
+   * first, and JointExit then transfers leadership.
    */
   #change(peer: Peer, changes: readonly MemberChange[]): void {
     const leaving = new Set(changes.filter(({ type }) => type !== 'addNode').map(one => one.peer.peerId))

@@ -9,34 +9,34 @@ import type { Peer } from '../peer/peer.js'
 import { bytesOf, sizeOf } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
 
-/** PD balances what is asked this share (one in …) of what makes a region be cut. */
+/** A region counts as busy, and is reported for load balancing, at 1/n of the request rate that triggers a split. */
 const busyShare = 30
 
-/** Replicas whose size is measured anew with one report, and the share (one in …) by which it must differ to be told. */
+/** The regions whose size is measured again per report, and the relative change (1/n) that is reported to PD. */
 const measuredPerReport = 512
 const sizeShare = 8
-/** Regions that a new leader of PD hears of with each report, although it seems to know them. */
+/** Regions that are resent to a new PD leader with each report, even if the digest matches. */
 export const retoldPerReport = 64
 
 interface BeatEvents {
-  /** Of a snapshot under way. */
+  /** The bytes sent so far of a snapshot to this peer. */
   snapshotBytesTo(peer: Peer, to: PeerRef): number
-  /** PD answers with a wish. */
+  /** Called for each operator in PD's response. */
   onOperator(operator: ReceivedOperator): void
 }
 
-/** What PD heard last of a region, and what was visible then. */
+/** The last heartbeat sent for a region, and the visible index at that time. */
 interface Told {
   readonly beat: RegionBeat
   readonly visibleIndex: LogIndex
   readonly atMs: number
-  /** Of the whole engine, when the region's size was last found to be right; 'resized': it is not. */
+  /** The engine's disk size when the region's size was last confirmed, or 'resized' if the reported size is out of date. */
   measuredAt: number | 'resized'
 }
 
 /**
- * Tells PD of the regions that this store leads: at once those that have changed, and now and then a digest of all. Where nothing
- * happens nothing is said, as long as PD answers that it knows the same; a PD that does not hears of all of them.
+ * Sends heartbeats for the regions that this store leads: at once for those that change, and periodically a digest of all. Idle
+ * regions send nothing as long as PD confirms the digest. If it does not, all regions are sent.
  */
 export class RegionBeats {
   readonly #shared: StoreShared
@@ -47,7 +47,7 @@ export class RegionBeats {
   #isBeatScheduled = false
   #isReportDue = false
   #hasReported = false
-  /** The latest news last. */
+  /** The regions still to be resent to a new PD leader. The most recently reported are last, and are sent first. */
   #toRetell: Peer[] = []
 
   constructor(shared: StoreShared, events: BeatEvents) {
@@ -55,7 +55,7 @@ export class RegionBeats {
     this.#events = events
   }
 
-  /** Something that PD knows of this region has changed. */
+  /** Schedules a heartbeat, because state that PD tracks for this region has changed. */
   changed(peer: Peer): void {
     if (!peer.isLeader) return
     this.#due.add(peer)
@@ -64,7 +64,7 @@ export class RegionBeats {
     this.#shared.env.defer(() => { this.#shared.guarded(this.#beat) })
   }
 
-  /** What has changed without a word, and the digest. */
+  /** The periodic report: heartbeats for the regions that changed without calling `changed`, followed by the digest. */
   report(): void {
     this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
@@ -74,11 +74,12 @@ export class RegionBeats {
   }
 
   /**
-   * A new leader of PD has inherited what the old one knew, but for the latest news: those go at once, then the digest. The rest follows
-   * by and by, for what no digest covers. If all stores told all, a large cluster would keep it from serving.
+   * Resends regions to a new PD leader, which has its predecessor's state except for the latest changes. The most recent
+   * heartbeats are sent at once, then the digest. The rest follow gradually, for the fields that the digest does not cover. If
+   * all stores resent everything at once, a large cluster would overload PD.
    */
   retell(): void {
-    // A digest says that this is all, which a store that has just started does not know.
+    // A digest claims to cover all of the store's leaders, which a store that has just started does not know yet.
     if (!this.#hasReported) return this.#tellAll()
     const toldAtMs = (peer: Peer): number => this.#told.get(peer)?.atMs ?? 0
     this.#toRetell = [...this.#shared.peers.values()].filter(peer => peer.isLeader).sort((left, right) => toldAtMs(left) - toldAtMs(right))
@@ -91,7 +92,7 @@ export class RegionBeats {
     if (!this.#isBeatScheduled) this.#beat()
   }
 
-  /** Compactions change the sizes of regions to which nobody writes. */
+  /** Measures the next few regions again, because compactions change the size of regions that get no writes. */
   #measureSome(): void {
     const { engine, peers } = this.#shared
     const { diskBytes } = engine.stats()
@@ -110,20 +111,20 @@ export class RegionBeats {
     }
   }
 
-  /** PD may know nothing of us: it hears all that we would tell now, and what it was told of those that have been silent. */
+  /** Sends a heartbeat for every region, because PD may know none. Unchanged regions repeat their last heartbeat. */
   #tellAll(): void {
     this.#toRetell = []
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#due.add(peer)
     if (!this.#isBeatScheduled) this.#beat()
   }
 
-  /** @returns what was told last, where that is still all there is to say */
+  /** @returns the region's last heartbeat if it is still up to date */
   #newsless(peer: Peer, now: number): RegionBeat | undefined {
     const told = this.#told.get(peer)
     if (told === undefined || told.measuredAt === 'resized' || told.visibleIndex !== peer.state?.visibleIndex) return undefined
     const { region, term, downPeers, pendingPeers, unknownOperator } = told.beat
     if (region !== peer.region || term !== peer.node.term) return undefined
-    // PD watches how these get on.
+    // PD tracks the progress of down, pending and non-voting peers.
     const isWatched = downPeers.length > 0 || pendingPeers.length > 0 || region.peers.some(one => one.role !== 'voter')
     const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
     return isWatched || isBusy || unknownOperator || peer.hasUnknownWish || hasDownPeers(peer, now) ? undefined : told.beat
@@ -141,7 +142,7 @@ export class RegionBeats {
     return { count, digest: digest >>> 0 }
   }
 
-  /** Some at a time: each asks the engine how much the region holds, and others have work, too. */
+  /** Sends a limited number of heartbeats per turn, because each needs a size estimate from the engine. */
   readonly #beat = (): void => {
     const beats: RegionBeat[] = []
     let looked = 0
@@ -166,7 +167,7 @@ export class RegionBeats {
 
   #beatOf(peer: Peer): RegionBeat | undefined {
     const { region, state } = peer
-    // A leader that has not applied an entry of its own may tell of a shape that is long gone.
+    // A leader that has not applied an entry of its own term may report an outdated region.
     if (peer.isRemoved || !peer.isLeader || region === undefined || state?.visibleTerm !== peer.node.term) return undefined
     const now = this.#shared.env.clock.monotonicMs()
     const known = this.#newsless(peer, now)

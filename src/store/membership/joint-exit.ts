@@ -6,8 +6,8 @@ import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
 /**
- * Nobody stays between two sets of voters: who leads a region there leads it out, whoever led it in, and whether PD is heard or
- * not. A leader that will not vote afterwards hands over to one that will, which then goes on from here.
+ * Takes regions out of joint configurations. The current leader does so without PD, whichever leader entered the configuration.
+ * A leader that is being demoted first transfers leadership to a remaining voter, which continues from there.
  */
 export class JointExit {
   readonly #shared: StoreShared
@@ -21,7 +21,7 @@ export class JointExit {
     this.#handOver = handOver
   }
 
-  /** Members of this region have changed, or it has a new leader. */
+  /** Call it when a region's members have changed or it has a new leader. */
   look(peer: Peer): void {
     if (!this.#isOpen(peer) || this.#open.has(peer)) return
     this.#open.add(peer)
@@ -30,7 +30,7 @@ export class JointExit {
 
   #isOpen(peer: Peer): boolean { return peer.isLeader && !peer.isRemoved && isJoint(peer.region?.peers ?? []) }
 
-  /** Again and again: a transfer may fail, and nothing is proposed while one runs or before the entry behind us is visible. */
+  /** Retries periodically: a transfer may fail, and no change can be proposed during a transfer or before the previous one is visible. */
   readonly #run = (): void => {
     for (const peer of this.#open) {
       if (this.#isOpen(peer)) this.#leave(peer)

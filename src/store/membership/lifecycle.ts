@@ -21,24 +21,24 @@ import { decodeLogRecord, encodeLogRecord } from '../apply/state-records.js'
 import type { Doomed, LogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
-/** Messages that a store may get for a region it does not know, and that are reason enough to be born. */
+/** The message types that create a peer when they arrive for a region that this store does not have. */
 const births: ReadonlySet<MessageType> = new Set<MessageType>([
   MessageType.Append, MessageType.Heartbeat, MessageType.Snapshot, MessageType.Vote, MessageType.PreVote,
 ])
-/** Votes kept for one child. */
+/** Vote requests that are buffered per region. */
 const parkedPerRegionMax = 8
 const votes: ReadonlySet<MessageType> = new Set<MessageType>([MessageType.Vote, MessageType.PreVote])
 
-/** Birth and death of peers: by a split, by a message of a leader or candidate, by removal. */
+/** Creates and destroys peers. A split or a message from a leader or candidate creates one; a removal or a merge destroys it. */
 export class Lifecycle {
   readonly #shared: StoreShared
   readonly #context: PeerContext
   readonly #turn: Turn
   readonly #onChanged: (peer: Peer) => void
-  /** Votes for children whose split is not applied here yet. */
+  /** Buffered vote requests for regions whose split is not applied here yet. */
   readonly #parked = new Map<RegionId, { readonly envelope: RaftEnvelope; readonly atMs: number }[]>()
   #parkedCount = 0
-  /** Regions of peers that messages called into being; cleared now and then of those that have a region since. */
+  /** The regions of peers that messages created. Those that have since been initialized are pruned when the set is full. */
   readonly #unborn = new Set<RegionId>()
   readonly #ghosts: StalePeers
 
@@ -58,8 +58,9 @@ export class Lifecycle {
   // --- messages -----------------------------------------------------------------------------------------------------
 
   /**
-   * @param isFree  whoever has a part of the range will go
-   * @returns the peer that shall step the message, or undefined when it ends here
+   * Routes a Raft message, and creates or destroys a peer if the message calls for it.
+   * @param isFree  skip the overlap check, because all overlapping replicas are about to be destroyed
+   * @returns the peer that should step the message, or undefined to drop it
    */
   receiver(envelope: RaftEnvelope, isFree = false): Peer | undefined {
     const { regionId, to } = envelope
@@ -74,19 +75,19 @@ export class Lifecycle {
     if (peer === undefined) return leaving.has(regionId) ? this.#hurryBurial(envelope) : this.#birth(envelope, isFree)
     if (peer.isTaken) return undefined
     if (to.peerId === peer.peerId) return this.#isFromStranger(peer, envelope) ? undefined : peer
-    // The group has given this store a new peer: ours is of the past, even if nobody told it.
+    // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
     if (to.peerId > peer.peerId && !peer.isInstalling && births.has(envelope.message.type)) {
       this.destroy(peer, 'replaced by a newer peer')
     }
     return undefined
   }
 
-  /** A successor waits for the end of a burial, and so does whoever asks what has become of the region. */
+  /** Speeds up a destruction if a newer peer is waiting for it, or a candidate that needs to learn the region's fate. */
   #hurryBurial({ regionId, to, message }: RaftEnvelope): undefined {
     if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0)) this.#shared.flushes.hurry()
   }
 
-  /** The group has gone on without the lost one: what is left of it goes, and then its successor may come. */
+  /** If the message is for a newer peer, destroys the remains of the replica with unreadable metadata, so that it can be replaced. */
   #succeedLost({ regionId, to }: RaftEnvelope): undefined {
     const { lost, leaving } = this.#shared
     const peerId = lost.get(regionId)!
@@ -96,7 +97,7 @@ export class Lifecycle {
     this.bury({ regionId, peerId, region: undefined })
   }
 
-  /** A removed peer that has not heard of it campaigns for ever; it is told, by whoever knows better. */
+  /** A removed peer that missed its removal would campaign forever. Respond to its vote requests with a tombstone message. */
   #isFromStranger(peer: Peer, envelope: RaftEnvelope): boolean {
     const { region } = peer
     const { from, epoch, message } = envelope
@@ -117,7 +118,7 @@ export class Lifecycle {
   #onTombstone(peer: Peer, envelope: RaftEnvelope): void {
     if (envelope.to.peerId !== peer.peerId || peer.isInstalling || envelope.epoch.confVer <= peer.confVerKnown) return
     const { type, context } = envelope.message
-    // Older versions send a vote back as it came, and that of a transfer has a context.
+    // A context marks a merge, except on a vote: older versions echo the vote request, and that of a transfer has a context.
     if (context.length === 0 || votes.has(type)) this.destroy(peer, 'another peer reported that it was removed')
     else if (this.#ghosts.isFree(peer, context)) this.destroy(peer, 'another peer reported that its region was merged')
   }
@@ -130,7 +131,7 @@ export class Lifecycle {
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
     if (!births.has(message.type)) return undefined
     if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
-      // Most likely a split that we have not applied yet: it will bear this peer.
+      // Most likely a split is not applied here yet. Applying it will create this peer.
       if (votes.has(message.type)) this.#park(envelope)
       return undefined
     }
@@ -150,7 +151,7 @@ export class Lifecycle {
     if (this.#parkedCount >= storeLimits.parkedMessagesMax) return
     const { env } = this.#shared
     const { message } = envelope
-    // Its own memory: what came lies in a received frame.
+    // Copy or drop all byte fields, because they point into the received frame.
     const kept = { ...envelope, startKey: emptyBytes, endKey: emptyBytes, message: { ...message, context: copyBytes(message.context) } }
     const one = { envelope: kept, atMs: env.clock.monotonicMs() }
     const parked = this.#parked.get(envelope.regionId)
@@ -162,7 +163,7 @@ export class Lifecycle {
 
   get parkedCount(): number { return this.#parkedCount }
 
-  /** Whoever needed these votes has asked again, or has given up. */
+  /** Drops old buffered vote requests. Their senders have retried or given up. */
   patrol(nowMs: number): void {
     for (const [id, parked] of this.#parked) {
       const left = parked.filter(one => nowMs - one.atMs < storeLimits.parkedMsMax)
@@ -204,12 +205,12 @@ export class Lifecycle {
     this.#onChanged(parent)
   }
 
-  /** Is a region that a split makes still ours? Not if its peer here is gone, or has a successor. */
+  /** Whether a split should create its child on this store. Not if the child's peer was destroyed or replaced by a newer one. */
   fateOf(child: Region): ChildFate {
     const self = peerOnStore(child, this.#shared.deps.storeId)
     if (self === undefined) return 'gone'
     const tombstone = this.#tombstoneOf(child.regionId)
-    // A replay that comes by here comes to the merge, too, which needs these rows.
+    // A peer that was merged must be created again: a replay of this split will also replay the merge, which needs its rows.
     const goneId = tombstone === undefined || tombstone.into !== undefined ? 0 : tombstone.peerId
     const later = Math.max(goneId, (this.#shared.peers.get(child.regionId)?.peerId ?? 1) - 1)
     return self.peerId <= later ? 'gone' : 'create'
@@ -227,7 +228,7 @@ export class Lifecycle {
     born(peer)
     table.set(region)
     this.#shared.adopt(peer)
-    // Who led the parent serves its last part now; the others get a chance when it does not.
+    // The parent's leader campaigns for the child at once. The other replicas campaign only if that fails.
     if (parent.isLeader) peer.node.campaign()
     for (const envelope of this.#takeParked(regionId)) {
       if (envelope.to.peerId === self.peerId) peer.step(envelope)
@@ -237,9 +238,9 @@ export class Lifecycle {
   }
 
   /**
-   * A message may have called the peer into being before the split that fills it. Its vote is in the log; what it may have
-   * said to a leader, who reads by it, goes over to its successor.
-   * @returns has it answered a leader lately?
+   * Removes an uninitialized peer that a message created before the split was applied. Its vote is in the log. Its vote guard
+   * passes to the new peer, because a leader's lease may rely on it.
+   * @returns whether its vote guard is active
    */
   #replaceUnborn(id: RegionId): boolean {
     const unborn = this.#shared.peers.get(id)
@@ -254,8 +255,8 @@ export class Lifecycle {
   // --- merge --------------------------------------------------------------------------------------------------------
 
   /**
-   * Another region has taken this one's rows. What else is left of the peer goes as with a removal: its log last, when the engine has
-   * flushed, since replaying it brings the rows that the other takes.
+   * Destroys the source peer of a merge, whose rows now belong to `by`. As with a removal, the log is deleted last, after an
+   * engine flush, because replaying it restores the rows that the target takes over.
    */
   onTaken(id: RegionId, by: Peer): void {
     const { table, applier, log } = this.#shared
@@ -268,13 +269,13 @@ export class Lifecycle {
     this.#onChanged(by)
   }
 
-  /** A raft snapshot takes the rows of another region's peer with those of its own; see SnapshotInstaller. */
+  /** Removes the peer of a merged region, whose range a Raft snapshot of `into` is about to replace; see SnapshotInstaller. */
   swallow(id: RegionId, into: RegionId): Doomed {
     const { peerId, region } = this.dissolve(id)
     return { regionId: id, peerId, region, into }
   }
 
-  /** The peer ends in memory; the caller sees to its rows and its log. */
+  /** Removes a peer from memory. The caller deals with its rows and its log. */
   dissolve(id: RegionId): Peer {
     const { peers, leaving, table, observers } = this.#shared
     const peer = peers.get(id)!
@@ -287,7 +288,7 @@ export class Lifecycle {
     return peer
   }
 
-  /** The snapshot is flushed, and their tombstones are durable. */
+  /** Deletes the logs of the peers that a snapshot replaced. The snapshot is flushed, and their tombstones are durable. */
   onSwallowed(peer: Peer): void {
     for (const { regionId } of peer.swallowed) this.#forgetLog(regionId)
     peer.swallowed = []
@@ -316,31 +317,31 @@ export class Lifecycle {
   }
 
   /**
-   * A leader that has removed itself (another one began it) may be the only one who knows: the others still need its vote. It stays
-   * until whoever leads next, or PD, tells it to go.
+   * A leader that applies its own removal, which an earlier leader proposed, may be the only peer that knows of the commit. The
+   * others still need its vote, so it stays until the next leader or PD reports that it was removed.
    */
   #onRemoved(peer: Peer, gone: PeerRef, wasLeader: boolean): void {
     if (gone.peerId === peer.peerId) {
       if (wasLeader) this.#shared.env.log('info', 'peer.removed-itself', { region: peer.regionId, peer: peer.peerId })
       else this.#shared.applier.whenVisible(() => { this.destroy(peer, 'removed') })
-      // Raft has no more words for it.
+      // Raft sends nothing more to a removed peer, so notify it explicitly.
     } else if (peer.isLeader) this.#tellGone(peer, gone)
   }
 
-  /** PD, who asks leaders, was asked about a peer that hears of none. */
+  /** Handles PD's view of a region, which was requested because the peer has not had a leader for a long time. */
   onVerdict(peer: Peer, current: Region | undefined): void {
     if (peer.isRemoved || peer.isInstalling) return
     if (current === undefined) return this.#ghosts.ask(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)
-    // What PD knows may be older than we are.
+    // PD's view may be older than the peer's own.
     if (!isMember && current.epoch.confVer > peer.confVerKnown) this.destroy(peer, 'PD reports that it is no longer a member')
   }
 
-  // --- death --------------------------------------------------------------------------------------------------------
+  // --- destruction --------------------------------------------------------------------------------------------------
 
   /**
-   * The tombstone is durable first. The log goes last, when the engine has flushed: after a crash before that, replaying
-   * it again makes the children of its splits, whose own logs begin there.
+   * Destroys a peer. The tombstone is made durable first. The log is deleted last, after an engine flush: after an earlier
+   * crash, replaying it must recreate the children of its splits, whose own logs start from there.
    */
   destroy(peer: Peer, reason: string): void {
     if (peer.isRemoved) return
@@ -353,11 +354,11 @@ export class Lifecycle {
     this.#shared.observers.destroyed(peer.regionId)
     if (peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
     this.bury(peer)
-    // The snapshot that was to take their place was not begun.
+    // Also destroy the merged peers that a snapshot was about to replace, since it will not be installed.
     for (const one of peer.swallowed) this.bury(one)
   }
 
-  /** The tombstone, then the rows: for `destroy`, and again after a restart that finds something left. */
+  /** Writes a tombstone and then deletes the rows. Also used after a restart, to finish an interrupted destruction. */
   bury({ regionId, peerId, region, into }: Doomed): void {
     const { log } = this.#shared
     const batch = log.batch()
@@ -377,7 +378,7 @@ export class Lifecycle {
       deleteRecords(writer, id)
       applier.write(writer.finish(), forget)
     }
-    // Whoever takes the range from now on writes behind the batch that clears it.
+    // The range can be reused now, because later writes are ordered after the batch that clears it.
     table.delete(id)
     applier.flush()
   }
@@ -385,16 +386,16 @@ export class Lifecycle {
   #forgetLog(id: RegionId): void {
     const { flushes, log, leaving } = this.#shared
     flushes.soon(() => {
-      // Only now may a successor be born: it would take this log for its own.
+      // Only now may a new peer of the region be created. Earlier, it would mistake this log for its own.
       leaving.delete(id)
-      if (this.#shared.peers.has(id)) return // Born again by a split meanwhile, with a log of its own.
+      if (this.#shared.peers.has(id)) return // A split has recreated the region, with its own log.
       const batch = log.batch()
       batch.remove(id)
       log.append(batch, false, () => {})
     })
   }
 
-  /** Whoever waits for this peer gets an answer. */
+  /** Fails all requests that are waiting for this peer. */
   abandon(peer: Peer, reason: string): void {
     peer.pending.giveUp(reason, this.#turn.answers)
     const error = { kind: 'RegionNotFound', regionId: peer.regionId } as const

@@ -6,20 +6,20 @@ import type { ConfState } from '../../raft/types.js'
 import { encodeMembersContext, encodePeerContext } from '../apply/entry.js'
 
 /**
- * The members of a region as its record has them, and as raft has them. Two ways lead from one set to another:
+ * One step of a membership change. This file converts between a region's peers and Raft's configuration. There are two protocols:
  *
  *   simple   one peer:    (none) → learner → voter → learner  learner, voter → (none)
  *   joint    any number:  learner → incomingVoter → voter     voter → demotingVoter → learner
  *                         └──── one entry enters ────┘└── another leaves ──┘
  *
- * Nobody comes or goes by a joint change: who is demoted is removed afterwards, as the learner that it is by then.
+ * A joint change never adds or removes a peer. A demoted voter is removed afterwards, as a learner.
  */
 export interface MemberChange {
   readonly type: Exclude<ConfChangeType, 'updateNode'>
   readonly peer: PeerRef
 }
 
-/** What raft is given. One change goes the simple way and is written as it always was; none leaves a joint configuration. */
+/** Builds the change for Raft. One change uses the simple protocol and the original format. No changes leave a joint configuration. */
 export function membersEntry(changes: readonly MemberChange[], confVer: number): ConfChange | ConfChangeV2 {
   const [first, second] = changes
   if (first !== undefined && second === undefined) {
@@ -27,7 +27,7 @@ export function membersEntry(changes: readonly MemberChange[], confVer: number):
   }
   return {
     changes: changes.map(({ type, peer }) => ({ type, nodeId: peer.peerId })),
-    // Who leads leaves it, and not raft: a leader that is demoted hands over first (joint-exit.ts).
+    // The store leaves the joint configuration explicitly, so that a demoted leader can transfer first (joint-exit.ts).
     transition: first === undefined ? 'auto' : 'explicit',
     context: encodeMembersContext({ peers: changes.map(({ peer }) => peer), confVer }),
   }
@@ -44,7 +44,7 @@ export function confStateOf(region: Region | undefined): ConfState {
   }
 }
 
-/** What a committed change makes of a region; undefined when it makes no sense any more. */
+/** The region after a committed change, or undefined if the change no longer applies. */
 export function changedRegion(region: Region, change: ConfChangeV2, subjects: readonly PeerRef[]): Region | undefined {
   const epoch = { confVer: region.epoch.confVer + 1, version: region.epoch.version }
   if (leavesJoint(change)) return isJoint(region.peers) ? { ...region, epoch, peers: region.peers.map(settled) } : undefined
@@ -84,7 +84,7 @@ function simplyChangedPeers(peers: readonly PeerRef[], type: ConfChangeType, sub
 const words: Readonly<Record<ConfChangeType, string>> =
   { addNode: 'voter', addLearner: 'learner', removeNode: 'without', updateNode: 'same' }
 
-/** `voter 7 on store 3, learner 5 on store 1`: what each is to be. */
+/** Formats each peer's new role, as in `voter 7 on store 3, learner 5 on store 1`. */
 export function changeText({ changes }: ConfChangeV2, peers: readonly PeerRef[]): string {
   if (changes.length === 0) return 'settled'
   return changes.map(({ type }, at) => `${words[type]} ${peers[at]?.peerId} on store ${peers[at]?.storeId}`).join(', ')

@@ -6,7 +6,7 @@ import { EntryType } from '../../raft/types.js'
 import type { Message, NodeId } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 
-/** What has to be known of the leader that speaks. */
+/** The state of the sending peer that Removals needs. */
 export interface Speaker {
   readonly regionId: RegionId
   readonly state: { readonly appliedIndex: LogIndex } | undefined
@@ -15,9 +15,9 @@ export interface Speaker {
 }
 
 /**
- * Who is removed goes for ever when it hears of it, and its vote with it. So it does not hear of it by a commit index that is
- * on its way to our disk: a leader that forgot the commit would need that vote. When our log proves the commit, the change is
- * applied, and lifecycle.ts tells it.
+ * Hides the commit of a peer's removal from that peer until the commit index is durable on the leader. A peer that learns of
+ * its removal is destroyed permanently, and a leader that forgot the commit in a crash would still need its vote. Once the
+ * commit is durable, the change is applied and lifecycle.ts notifies the peer.
  */
 export class Removals {
   readonly #log: RaftLog
@@ -26,11 +26,11 @@ export class Removals {
 
   constructor(log: RaftLog) { this.#log = log }
 
-  /** What `message` may say to its receiver. */
+  /** Returns `message`, with its commit index lowered if it would reveal the receiver's removal. */
   // hot path: bench put
   withheld(peer: Speaker, message: Message): Message {
     const applied = peer.state?.appliedIndex ?? logIndex(0)
-    // A leader that has just stepped down knows no pending change any more, and its last words are still to be sent.
+    // A leader that has just stepped down has reset pendingConfIndex, but may still have messages to send.
     const isPending = !peer.isLeader || peer.node.pendingConfIndex > applied
     if (!isPending || message.commit <= applied) return message
     this.#look(peer, applied, message.commit)
@@ -38,7 +38,7 @@ export class Removals {
     return own === undefined ? message : { ...message, commit: logIndex(own.index - 1) }
   }
 
-  /** Committed changes that are not applied yet. */
+  /** Finds the removals that are committed but not applied yet. */
   #look(peer: Speaker, applied: LogIndex, commit: LogIndex): void {
     this.#found = this.#found.filter(one => one.index > applied)
     let low = plus(logIndex(Math.max(applied, this.#seenTo)), 1)

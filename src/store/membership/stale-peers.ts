@@ -12,8 +12,9 @@ import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
 /**
- * Peers that were away while their region became part of another: nobody of their group is left to tell them. They ask whoever was with
- * them, and whoever has their first key now. Those answer who have a tombstone of the region, or a region that remembers it.
+ * Cleans up peers that were offline while their region was merged, so that no member of their group is left to notify them.
+ * Such a peer queries its former members and the region that now holds its start key. A store responds if it has a tombstone
+ * for the region, or a region whose merge history lists it.
  */
 export class StalePeers {
   readonly #shared: StoreShared
@@ -24,7 +25,7 @@ export class StalePeers {
     this.#turn = turn
   }
 
-  /** PD knows no such region; it does not know all regions at all times. */
+  /** Asks other stores whether the region was merged. That PD does not know the region is no proof, because PD's view may be incomplete. */
   ask(peer: Peer): void {
     const { region, strangers } = peer
     this.#askThem(peer, region?.peers ?? this.#allStores([...strangers.values()]))
@@ -47,7 +48,7 @@ export class StalePeers {
   #askThem(peer: Peer, others: readonly PeerRef[]): void {
     for (const to of others) {
       if (to.storeId === this.#shared.deps.storeId) continue
-      // Of a term in which it means nothing to a peer that lives, and of a type that calls nobody into being.
+      // A live peer ignores this message because of its term, and its type never creates a peer.
       const asked = raftMessage({ type: MessageType.PreVoteResponse, from: peer.peerId, to: to.peerId, term: term(1), reject: true })
       this.#shared.deps.links.send(to.storeId, { ...peer.envelope(asked, to), epoch: { confVer: peer.confVerKnown, version: 0 } })
     }
@@ -55,9 +56,10 @@ export class StalePeers {
   }
 
   /**
-   * Somebody speaks of a region that has no peer here.
-   * @param into  what the tombstone says
-   * @param there  regions of this store that share keys with it @returns was it told that it is over?
+   * Responds to a message for a region without a local peer, if that region is known to be merged.
+   * @param into  the merge target according to the local tombstone
+   * @param there  the local regions that overlap it
+   * @returns whether the sender was notified of the merge
    */
   answer({ regionId, from, to, epoch, message }: RaftEnvelope, into: RegionId | undefined, there: readonly Region[]): boolean {
     const heir = into ?? this.#heirAmong(there, regionId)
@@ -83,8 +85,9 @@ export class StalePeers {
   }
 
   /**
-   * The answer has come. Whoever has taken the region may still come to that here, and needs these rows then.
-   * @param context  of the answer
+   * Whether a peer that is reported as merged may be destroyed. Not while a local replica of the target has yet to apply the
+   * merge, because it needs these rows.
+   * @param context  the context of the response, which names the target
    */
   isFree(peer: Peer, context: Uint8Array): boolean {
     const id = context.length === tsBytes ? Number(readTs(context, 0)) : NaN

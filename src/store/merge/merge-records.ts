@@ -7,44 +7,44 @@ import { EntryType } from '../../raft/types.js'
 import type { Entry } from '../../raft/types.js'
 import { entryHeaderBytes, EntryKind, writeEntryHeader } from '../apply/entry.js'
 
-/** One attempt of a region to become part of its neighbour. What names the attempt is the place of its first entry. */
+/** One attempt to merge a region into its neighbour. The log position of its PrepareMerge entry identifies it. */
 export interface Merging {
   readonly target: RegionId
-  /** The one epoch of the target in which it can be taken. */
+  /** The only epoch of the target in which the merge can commit. */
   readonly epoch: Epoch
-  /** Of the entry that froze the region, in its own log, and when it was proposed: enough to write it again (`prepareOf`). */
+  /** The PrepareMerge entry's position in the source's log and its proposal time: enough to rebuild the entry (`prepareOf`). */
   readonly index: LogIndex
   readonly term: Term
   readonly wallMs: number
 }
 
-/** A region that is part of another now. */
+/** A region that was merged into another. */
 export interface Taken {
   readonly regionId: RegionId
-  /** Who took it. That one may have been taken since. */
+  /** The merge target, which may itself have been merged since. */
   readonly by: RegionId
-  /** The version that whoever remembers it had before, or whoever it is descended from. */
+  /** The epoch version, before the merge, of the region that holds this record or of its ancestor. */
   readonly version: number
 }
 
-/** What merges have made of a region. It goes wherever the region's record goes: into the engine, and with raft snapshots. */
+/** A region's merge state and history. It accompanies the region's descriptor, in the engine and in Raft snapshots. */
 export interface MergeFacts {
-  /** Frozen, until another region takes it or has moved on. */
+  /** Set while the region is frozen as a merge source, until the merge is committed or rolled back. */
   readonly merging: Merging | undefined
-  /** Regions that are gone for ever, since this one, or one that it was cut from, took them. The latest last. */
+  /** The regions that were merged into this one or into a region that it was split from, oldest first. */
   readonly taken: readonly Taken[]
-  /** Of those that were taken at a lower version some are forgotten. */
+  /** `taken` may be incomplete for merges at versions below this. */
   readonly takenSince: number
 }
 
 export const noMerges: MergeFacts = { merging: undefined, taken: [], takenSince: 0 }
 
-/** So many are remembered: nobody asks for older ones but who was away for all of them. */
+/** The length of the merge history. Only a peer that was offline for all of these merges could need an older one. */
 const takenMax = 64
 
 const recordVersion = 1
 
-/** Who is to take the region, and in which epoch of its own. */
+/** The target of a merge and its required epoch. */
 export type MergeWish = Pick<Merging, 'target' | 'epoch'>
 
 const writeWish = (writer: ByteWriter, { target, epoch: { confVer, version } }: MergeWish): ByteWriter =>
@@ -84,11 +84,11 @@ export function decodeMergeFacts(bytes: Uint8Array | undefined): MergeFacts {
   return facts
 }
 
-/** What those remember who are cut from a region: whoever was taken may have left its rows in any of them. */
+/** The merge history that a split's children inherit. A merged region's rows may end up in any of them. */
 export const inheritedFacts = ({ taken, takenSince }: MergeFacts): MergeFacts =>
   taken.length === 0 ? noMerges : { merging: undefined, taken, takenSince }
 
-/** What the region `by`, which had `version` and remembered `known`, remembers when it has taken the source. */
+/** The merge history of region `by` after it absorbs `source`. `version` and `known` are its epoch version and history before. */
 export function takingFacts(
   known: MergeFacts, { by, version, source }: Omit<Taken, 'regionId'> & { readonly source: Descent },
 ): MergeFacts {
@@ -105,13 +105,13 @@ interface Descent {
   readonly merge: MergeFacts
 }
 
-/** Who took the region, as far as these facts tell. */
+/** The region that `id` was merged into, according to this history. */
 export const takerOf = ({ taken }: MergeFacts, id: RegionId): RegionId | undefined => taken.find(one => one.regionId === id)?.by
 export const hasTaken = (facts: MergeFacts, id: RegionId): boolean => takerOf(facts, id) !== undefined
 
-// —— entries
+// --- entries 
 
-/** The end of an attempt: the target takes the source as it was at `prepare`, its entry that some replicas may still lack. */
+/** The entry by which the target absorbs the source as of `prepare`. It includes that entry, which some source replicas may lack. */
 export interface CommitMerge {
   readonly source: RegionId
   readonly prepare: Entry
@@ -133,7 +133,7 @@ const bodyOf = (data: Uint8Array): ByteReader => new ByteReader(data.subarray(en
 export const encodePrepareMerge = (wish: MergeWish, epoch: Epoch, wallMs: number): Uint8Array =>
   entryOf(EntryKind.PrepareMerge, epoch, wallMs, writeWish(new ByteWriter('wide'), wish))
 
-/** The entry that froze a region, as it stands in its log: who has the region by a raft snapshot has no log of it. */
+/** Rebuilds a region's PrepareMerge entry, because a replica that was initialized by a Raft snapshot does not have it in its log. */
 export const prepareOf = ({ index, term, wallMs, ...wish }: Merging, { confVer, version }: Epoch): Entry => ({
   type: EntryType.Normal, index, term, data: encodePrepareMerge(wish, { confVer: confVer - 1, version: version - 1 }, wallMs),
 })
@@ -160,7 +160,7 @@ export function decodeCommitMerge(data: Uint8Array): CommitMerge {
   return { source, prepare }
 }
 
-/** @param index  of the attempt that is over */
+/** @param index  the index of the PrepareMerge entry to roll back */
 export const encodeRollbackMerge = (index: LogIndex, epoch: Epoch, wallMs: number): Uint8Array =>
   entryOf(EntryKind.RollbackMerge, epoch, wallMs, new ByteWriter('wide').uint(index))
 

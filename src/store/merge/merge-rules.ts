@@ -8,24 +8,24 @@ import type { EntryHeader } from '../apply/entry.js'
 import { decodeCommitMerge, decodePrepareMerge, decodeRollbackMerge, hasTaken, isCommitMerge, takingFacts } from './merge-records.js'
 import type { MergeFacts, Merging } from './merge-records.js'
 
-/** A region as the entries of its log have made it so far. */
+/** A region's descriptor and merge state as of its applied index. */
 export interface Shaped {
   readonly region: Region
   readonly merge: MergeFacts
 }
 
-/** What an entry of a merge makes of the region in whose log it is; undefined: it is void. */
+/** A region's state after a merge entry in its log, or undefined if the entry has no effect. */
 export type Reshaped = Shaped & { readonly kind: 'frozen' | 'thawed' | 'grown' } | undefined
 
 /**
- * The state machine of both regions, the same on every replica:
+ * Applies a merge entry to the source or the target. The result is the same on every replica:
  *
- *   source   ── PrepareMerge ──► frozen ── taken by the target's CommitMerge ──► gone
+ *   source   ── PrepareMerge ──► frozen ── absorbed by the target's CommitMerge ──► destroyed
  *                                   └───── RollbackMerge ──► as before, one version later
  *
- * The target's log decides. Its commit counts in the one epoch that prepare has named, so whatever else ends that epoch has
- * decided, too, and only then may the source be rolled back.
- * @param source  the region that a commit brings, as it is on this store
+ * The target's log decides the outcome. CommitMerge takes effect only in the epoch that PrepareMerge named, so any other entry
+ * that ends that epoch aborts the merge. Only then may the source be rolled back.
+ * @param source  for a CommitMerge: the local state of the source region
  */
 export function reshaped(state: Shaped, entry: Entry, { kind, epoch, wallMs }: EntryHeader, source: Shaped | undefined): Reshaped {
   const { region, merge } = state
@@ -38,7 +38,7 @@ export function reshaped(state: Shaped, entry: Entry, { kind, epoch, wallMs }: E
   if (merge.merging !== undefined) return undefined
   if (kind === EntryKind.PrepareMerge) {
     const merging = { ...decodePrepareMerge(entry.data), index: entry.index, term: entry.term, wallMs }
-    // Whatever was proposed before that and comes behind it finds another epoch: writes as well as changes of members.
+    // Raise both versions, so that writes and membership changes that follow this entry in the log have no effect.
     return { kind: 'frozen', region: { ...region, epoch: { confVer: confVer + 1, version: version + 1 } }, merge: { ...merge, merging } }
   }
   if (source === undefined) return undefined
@@ -52,14 +52,14 @@ function grown(target: Region, source: Region): Region {
   return { ...target, epoch, startKey: isOnLeft ? source.startKey : target.startKey, endKey: isOnLeft ? target.endKey : source.endKey }
 }
 
-/** Does `left` end where `right` begins? */
+/** Whether `left` ends where `right` begins. */
 export const touches = (left: Region, right: Region): boolean => left.endKey.length > 0 && equalBytes(left.endKey, right.startKey)
 
-/** Does this entry of the target's log take the source? Then nothing can keep it from it any more. */
+/** Whether this entry of the target's log is a CommitMerge that takes effect. Nothing can prevent the merge after that. */
 export const takes = ({ region, merge }: Shaped, entry: Entry): boolean =>
   isCommitMerge(entry) && merge.merging === undefined && sameEpoch(readEntryHeader(entry.data).epoch, region.epoch)
 
-/** Is the source, as it is here, what the commit speaks of? */
+/** Whether the local source replica is frozen by the attempt that this CommitMerge refers to. */
 export const isAttempt = (source: Shaped | undefined, entry: Entry): boolean =>
   source?.merge.merging !== undefined && source.merge.merging.index === decodeCommitMerge(entry.data).prepare.index
 
@@ -77,14 +77,14 @@ export function mergeFate({ epoch }: Merging, source: RegionId, { region, merge 
   return Math.min(merge.takenSince, merge.taken[0]?.version ?? Infinity) <= epoch.version ? 'void' : 'unknown'
 }
 
-/** The same by the word of a region that has taken the target itself, or was cut from who did; undefined: it has not. */
+/** Like mergeFate, from a region that absorbed the target or was split from one that did. undefined if it is neither. */
 export function mergeFateOfHeir({ target }: Merging, source: RegionId, { merge }: Shaped): MergeFate | undefined {
   if (hasTaken(merge, source)) return 'taken'
   const death = merge.taken.find(one => one.regionId === target)
   return death === undefined ? undefined : merge.takenSince <= death.version ? 'void' : 'unknown'
 }
 
-/** Why these two regions cannot become one now; undefined: as far as their records say, they can. */
+/** The reason why two regions cannot merge now, or undefined if their descriptors allow it. */
 export function unequalText(source: Region, target: Region): string | undefined {
   if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is not adjacent`
   if (isJoint(source.peers) || isJoint(target.peers)) return 'a membership change is in progress'

@@ -21,34 +21,34 @@ export interface MergePorts {
   readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly handOver: HandOver
-  /** PD has to hear of this region soon. */
+  /** Schedules a region heartbeat to PD. */
   readonly changed: (peer: Peer) => void
 }
 
-/** Is told why it was given up; undefined: the region is frozen, and its neighbour will take it, or it goes on as before. */
+/** Receives the reason why a merge was not started, or undefined if PrepareMerge was proposed. The merge may still be rolled back. */
 type Begun = (mistake: string | undefined) => void
 
 interface Frozen {
   readonly sinceMs: number
-  /** The term in which this store's leader of one of the two regions has proposed what comes next; 0: in none. */
+  /** The term in which a local leader proposed the next step (commit or rollback); 0 if none is pending. */
   askedIn: number
   /** This replica's term when it first saw that the attempt was decided with an unknown outcome. */
   decidedIn?: number
 }
 
 /**
- * Makes a region part of its neighbour (docs/design/membership-and-merge.md). Both have replicas on the same stores, so no rows move:
+ * Merges a region into its neighbour (docs/design/membership-and-merge.md). Both have replicas on the same stores, so no rows move:
  *
- *   leader of the source    writes wait ─► all replicas have all entries ─► PrepareMerge ─► frozen
- *   leader of the target    has a frozen replica beside it ─► CommitMerge, with that entry in it
- *   each store              target comes to CommitMerge ─► its source is brought to PrepareMerge ─► one region
- *   leader of the source    the replica of the target beside it has moved on without it ─► RollbackMerge ─► as before
+ *   source's leader   blocks writes ─► all replicas have all entries ─► PrepareMerge ─► frozen
+ *   target's leader   sees a frozen local source ─► CommitMerge, which includes the PrepareMerge entry
+ *   each store        target reaches CommitMerge ─► source catches up to PrepareMerge ─► one region
+ *   source's leader   sees that the local target changed its epoch without merging ─► RollbackMerge ─► as before
  */
 export class Merges {
   readonly #ports: MergePorts
   /** Frozen replicas on this store. */
   readonly #frozen = new Map<Peer, Frozen>()
-  /** Replicas that a merge waits for, with those that take them. */
+  /** Source replicas that are catching up for a CommitMerge, mapped to their targets. */
   readonly #taken = new Map<Peer, Peer>()
   #isWatching = false
 
@@ -60,7 +60,7 @@ export class Merges {
 
   begin(source: Peer, target: RegionId, done: Begun): void {
     const { epoch } = source.region!
-    // Writes do not wait for somebody who will not answer.
+    // Do not block writes to wait for a replica that is not responding.
     const isSilent = source.region!.peers.some(one => !source.answers(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax))
     const mistake = isSilent ? 'a replica is not responding' : this.#mistake(source, target, epoch)
     if (mistake !== undefined) return done(mistake)
@@ -80,7 +80,7 @@ export class Merges {
     return unequalText(source.region!, target.region)
   }
 
-  /** Nothing new is proposed meanwhile. So the one entry that a replica can lack afterwards is the next, and the commit brings it along. */
+  /** Blocks proposals until all replicas have the whole log. A replica can then lack only PrepareMerge, which CommitMerge includes. */
   #freeze(source: Peer, target: RegionId, epoch: Epoch, done: Begun): void {
     const { shared } = this.#ports
     const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax
@@ -107,13 +107,13 @@ export class Merges {
     return undefined
   }
 
-  /** Writes that have waited are proposed, or hear of the new epoch. */
+  /** Unblocks the queued writes, which are then proposed or fail with the new epoch. */
   #thaw(source: Peer): void {
     source.isFreezing = false
     if (!source.isRemoved) this.#ports.turn.markDirty(source)
   }
 
-  // --- both: what was applied ---------------------------------------------------------------------------------------
+  // --- both: applied entries ----------------------------------------------------------------------------------------
 
   onApplied(peer: Peer, applied: AppliedMerge): void {
     const { shared: { table, observers, env, applier, counters }, lifecycle, changed, turn } = this.#ports
@@ -128,17 +128,17 @@ export class Merges {
       table.set(region)
       this.#thaw(peer)
     }
-    // A leadership that was announced begins anew, over what the region is now.
+    // Observers see a new leadership begin, with the region's new range and epoch.
     applier.whenVisible(() => { if (peer.isLeader && peer.knownTerm === peer.node.term) observers.leading(peer) })
     this.look(peer)
     changed(peer)
-    // Whoever waits to take it goes on.
+    // A target that is waiting for this source can continue.
     turn.schedule()
   }
 
-  // --- target: take -------------------------------------------------------------------------------------------------
+  // --- target: commit -----------------------------------------------------------------------------------------------
 
-  /** Does a region wait for this one to take it? */
+  /** Whether a frozen region is waiting to be merged into this one. */
   isAwaited(target: Peer): boolean {
     for (const source of this.#frozen.keys()) {
       const merging = mergingOf(source)
@@ -147,7 +147,7 @@ export class Merges {
     return false
   }
 
-  /** See PumpEvents. What the log says of the target is certain by now, so the source here dies, however far it has come. */
+  /** Implements PumpEvents.sourceOf. The CommitMerge is final by now, so the local source will be destroyed, however far it lags. */
   sourceOf(target: Peer, entry: Entry): ReplicaState | undefined | 'wait' {
     if (!takes(target.state!, entry)) return undefined
     const commit = decodeCommitMerge(entry.data)
@@ -157,7 +157,7 @@ export class Merges {
     return source.isTaken || this.#bring(source, target, commit) ? 'wait' : undefined
   }
 
-  /** @returns false: its log does not have what it had when the merge began */
+  /** Starts to catch the source up to its PrepareMerge. @returns false if its log lacks entries that it had when the merge began */
   #bring(source: Peer, target: Peer, { prepare }: CommitMerge): boolean {
     const { shared } = this.#ports
     const { log, env } = shared
@@ -175,7 +175,7 @@ export class Merges {
     return true
   }
 
-  /** Its log proves the commit now. */
+  /** Applies the source's remaining entries, now that their commit index is durable. */
   #applyRest(source: Peer, from: LogIndex, to: LogIndex): void {
     const { shared: { log }, turn } = this.#ports
     if (source.isRemoved) return
@@ -184,9 +184,9 @@ export class Merges {
     turn.schedule()
   }
 
-  // --- what comes next ----------------------------------------------------------------------------------------------
+  // --- driving merges to their end ----------------------------------------------------------------------------------
 
-  /** To be told of each replica that may be frozen. */
+  /** Call it for every replica that may have become frozen. */
   look(peer: Peer): void {
     if (!peer.isMerging || this.#frozen.has(peer)) return
     this.#frozen.set(peer, { sinceMs: this.#nowMs, askedIn: 0 })
@@ -208,7 +208,7 @@ export class Merges {
     }
     for (const [source, target] of this.#taken) {
       if (source.isRemoved) this.#taken.delete(source)
-      // Who was to take it has gone, or has come further by a raft snapshot.
+      // The target was destroyed, or a Raft snapshot took it past the merge.
       else if (target.isRemoved || (target.state !== undefined && hasTaken(target.state.merge, source.regionId))) this.#bury(source)
     }
     if (this.#frozen.size + this.#taken.size === 0) return
@@ -253,7 +253,7 @@ export class Merges {
     const target = peers.get(merging.target)
     if (target?.isLeader !== true || frozen.askedIn === target.node.term || !sameEpoch(target.region!.epoch, merging.epoch)) return
     frozen.askedIn = target.node.term
-    // Its leadership begins anew over the larger region: what only it knows goes through raft first.
+    // The merge resets leader-only state, so observers replicate theirs first.
     observers.before('merge', target, () => { if (!this.#proposeCommit(source, target, merging, frozen)) frozen.askedIn = 0 })
   }
 
@@ -281,7 +281,7 @@ export class Merges {
 
 const mergingOf = ({ isRemoved, state }: Peer): Merging | undefined => isRemoved ? undefined : state?.merge.merging
 
-/** On all disks, also where nobody's vote counts. */
+/** Whether the whole log is committed and durable on every replica, including learners. */
 function hasAllEverywhere(peer: Peer): boolean {
   const { lastIndex, committed } = peer.node
   return committed === lastIndex && peer.region!.peers.every(({ peerId }) => peer.hasEntry(peerId, lastIndex))

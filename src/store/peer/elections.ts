@@ -2,17 +2,19 @@ import { votes } from '../../common/region.js'
 import type { Peer } from './peer.js'
 
 const placesMax = 256
-/** Then a replica that is still without a leader goes to the end of the line: its majority may be gone. */
+/** After this many ticks, a replica that still has no leader goes to the back of the queue, because its quorum may be lost. */
 const placeTicksMax = 10
-/** In the line, so many ticks are added for a replica that is not the first choice of its region, and taken off where a client waits. */
+/**
+ * The unit of queue priority. A replica that is not its region's preferred candidate ranks later, and one with a waiting client earlier.
+ */
 const rankTicks = 100
 
 /**
- * Bounds the elections that a store has under way. When thousands of regions lose their leader at once, votes would be answered later than
- * they are asked for again, and nobody would win. Replicas beyond the bound are not ticked until it is their turn; they vote all the same.
+ * Limits the concurrent elections of a store. If thousands of regions lose their leader at once, votes would arrive only after the requests
+ * were repeated, and no candidate would win. Replicas beyond the limit are not ticked until they are admitted, but they still vote.
  */
 export class Elections {
-  /** With the tick in which each got its place, or began to wait. */
+  /** Each replica that may campaign, with the tick at which it was admitted. */
   readonly #running = new Map<Peer, number>()
   readonly #waiting = new Map<Peer, { rank: number; isAskedFor: boolean }>()
 
@@ -28,7 +30,7 @@ export class Elections {
     return false
   }
 
-  /** A client was sent away. */
+  /** Raises a waiting replica's priority, because a client's request for its region was rejected. */
   askedFor(peer: Peer): void {
     const waiting = this.#waiting.get(peer)
     if (waiting === undefined || waiting.isAskedFor) return
@@ -36,7 +38,7 @@ export class Elections {
     waiting.rank -= rankTicks
   }
 
-  /** Before each tick. */
+  /** Admits waiting replicas to the free slots. Call it before each tick. */
   admit(tick: number): void {
     for (const [peer, since] of this.#running) if (!mayCampaign(peer) || tick - since >= placeTicksMax) this.#running.delete(peer)
     if (this.#waiting.size === 0) return
@@ -52,7 +54,9 @@ export class Elections {
 const mayCampaign = ({ isLeader, isRemoved, isTaken, isAsleep, node }: Peer): boolean =>
   !isLeader && !isRemoved && !isTaken && !isAsleep && node.guardTicksLeft === 0 && node.promotable
 
-/** Stores have their regions in the same order, and would split the votes of each. This spreads the leaders, too. */
+/**
+ * Picks a preferred candidate per region. Otherwise all stores would campaign in the same order and split votes. It also spreads leaders.
+ */
 function isFirstChoice({ region, regionId, peerId, node }: Peer): boolean {
   const voters = region?.peers.filter(one => votes(one) && one.peerId !== node.lead) ?? []
   return voters[(Math.imul(regionId, 0x9e3779b1) >>> 16) % voters.length]?.peerId === peerId

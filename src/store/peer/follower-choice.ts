@@ -6,10 +6,10 @@ export interface FollowerChoice {
   readonly region: Region
   /** The store's count of demotions when the choice was made. */
   readonly demotions: number
-  /** With the leader, these are a quorum. */
+  /** The followers that get entries at once. With the leader they form a quorum. */
   readonly eager: readonly PeerId[]
   readonly lazy: readonly PeerId[]
-  /** Withheld from the lazy followers. 0 proposals: nothing is. */
+  /** The proposals and bytes that are currently withheld from the lazy followers. */
   proposals: number
   bytes: number
   /** The last entry of the log when withheld entries were last sent. */

@@ -3,7 +3,7 @@ import type { PeerRef } from '../../common/region.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'
 
-/** Followers and learners that lag behind, as their leader tells PD. */
+/** The followers and learners that lag behind, for the leader's heartbeat to PD. */
 export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
   const status = node.status()
   return (region?.peers ?? []).filter(one => {
@@ -14,7 +14,7 @@ export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
   })
 }
 
-/** Those that do not answer, or have damaged rows. */
+/** The peers that are not responding or have damaged rows, for the leader's heartbeat to PD. */
 export function downPeersOf(
   { region, peerId, heardFrom, damaged, isAsleep }: Peer, nowMs: number,
 ): { peer: PeerRef; downSeconds: number }[] {

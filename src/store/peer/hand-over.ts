@@ -14,7 +14,7 @@ import type { Turn } from '../turn.js'
 const nobody: ReadonlySet<PeerId> = new Set()
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
-/** Gives leadership away: because somebody asks, or to whoever is best. */
+/** Transfers leadership, either to a requested peer or to the best available one. */
 export class HandOver {
   readonly #shared: StoreShared
   readonly #turn: Turn
@@ -26,12 +26,12 @@ export class HandOver {
     this.warming = new LogWarming(shared)
   }
 
-  /** A replica that was not heard for longer does not count. */
+  /** A replica that has sent nothing for longer than this counts as unavailable. */
   get silentMsMax(): number { return 2 * this.#shared.config.electionTicksMin * this.#shared.config.tickMs }
 
   /**
-   * A region error says that the leadership was not moved, and will not be by this request. Until that is certain, nobody
-   * is told so: the other may have been told to campaign, and do so late.
+   * Handles a transfer request. A region error means that this request did not move the leadership and never will. It is
+   * returned only when that is certain: the target may have received TimeoutNow and campaign late.
    */
   transfer(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void {
     const peer = this.#shared.peers.get(context.regionId)
@@ -57,8 +57,9 @@ export class HandOver {
   }
 
   /**
-   * @param isUrgent  the target's log is not warmed first
-   * @returns false when it would only stop writes: the other is too far behind, or members are changing
+   * Starts a transfer.
+   * @param isUrgent  skip warming the target's log cache
+   * @returns false if a transfer would only block writes, because the target lags too far or a membership change is pending
    */
   handOver(peer: Peer, to: PeerRef, { isUrgent = false } = {}): boolean {
     peer.node.sendWithheld()
@@ -66,7 +67,7 @@ export class HandOver {
     const progress = peer.node.status().progress.get(to.peerId)
     const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
     if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
-    // A few entries may be many bytes: then flow control has held them back.
+    // Even a few entries can be many bytes, in which case flow control has kept them from being sent.
     if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
     if (peer.isPreparing) return true
     peer.isPreparing = true
@@ -86,9 +87,9 @@ export class HandOver {
   }
 
   /**
-   * Best heir: a voter that answers, has its rows, and lags least.
-   * @param orAny  of those with damaged rows, if need be
-   * @returns who was asked
+   * Transfers to the best target: an active, undamaged voter with the least lag.
+   * @param orAny  fall back to voters with damaged rows
+   * @returns the target, if a transfer started
    */
   handOverToAny(peer: Peer, orAny = true, but: ReadonlySet<PeerId> = nobody): PeerId | undefined {
     const voters = (peer.region?.peers ?? []).filter(one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId))
@@ -101,7 +102,7 @@ export class HandOver {
   }
 }
 
-/** In the next term of the old leader a TimeoutNow of this one is void (raft-election, renewTerm). */
+/** A transfer has failed for certain once the old leader leads the next term, which invalidates its TimeoutNow (renewTerm in raft/). */
 function transferOutcome({ node, isPreparing }: Peer, target: PeerId, askedIn: Term): 'done' | 'failed' | 'open' {
   if (node.lead === target && node.term > askedIn) return 'done'
   if (node.role !== 'leader' || isPreparing) return 'open'

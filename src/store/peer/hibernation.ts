@@ -7,14 +7,14 @@ import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
 /**
- * Groups in which nothing happens sleep, by agreement (TiKV: hibernate regions): leaders send no heartbeats, and nobody waits for any.
+ * Lets idle groups hibernate, as in TiKV: the leader sends no heartbeats, and the followers expect none.
  *
- *   idle leader, all members have everything ─► heartbeat: "sleep at entry i?" ─► each member sleeps, and says so ─► the leader does, too
+ *   idle leader, all members caught up ─► heartbeat: "sleep at index i?" ─► each member sleeps and confirms ─► the leader sleeps
  *
- * Raft is as safe as it was: who sleeps has no lease to read by, and answers whoever campaigns. What could be lost is time, when a leader
- * dies that nobody listens to. So a member sleeps only as long as its connection to the leader's store stands, and a leader as long as
- * those to all members do. Any other message, a request, or the end of a connection wakes a replica, and it goes on as if the others had
- * been heard just now: a leader speaks up at once, and others give it that time.
+ * Safety is unaffected: a sleeping leader has no lease, and a sleeping replica responds to any candidate. The risk is a late
+ * failover when a sleeping leader dies. A member therefore sleeps only while its connection to the leader's store is up, and a
+ * leader only while those to all members are. Any other message, a request or a lost connection wakes a replica. It then
+ * restarts its timers: a leader sends heartbeats at once, and the followers allow time for that.
  */
 export class Hibernation {
   readonly #shared: StoreShared
@@ -26,7 +26,7 @@ export class Hibernation {
 
   onLinkUp(storeId: StoreId): void { this.#linked.add(storeId) }
 
-  /** A store may be gone: who leads speaks to its replicas until they sleep again, and who followed one there leads before long. */
+  /** The store may be down. Leaders wake and send heartbeats until the group sleeps again. Followers of a leader there campaign early. */
   onLinkDown(storeId: StoreId, onWork: (peer: Peer) => void): void {
     this.#linked.delete(storeId)
     const { peers, timetable, env } = this.#shared
@@ -64,7 +64,7 @@ export class Hibernation {
     if (isReady && peer.region!.peers.length === 1) peer.isAsleep = true
   }
 
-  /** Has each member all there is, and does nothing wait? */
+  /** Whether every member is connected and has the whole log, and no work is pending. */
   #isSettled(peer: Peer): boolean {
     const { region, node, state } = peer
     if (region === undefined || state?.visibleIndex !== node.lastIndex || isJoint(region.peers)) return false
@@ -75,10 +75,10 @@ export class Hibernation {
 
   // --- messages -----------------------------------------------------------------------------------------------------
 
-  /** Before the replica takes a message. */
+  /** Wakes the replica for any message but a hibernation heartbeat. Call it before the message is stepped. */
   disturb(peer: Peer, message: Message): void { if (peer.isAsleep && !isLullaby(peer, message)) this.#wake(peer) }
 
-  /** After it has. */
+  /** Processes a hibernation request or confirmation. Call it after the message is stepped. */
   heard(peer: Peer, { from, message }: RaftEnvelope): void {
     if (peer.isLeader) {
       if (peer.restIndex > 0 && message.type === MessageType.HeartbeatResponse) this.#count(peer, from.peerId, message)
@@ -104,7 +104,7 @@ export class Hibernation {
 
 const isLullaby = (peer: Peer, message: Message): boolean => isLullabyAt(peer, message, peer.restIndex)
 
-/** Of heartbeats and answers to them the index says: let us sleep there, and: I do. (Turn, on its way out) */
+/** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.worded sets them. */
 function isLullabyAt({ node }: Peer, { type, term, index, context }: Message, restIndex: number): boolean {
   return (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) && term === node.term && context.length === 0
     && index === restIndex && restIndex > 0

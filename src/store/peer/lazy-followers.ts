@@ -61,7 +61,7 @@ export class LazyFollowers {
     if (type !== MessageType.AppendResponse || followers === undefined || !followers.lazy.includes(from)) return
     const { counters } = this.#shared
     if (reject || !isLeader || term !== node.term || !node.defersCommits || followers.demotions !== counters.followersDemoted) return
-    // Later entries went to all followers at once, and one of them has to be last.
+    // Only withheld entries count. Later ones went to all followers at once, and some follower has to be last.
     const withheld = Math.min(index, followers.releasedIndex)
     const overtaken = followers.region.peers.find(({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < withheld)
     if (overtaken === undefined) return

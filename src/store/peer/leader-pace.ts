@@ -11,7 +11,7 @@ export class LeaderPace {
   #seenCommit = 0
   #tickedAtMs = -Infinity
   #writtenAtMs = -Infinity
-  /** It leads, and has had no reads or writes for `quietMs`. */
+  /** Whether this peer leads and has had no reads or writes for `quietMs`. */
   #isQuiet = false
 
   constructor(driver: Driver, config: StoreConfig) {
@@ -19,7 +19,7 @@ export class LeaderPace {
     this.#config = config
   }
 
-  /** The leader needs every tick. */
+  /** Whether the leader needs every tick. */
   isActive(lastReadMs: number): boolean {
     return !this.#isQuiet || lastReadMs > this.#tickedAtMs || this.#driver.node.lastIndex !== this.#seenIndex
   }

@@ -10,12 +10,12 @@ import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
-/** Fewer entries are new, and quick to read from the page cache. */
+/** With a smaller lag no warming is needed: the entries are recent, and quick to read from the page cache. */
 const lagEntriesMin = 64
-/** A transfer waits no longer for it. */
+/** How long a transfer waits for the warming. */
 const warmMsMax = 1_000
 const sliceBytes = 256 << 10
-/** Of all regions that are being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. */
+/** The limit over all regions being warmed: a quarter of the log's cache. What was read of a longer log stays in the page cache. */
 const heldBytesMax = 8 << 20
 const entryOverheadBytes = 96
 
@@ -27,8 +27,9 @@ export class LogWarming {
   constructor(shared: StoreShared) { this.#shared = shared }
 
   /**
-   * On the leader. `done` runs whatever the answer is: a store of an older version says that it knows no such request.
-   * @param silentMsMax  followers that were not heard for longer do not count @returns false: there is nothing to ask, `done` never runs
+   * On the leader: requests the target to warm its cache. `done` runs on any response, because older stores reject the request.
+   * @param silentMsMax  followers that have sent nothing for longer are ignored
+   * @returns false if no warming is needed, in which case `done` never runs
    */
   ask(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
     const { node, regionId } = peer
@@ -41,7 +42,7 @@ export class LogWarming {
     return channel !== undefined
   }
 
-  /** On the target. Any region and index will do: what is not here is not read. */
+  /** On the target: loads the entries into the cache. An unknown region or an index outside the log is harmless. */
   warm(regionId: RegionId, fromIndex: number, done: () => void): void {
     const { log, warmedLogs } = this.#shared
     if (this.#regions.has(regionId)) return done()

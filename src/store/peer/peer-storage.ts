@@ -4,7 +4,7 @@ import type { LogIndex, RegionId, Term } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
 import type { ConfState, Entry, HardState, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
 
-/** What raft reads of one region: the store's log, and snapshots made on demand. */
+/** The RaftStorage of one region: it reads the store's shared log, and creates snapshots on demand. */
 export class PeerStorage implements RaftStorage {
   constructor(
     readonly regionId: RegionId, readonly log: RaftLog, readonly start: { hardState: HardState; confState: ConfState },

@@ -17,7 +17,7 @@ interface TickPorts {
   readonly lifecycle: Lifecycle
 }
 
-/** What a tick does for the replicas that are due in it (timetable.ts). */
+/** Runs one tick for each replica that is due (timetable.ts). */
 export class PeerTicks {
   readonly #ports: TickPorts
 
@@ -37,13 +37,13 @@ export class PeerTicks {
     if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
     if (peer.isLeader) hibernation.look(peer, now)
     if (peer.isStuck) quarantine.treat(peer)
-    // A replica has caught up: PD's next step waits for that.
+    // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
     if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) beats.changed(peer)
     if (now - peer.lastPatrolMs >= storeLimits.patrolMs) this.#patrolPeer(peer, now)
     if (peer.hasWork) turn.markDirty(peer)
   }
 
-  /** Nothing waits for ever, and whoever hears of no leader for long asks PD whether it is still a member. */
+  /** Times out waiting requests. A peer that has had no leader for a long time checks with PD whether it is still a member. */
   #patrolPeer(peer: Peer, now: number): void {
     const { shared, turn, lifecycle } = this.#ports
     const { deps, timetable } = shared

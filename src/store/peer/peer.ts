@@ -36,12 +36,12 @@ import type { WriteWatch } from '../write/write-watch.js'
 export interface PeerStart {
   readonly regionId: RegionId
   readonly self: PeerRef
-  /** undefined: nothing is known of the region yet, a raft snapshot will tell. */
+  /** undefined for an uninitialized peer, which gets its region from a Raft snapshot. */
   readonly state: ReplicaState | undefined
   readonly hardState: HardState
-  /** Without state: the `confVer` of the members that called it. */
+  /** For an uninitialized peer: the `confVer` in the message that created it. */
   readonly invitedAt?: number
-  /** A lease may have been granted in an earlier life: no vote, and no campaign, until it is over. */
+  /** Start with the vote guard on, because a lease may have been granted before a restart. */
   readonly guardVotes: boolean
 }
 
@@ -52,12 +52,12 @@ export interface PeerContext {
   readonly ledger: WriteLedger
   readonly ticks: Ticks
   readonly ttlClock: TtlClock
-  /** So much was written that it may have become too large. */
+  /** Called when enough was written to the region that its size should be checked. */
   readonly onGrown: (peer: Peer) => void
   readonly makeSnapshot: (peer: Peer, requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable'
 }
 
-/** One replica: its raft node, and what waits for it. It decides nothing about disks and sockets: store.ts does. */
+/** One replica: its Raft node, and the requests that wait for it. It does no I/O; the store's Turn does that for it. */
 export class Peer {
   readonly regionId: RegionId
   readonly peerId: PeerId
@@ -69,74 +69,74 @@ export class Peer {
   state: ReplicaState | undefined
   /** Committed entries that raft handed out and the applier has not got yet. */
   readonly applying: ApplyWork[] = []
-  /** The term in which this leader was found to know its region: an entry of its own is visible. */
+  /** The term in which this leader saw an entry of its own become visible. From then on its view of the region is current. */
   knownTerm: Term | undefined
   queue: QueuedWrite[] = []
-  /** A raft snapshot is being written: log writes that raft asked for since wait in `held`, in order. */
+  /** A Raft snapshot is being installed. Raft's later log writes wait in `held`, in order. */
   isInstalling = false
   readonly held: { readonly asked: Message; readonly mustSync: boolean }[] = []
-  /** PD was told of replicas that are not caught up; it waits to hear that they are. */
+  /** The last heartbeat reported pending replicas, so PD is waiting to learn that they have caught up. */
   hasPendingReplicas = false
-  /** Leadership is being given away, as soon as observers are ready. */
+  /** A leader transfer will start as soon as the target's log is warm and the observers are ready. */
   isPreparing = false
-  /** Voters are asked whether they answer, since others of them shall change. */
+  /** A change of voters is waiting for the voters to prove that they are alive. */
   isCountingVotes = false
-  /** PD wished something that this version does not know, and has to hear so. */
+  /** PD sent an operator that this version does not support. The next heartbeat reports that. */
   hasUnknownWish = false
   isRemoved = false
-  /** Rows of this replica are damaged: the leader is told, and through it PD, who has another one built. */
+  /** This replica has damaged rows. It reports that to the leader and so to PD, which replaces it. */
   isDamaged = false
-  /** So much so that a committed entry cannot be applied: it votes and keeps its log, and serves nobody. */
+  /** Damage prevents applying a committed entry. The replica still votes and keeps its log, but serves no requests. */
   isStuck = false
-  /** By agreement with all others of the region: no tick does anything (hibernation.ts). */
+  /** The replica is hibernating, with the agreement of all members, and gets no ticks (hibernation.ts). */
   isAsleep = false
-  /** The entry at which to sleep, or at which it does; 0: nobody asks for it. */
+  /** The index at which the group hibernates or proposes to; 0 if neither. */
   restIndex = 0
-  /** Of a leader: who sleeps there already. */
+  /** On a leader: the members that have confirmed hibernation at `restIndex`. */
   readonly resting = new Set<PeerId>()
-  /** Others who said so of themselves. */
+  /** The other members that have reported damaged rows. */
   readonly damaged = new Set<PeerId>()
-  /** Observers know of it. */
+  /** The latest term that was reported to the observers. */
   toldTerm: Term
-  /** The commit index moved and the log does not say so yet. */
+  /** The commit index has advanced and is not yet written to the log. */
   commitUnsaved = false
-  /** Somebody reads rows to delete them, and has to know of writes since. */
+  /** Set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
   watch: WriteWatch | undefined
-  /** The commit index that our log would know after a crash; at least. */
+  /** A lower bound of the commit index that is durable in the log. */
   provenIndex: LogIndex
   isProving = false
-  /** Appends of this peer whose sync is under way. */
+  /** This peer's log appends that are not synced yet. */
   syncsPending = 0
   readonly removals: Removals
-  /** A split, or the beginning of a merge, is proposed here up to this index: until it is applied, others may have a part of our range. */
+  /** The index of the last split or PrepareMerge proposed here. Until it is applied, another region may own part of this range. */
   shapeIndex = logIndex(0)
-  /** It has taken its neighbour with this entry: until that is visible here, some of those rows are missing. */
+  /** The index of the last CommitMerge. Until it is visible, some of the source's rows may be missing here. */
   grownIndex = logIndex(0)
-  /** It shall become part of its neighbour: writes wait until that has begun, or has failed. */
+  /** A merge of this region is being prepared. Writes wait until it has begun or failed. */
   isFreezing = false
-  /** Another region has taken it. Raft has no more say in it: what is left to apply is known. */
+  /** A CommitMerge has claimed this region. Its Raft node is no longer driven, because the remaining entries are known. */
   isTaken = false
-  /** Others say that its region is part of another one, which may still come to that here. */
+  /** Another peer reported that this region was merged. The local target replica may not have applied that yet. */
   isOver = false
-  /** Peers whose rows go with those that the raft snapshot under way takes the place of. */
+  /** The peers of merged regions whose rows the incoming Raft snapshot replaces, along with this peer's. */
   swallowed: readonly Doomed[] = []
-  /** The tick in which a leader was heard last, or PD was asked whether this peer is still a member. */
+  /** The tick of the last message from a leader, or of the last membership check with PD. */
   heardTick: number
   lastReadMs = -Infinity
-  /** What it is asked; absent: nothing lately. */
+  /** The region's request load; undefined if it had no recent requests. */
   load: RegionLoad | undefined
   followers: FollowerChoice | undefined
-  /** Proposed here since its size was looked at. */
+  /** Bytes proposed here since the last size check. */
   writtenBytes = 0
   lastPatrolMs = -Infinity
   plannedTick = 0
-  /** It is listed for the next turn. */
+  /** Whether the peer is queued for the next turn. */
   isDirty = false
   lastTxnIndex = 0
   readonly heardFrom = new Map<PeerId, number>()
-  /** Who wrote to us, for answers before the region is known. */
+  /** Recent senders that are not known members, so that responses can be routed before the region is known. */
   readonly strangers = new Map<PeerId, PeerRef>()
-  /** The last entry that is committed and ends an epoch. */
+  /** The index of the last committed entry that may change the epoch. */
   #epochEnds = logIndex(0)
   readonly #pace: LeaderPace
   readonly #invitedAt: number
@@ -174,19 +174,19 @@ export class Peer {
   }
 
   get region(): Region | undefined { return this.state?.region }
-  /** As the region has it now: a learner may have become a voter. */
+  /** This peer with its current role: a learner may have been promoted since it was created. */
   get self(): PeerRef { return this.region?.peers.find(peer => peer.peerId === this.peerId) ?? this.#bornAs }
-  /** This peer was a member then. Who knows of older members only cannot say that it is gone. */
+  /** A conf version at which this peer was a member. Only a newer membership can prove that it was removed. */
   get confVerKnown(): number {
     if (this.region === undefined) return this.#invitedAt
     return this.region.epoch.confVer - (this.region.peers.some(one => one.peerId === this.peerId) ? 0 : 1)
   }
   get isLeader(): boolean { return this.node.role === 'leader' }
-  /** Raft takes no proposals meanwhile. */
+  /** Whether a leader transfer or the preparation of a merge is blocking proposals. */
   get isHandingOver(): boolean { return this.isLeader && (this.node.leadTransferee !== 0 || this.isFreezing) }
-  /** Nobody reads or writes here: another region may have these rows already. */
+  /** Whether the region is frozen for a merge. It serves no reads or writes, because the target may already own its rows. */
   get isMerging(): boolean { return this.state?.merge.merging !== undefined }
-  /** An entry is on its way that changes its range or its members. */
+  /** Whether an entry that changes the region's range or members is proposed but not applied. */
   get isChanging(): boolean { return Math.max(this.shapeIndex, this.node.pendingConfIndex) > (this.state?.appliedIndex ?? 0) }
   get isSoleVoter(): boolean {
     const voters = this.region?.peers.filter(votes)
@@ -199,7 +199,7 @@ export class Peer {
   }
   get hardState(): HardState { return { term: this.node.term, vote: this.node.vote, commit: this.node.committed } }
 
-  /** The last entry that raft has handed out. */
+  /** The index of the last committed entry that Raft has handed out for applying. */
   get handedOutIndex(): LogIndex {
     let last = this.state?.appliedIndex ?? logIndex(0)
     for (const { entries } of this.applying) last = entries[entries.length - 1]?.index ?? last
@@ -227,7 +227,7 @@ export class Peer {
 
   // --- time ---------------------------------------------------------------------------------------------------------
 
-  /** When the store has to look at it again (timetable.ts): a busy one in each tick, another when something is due. */
+  /** The next tick that this peer needs (timetable.ts): 0 if it needs every tick, Infinity if it needs none. */
   get dueTick(): number {
     if (this.isRemoved || this.isTaken) return Infinity
     if (this.#isBusy) return 0
@@ -236,7 +236,7 @@ export class Peer {
   }
 
   get #staleTick(): number { return this.heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.config.tickMs) }
-  /** It follows nobody, for so long that it may have been removed without hearing of it. */
+  /** Whether the peer has had no leader for so long that it may have been removed without noticing. */
   get isStale(): boolean { return !this.isLeader && this.#context.ticks.now >= this.#staleTick }
 
   get #hasRequests(): boolean {
@@ -249,17 +249,17 @@ export class Peer {
     return this.#pace.isActive(this.lastReadMs) || this.hasPendingReplicas || this.node.leadTransferee !== 0
   }
 
-  /** Is there something that must not wait until somebody wakes it? */
+  /** Whether the peer has pending work that rules out hibernation. */
   get isUnsettled(): boolean {
     return this.#hasRequests || this.isRemoved || this.isInstalling || this.isDamaged || this.isStuck || this.damaged.size > 0
       || this.isPreparing || this.isFreezing || this.isMerging || this.isCountingVotes || this.hasPendingReplicas
       || this.node.leadTransferee !== 0
   }
 
-  /** How long nobody has read or written here; 0: somebody does, or it does not lead. */
+  /** The time since this leader's last read or write; 0 if it is active or does not lead. */
   idleMs(now: number): number { return this.#pace.idleMs(now, this.lastReadMs) }
 
-  /** Goes on as if the others had been heard just now. Plan it afterwards. */
+  /** Ends hibernation, as if all members had just sent a message. Call `Timetable.plan` afterwards. */
   wake(): void {
     if (!this.isAsleep) return
     this.isAsleep = false
@@ -278,7 +278,7 @@ export class Peer {
 
   // --- writes -------------------------------------------------------------------------------------------------------
 
-  /** While the region changes hands, writes wait for the outcome: it is a matter of milliseconds, and of an election's time at most. */
+  /** Proposes the queued writes. During a leader transfer they wait: usually for milliseconds, at most for an election timeout. */
   proposeQueued(answers: (() => void)[]): void {
     if (this.isHandingOver && !this.isRemoved) return
     const { ledger } = this.#context
@@ -314,8 +314,8 @@ export class Peer {
   }
 
   /**
-   * Plain records behind all that was proposed so far, at once: what `watch` has not seen cannot come between.
-   * @returns false: not proposed, and `write.done` will not run
+   * Proposes plain records at once, bypassing the queue, so that no write that `watch` has not seen can precede them.
+   * @returns false if they were not proposed, in which case `write.done` does not run
    */
   proposeWatched(watch: WriteWatch, write: QueuedWrite): boolean {
     const { region } = this
@@ -327,17 +327,17 @@ export class Peer {
     return true
   }
 
-  /** @returns false: the leader takes no proposals now */
+  /** @returns false if the leader is not accepting proposals */
   proposeAdmin(data: Uint8Array, done: AdminDone): boolean { return this.#propose(() => this.node.propose(data), [], done) }
 
-  /** The same of what takes a part of the range away, or all of it. */
+  /** Proposes an admin entry that takes away part or all of the range: a split or a PrepareMerge. */
   proposeShape(data: Uint8Array, done: AdminDone): boolean {
     if (!this.proposeAdmin(data, done)) return false
     this.shapeIndex = this.node.lastIndex
     return true
   }
 
-  /** @returns false: not now. Another one may be on its way, or the node may not lead. */
+  /** @returns false if the change cannot be proposed now, for example because another is pending or this peer does not lead */
   proposeMembers(changes: readonly MemberChange[]): boolean {
     const { region } = this
     if (region === undefined || !this.isLeader || this.isMerging) return false
@@ -346,12 +346,12 @@ export class Peer {
     return this.#propose(() => this.node.proposeConfChange(change), [], undefined)
   }
 
-  /** An entry without content, for who wants to know who takes entries. @returns undefined: none are taken now */
+  /** Proposes an empty entry, to see which peers acknowledge it. @returns its index, or undefined if proposals are not accepted */
   proposeMark(): LogIndex | undefined {
     return this.#propose(() => this.node.propose(emptyBytes), [], undefined) ? this.node.lastIndex : undefined
   }
 
-  /** Who leads knows. */
+  /** Whether a member has acknowledged `index`. Valid only on the leader. */
   hasEntry(id: PeerId, index: LogIndex): boolean { return id === this.peerId || this.node.matchOf(id) >= index }
 
   dropReason(): ServerError {
@@ -379,7 +379,7 @@ export class Peer {
 
   // --- reads --------------------------------------------------------------------------------------------------------
 
-  /** May this leader read its engine right now? */
+  /** Whether this leader may serve a linearizable read from its engine without a ReadIndex round. */
   canReadLocally(): boolean {
     if (!this.isLeader || this.state === undefined || this.isMerging) return false
     if (this.state.visibleTerm !== this.node.term) return false
@@ -388,22 +388,22 @@ export class Peer {
   }
 
   /**
-   * Raft has handed out an entry: whoever waits for that hears so, if nothing can make it void. Where the epoch has not ended yet,
-   * applying tells (`PendingProposals.applied`).
+   * Reports a committed entry to its proposer at once, unless an unapplied entry before it may change the epoch and so
+   * invalidate it. In that case it is reported at apply (`PendingProposals.applied`).
    */
   onHandedOut(entry: Entry): void {
     if (endsEpoch(entry)) this.#epochEnds = entry.index
     else if (this.pending.isWatched && this.#epochEnds <= (this.state?.appliedIndex ?? 0)) this.pending.committed(entry)
   }
 
-  /** What it proposed may be cut from the log, and who lags is another's affair: neither may keep it from sleep. */
+  /** Clears leader-only state, which would otherwise prevent hibernation: this peer's proposals may be overwritten. */
   onDeposed(): void {
     this.driver.endLease()
     this.shapeIndex = logIndex(0)
     this.hasPendingReplicas = false
   }
 
-  /** A committed entry of our own term: a quorum has answered what was sent when it was proposed. */
+  /** Renews the lease when an entry of this term commits: a quorum acknowledged a message sent after the entry was proposed. */
   onCommitted(index: LogIndex, entryTerm: Term): void {
     if (!this.isLeader || entryTerm !== this.node.term) return
     const sentAt = this.pending.proposedAt(index, entryTerm)
@@ -412,7 +412,7 @@ export class Peer {
 
   // --- messages -----------------------------------------------------------------------------------------------------
 
-  /** @returns why the message cannot be from a peer that keeps the rules: then it had no effect */
+  /** Steps a message from another store. @returns the reason if no correct peer could have sent it, in which case it has no effect */
   step(envelope: RaftEnvelope): string | undefined {
     const now = this.#context.env.clock.monotonicMs()
     const { from, message } = envelope
@@ -426,13 +426,13 @@ export class Peer {
     return undefined
   }
 
-  /** Raft refuses no heartbeat: a replica that says no has damaged rows. */
+  /** Raft never rejects a heartbeat, so the reject flag of a heartbeat response signals damaged rows. */
   #hearHealth(id: PeerId, isDamaged: boolean): void {
     if (isDamaged) this.damaged.add(id)
     else if (this.damaged.size > 0) this.damaged.delete(id)
   }
 
-  /** Answers to a stranger go where it wrote from. Only the last few are known: whoever still asks, asks again. */
+  /** Remembers a non-member's store, for responses. Only the last few are kept; an evicted sender will retry. */
   #meet(from: PeerRef): void {
     this.strangers.delete(from.peerId)
     this.strangers.set(from.peerId, from)
@@ -443,7 +443,7 @@ export class Peer {
     }
   }
 
-  /** The region has other members now: nothing is kept of those who are none. */
+  /** Drops the state kept for former members after a membership change. */
   onMembers(): void {
     const isMember = (id: PeerId): boolean => this.region?.peers.some(peer => peer.peerId === id) === true
     for (const id of this.heardFrom.keys()) if (!isMember(id)) this.heardFrom.delete(id)
@@ -452,19 +452,19 @@ export class Peer {
   }
 
   /**
-   * A raft snapshot that a crash cut short took the log with it (recovery.ts). Until the leader finds out, its heartbeats
-   * speak of entries that we acknowledged before; another snapshot brings what they stood for.
+   * Whether a heartbeat commits entries that this peer acknowledged but lost: recovery from an interrupted snapshot deletes the
+   * log (recovery.ts). The leader will notice and send another snapshot.
    */
   #isAmnesic(message: Message): boolean {
     return this.state === undefined && message.type === MessageType.Heartbeat && message.commit > this.node.lastIndex
   }
 
-  /** Was it heard within silentMsMax? Who leads answers. */
+  /** Whether a member has sent a message within silentMsMax. The leader itself and the members of a sleeping group always count. */
   answers(id: PeerId, nowMs: number, silentMsMax: number): boolean {
     return id === this.peerId || this.isAsleep || nowMs - (this.heardFrom.get(id) ?? -Infinity) <= silentMsMax
   }
 
-  /** As it leaves: where the group may sleep, heartbeats ask for it, and who does says so in its answer. */
+  /** Adds the store's signals to an outgoing heartbeat or heartbeat response: damaged rows, and the index at which to hibernate. */
   worded(message: Message): Message {
     const { type, context } = message
     if (type === MessageType.HeartbeatResponse && this.isDamaged) return { ...message, reject: true }

@@ -21,22 +21,22 @@ import type { RequestKind } from '../apply/entry.js'
 
 assert(recordsHeadroomBytes === entryHeaderBytes, 'the room in front of records is for the header of an entry')
 
-/** What became of an admin entry: applied, certainly not (StaleCommand), or nobody can tell (Undetermined). */
+/** Receives an admin entry's outcome: applied, certainly not applied (StaleCommand), or unknown (Undetermined). */
 export type AdminDone = (outcome: Result<Applied, ServerError>) => void
 
-/** An entry that this leader put into its log: who wants to know what becomes of it. */
+/** An entry that this leader proposed, with the requests that wait for its outcome. */
 interface Pending {
   readonly index: LogIndex
   readonly term: Term
   readonly proposedAtMs: number
   readonly writes: readonly QueuedWrite[]
   readonly admin: AdminDone | undefined
-  /** In which the traces of its writes are. */
+  /** The stage that the traces of its writes have reached. */
   stage?: Stage
   traces?: readonly RequestTrace[]
-  /** Whoever wants to know has heard that it is committed. */
+  /** `onCommitted` has been called for its writes. */
   isCommitted?: boolean
-  /** It was said to be undetermined: what comes now only settles it. */
+  /** Its requests already got `Undetermined`. The real outcome only settles them. */
   isAnswered?: boolean
 }
 
@@ -71,7 +71,7 @@ function plain(writes: readonly QueuedWrite[], isShortLived: boolean): Uint8Arra
   return data
 }
 
-/** The whole buffer of records from allocateRecords, recognised by its shape. */
+/** If the records came from allocateRecords, which their offset reveals, returns their whole buffer including the headroom. */
 function withHeadroom({ buffer, byteOffset, length }: Uint8Array): Uint8Array | undefined {
   const isOurs = byteOffset === recordsHeadroomBytes && buffer.byteLength === recordsHeadroomBytes + length
   return isOurs ? new Uint8Array(buffer, 0, buffer.byteLength) : undefined
@@ -92,7 +92,7 @@ export interface TakenEntry {
   readonly isConditional: boolean
 }
 
-/** The first writes of a queue that go into one entry together. */
+/** Removes from the queue the leading writes that can share one entry. */
 export function takeEntry(queue: QueuedWrite[]): TakenEntry {
   let bytes = 0
   let count = 0
@@ -102,7 +102,7 @@ export function takeEntry(queue: QueuedWrite[]): TakenEntry {
     const { records } = queue[count]!
     const { length } = records
     bytes += length
-    // A large write is an entry of its own: it need not be copied.
+    // A large write gets an entry of its own, which avoids copying it.
     if (count > 0 && (bytes > storeLimits.entryBytesAim || length >= storeLimits.loneWriteBytesMin)) break
     const kind = requestKind(records)
     if (kind !== 'plain') {
@@ -118,8 +118,8 @@ export function takeEntry(queue: QueuedWrite[]): TakenEntry {
 }
 
 /**
- * Entries proposed here, until they are applied. The index says which entry, the term says whether it is ours: another
- * term at our index means that ours will never be applied, which is an answer, too.
+ * Tracks the entries that this peer proposed until they are applied. An entry is identified by index and term: if another
+ * term's entry is applied at that index, the proposal will never be applied, and its requests fail.
  */
 export class PendingProposals {
   #list: Pending[] = []
@@ -129,12 +129,12 @@ export class PendingProposals {
   constructor(ledger: WriteLedger) { this.#ledger = ledger }
 
   get isEmpty(): boolean { return this.#list.length === 0 }
-  /** Does anybody wait to hear that his write is committed? */
+  /** Whether any pending write may have an `onCommitted` callback. */
   get isWatched(): boolean { return this.#isWatched }
 
   /**
-   * Sorted by index. A leader that was deposed and elected again may propose below what it proposed before: the older
-   * entries may still come back, from whoever has them, until their index is applied.
+   * Inserts in index order. A re-elected leader may propose below its earlier proposals, which stay pending until their index
+   * is applied, because another replica may still restore them.
    */
   add(pending: Pending): void {
     enter(pending, Stage.append, pending.proposedAtMs)
@@ -145,13 +145,13 @@ export class PendingProposals {
     else this.#list.splice(at, 0, pending)
   }
 
-  /** An entry that nothing can keep from being applied. */
+  /** Reports that an entry is committed and certain to take effect. */
   committed({ index, term }: EntryPlace): void {
     const pending = this.#list.find(one => one.index === index && one.term === term)
     if (pending !== undefined) tellCommitted(pending)
   }
 
-  /** Entries up to `index` have come so far, unless they are further. */
+  /** Advances the traces of the entries up to `index` to `stage`, unless they are past it. */
   reach(stage: Stage, index: LogIndex, clock: Clock): void {
     let nowMs: number | undefined
     for (const pending of this.#list) {
@@ -160,7 +160,7 @@ export class PendingProposals {
     }
   }
 
-  /** When the oldest entry with this index or a lower one was proposed; for the lease. */
+  /** The proposal time of the newest pending entry of `term` at or below `index`, for renewing the lease. */
   proposedAt(index: LogIndex, term: Term): number | undefined {
     let found: number | undefined
     for (const pending of this.#list) {
@@ -171,8 +171,9 @@ export class PendingProposals {
   }
 
   /**
-   * @param refusal  what to say when the entry changed nothing because the region had been split
-   * @returns what to call once the engine has the entry; undefined: nobody waits for it
+   * Resolves the proposals up to an applied entry.
+   * @param refusal  the error to return if the entry had no effect because the epoch changed
+   * @returns a function to call when the entry is visible, or undefined if no request waits for it
    */
   applied(index: LogIndex, term: Term, applied: Applied, refusal: ServerError): (() => void) | undefined {
     let due = 0
@@ -207,7 +208,7 @@ export class PendingProposals {
 
   #settle({ writes }: Pending): void { for (const write of writes) this.#ledger.settle(write) }
 
-  /** Nobody will ever tell: a raft snapshot, removal, stop. */
+  /** Fails all proposals with `Undetermined` when their outcome will never be known: after a Raft snapshot, removal or shutdown. */
   giveUp(reason: string, answers: (() => void)[]): void {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of this.#list.splice(0)) {
@@ -218,7 +219,7 @@ export class PendingProposals {
     }
   }
 
-  /** Callers wait no longer; what they asked for may still be applied, and is not settled before we know. */
+  /** Fails old proposals with `Undetermined`. They may still be applied, so they are not settled yet. */
   timeOut(reason: string, answers: (() => void)[], proposedBeforeMs: number): void {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of this.#list) {
@@ -228,7 +229,7 @@ export class PendingProposals {
     }
   }
 
-  /** Whoever leads now decides on what we proposed before, and what was answered is none of ours. */
+  /** Settles the timed-out proposals of terms that this peer no longer leads. Their outcome is up to the current leader. */
   forget(leadingTerm: Term | undefined): void {
     const isOver = (pending: Pending): boolean => pending.isAnswered === true && pending.term !== leadingTerm
     const over = this.#list.filter(isOver)
@@ -238,7 +239,7 @@ export class PendingProposals {
   }
 }
 
-/** Neighbours often share one. */
+/** The traces of the writes, without repeats: adjacent writes often share one. */
 function tracesOf(writes: readonly QueuedWrite[]): RequestTrace[] {
   const traces: RequestTrace[] = []
   for (const { trace } of writes) if (trace !== undefined && trace !== traces.at(-1)) traces.push(trace)

@@ -1,36 +1,35 @@
 import { TickCount } from '../../raft/ticks.js'
 import type { Ticks } from '../../raft/ticks.js'
 
-/** Who has to be looked at now and then. */
+/** An item that needs ticks. */
 export interface Timed {
-  /** The tick in which there is something to do, as far as can be said now; 0: in each one, Infinity: in none. */
+  /** The next tick that it needs, as far as is known now. 0: every tick. Infinity: none. */
   readonly dueTick: number
-  /** The timetable's own: the tick for which it is planned. */
+  /** The tick for which it is scheduled. Only the timetable writes this. */
   plannedTick: number
 }
 
-/** Ticks ahead for which there is a page; whoever is due later is asked again then. */
+/** The number of slots in the wheel. An item that is due later is scheduled for the last slot and checked again then. */
 const pagesMax = 64
 
 /**
- * Which replicas are looked at in which tick, so that a tick costs what is busy in it and not what is there. Whoever sleeps is on
- * no page before `dueTick`; whatever happens to a replica, `plan` it afterwards. To let regions hibernate is to let `dueTick`
- * say "never", and to plan them when something wakes them.
+ * A timing wheel of replicas, so that a tick's cost depends on the number of due replicas and not on their total. Call `plan`
+ * after anything happens to a replica. A hibernating replica has an infinite `dueTick`, and is planned again when it wakes.
  */
 export class Timetable<T extends Timed> {
   readonly #pages: T[][] = Array.from({ length: pagesMax }, () => [])
   readonly #ticks = new TickCount()
-  /** On all pages. */
+  /** The number of entries in all slots. */
   #planned = 0
 
-  /** @param onNeeded  somebody is planned, and nobody was before: ticks are to come again */
+  /** @param onNeeded  called when the empty timetable gets an item, so that ticks must resume */
   constructor(readonly onNeeded: () => void = () => {}) {}
 
-  /** Nobody needs a tick. They may stop: whoever counts them only waits longer, and nobody does. */
+  /** Whether no replica needs a tick. Ticks may then stop: that only lengthens timeouts, and none is running. */
   get isEmpty(): boolean { return this.#planned === 0 }
   get ticks(): Ticks { return this.#ticks }
 
-  /** To be called whenever `dueTick` may have come nearer; costs nothing when it has not. */
+  /** Schedules an item. Call it whenever `dueTick` may have moved earlier; otherwise it is a cheap no-op. */
   plan(one: T): void {
     const { now } = this.#ticks
     if (one.plannedTick === now + 1) return
@@ -43,7 +42,7 @@ export class Timetable<T extends Timed> {
     if (this.#planned++ === 0) this.onNeeded()
   }
 
-  /** The next tick. Each that is due is visited once, and planned again after that. */
+  /** Runs the next tick: visits each due item once, and schedules it again. */
   next(visit: (one: T) => void): void {
     this.#ticks.count()
     const { now } = this.#ticks
@@ -53,7 +52,7 @@ export class Timetable<T extends Timed> {
     this.#pages[at] = []
     this.#planned -= page.length
     for (const one of page) {
-      // It was planned anew for an earlier tick since, and is on that one's page, or was.
+      // A stale entry: the item was rescheduled for an earlier tick.
       if (one.plannedTick !== now) continue
       if (one.dueTick <= now) visit(one)
       this.plan(one)

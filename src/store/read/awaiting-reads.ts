@@ -6,17 +6,17 @@ interface AwaitingRead {
   readonly resume: (isVisible: boolean) => void
 }
 
-/** Reads of one replica that wait for entries which a leader has already. */
+/** Follower reads that wait until their replica has applied their read index. */
 export class AwaitingReads {
   #reads: AwaitingRead[] = []
 
   get isEmpty(): boolean { return this.#reads.length === 0 }
   add(read: AwaitingRead): void { this.#reads.push(read) }
 
-  /** @returns those that need wait no longer */
+  /** Removes and returns the reads whose index is visible. */
   ready(visible: LogIndex): readonly AwaitingRead[] { return this.#take(read => read.index <= visible) }
 
-  /** @returns all, or those that wait since before */
+  /** Removes and returns the reads that have waited since before `sinceBeforeMs`; by default all. */
   drop(sinceBeforeMs = Infinity): readonly AwaitingRead[] { return this.#take(read => read.sinceMs < sinceBeforeMs) }
 
   #take(isTaken: (read: AwaitingRead) => boolean): readonly AwaitingRead[] {

@@ -20,9 +20,9 @@ interface Range {
   readonly end: Uint8Array
 }
 
-/** Rows that go in a way that snapshots do not stop: whole files, or in a compaction filter. */
+/** Rows that are about to be removed in a way that ignores engine snapshots: by deleting files, or by a compaction filter. */
 export interface Going extends Range {
-  /** Only versions that nobody needs who reads at this timestamp or above. Absent: everything. */
+  /** If set, only versions that no read at or above this timestamp needs are removed. Otherwise all rows are. */
   readonly belowTs?: Ts
 }
 
@@ -39,9 +39,9 @@ interface Holder {
 
 const crowded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads are holding engine snapshots', backoffMs: 20 }
 const late: ServerError = { kind: 'DeadlineExceeded' }
-/** Nobody remembers what went since: the reader looks again. */
+/** The error for a read that is older than the history of removals. The client retries. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
-/** What went lately is remembered for reads that were under way. */
+/** The number of recent removals that are kept, to validate the reads that were in progress. */
 const goneMax = 256
 
 const overlap = (left: Range, right: Range): boolean =>
@@ -51,15 +51,15 @@ const concerns = (going: Going, range: Range, readTs: Ts | undefined): boolean =
   (going.belowTs === undefined || (readTs !== undefined && readTs < going.belowTs)) && overlap(going, range)
 
 /**
- * Who reads a state of the engine beyond one turn of the loop. The engine keeps such a state against writes, not against files that
- * are deleted whole and not against compaction filters: whoever lets rows go in such a way says so here *before*, and every reader
- * is told, after each read, whether he may believe what he read. So nobody ever gets a thinner result than he asked for.
+ * Tracks the reads that use an engine snapshot across turns. A snapshot protects against writes, but not against deleted files
+ * or compaction filters. Code that removes rows in those ways must call `end` *first*, and each read is validated when it
+ * completes. A reader therefore gets an error instead of an incomplete result.
  */
 export class Pins {
   readonly #holder: Holder
   readonly #pins = new Set<PinnedState>()
   #gone: Gone[] = []
-  /** Counts what went. */
+  /** The number of removals so far. */
   #era = 0
   #expired = 0
   #ended = 0
@@ -67,17 +67,17 @@ export class Pins {
 
   constructor(holder: Holder) { this.#holder = holder }
 
-  /** For a read that leaves the loop with a single question: `endedSince` tells whether its answer is one. */
+  /** A single asynchronous read records this when it starts, and passes it to `endedSince` to validate its result. */
   get era(): number { return this.#era }
 
-  /** @param region  what the reader may see */
+  /** Pins the engine's current state. @param region  the region that the reader may read */
   take(region: Region, visibleIndex: LogIndex, { range, readTs, forMs }: PinWish): Result<Pin, ServerError> {
     if (this.#pins.size >= storeLimits.pinsMax) {
       this.#refused++
       return err(crowded)
     }
     const { env, engine } = this.#holder
-    // Keys of a request would keep all of its bytes.
+    // Copy the keys, which would otherwise keep the whole request buffer alive.
     const own = range === undefined ? { start: region.startKey, end: region.endKey }
       : { start: copyBytes(range.start), end: copyBytes(range.end) }
     const pin = new PinnedState(env, engine.snapshot(), {
@@ -88,7 +88,7 @@ export class Pins {
     return ok(pin)
   }
 
-  /** Before rows go: who stands on them stands no more, and hears `refusal`. */
+  /** Call it before rows are removed. The affected pins are released, and their reads fail with `refusal`. */
   end(going: Going, refusal: ServerError): void {
     this.#gone.push({ era: ++this.#era, going, refusal })
     if (this.#gone.length > goneMax) this.#gone = this.#gone.slice(goneMax / 2)
@@ -99,27 +99,27 @@ export class Pins {
     }
   }
 
-  /** Has anything gone from under a read that began in `era`? */
+  /** The error for a read that began in `era`, if rows that it may need have been removed since. */
   endedSince(era: number, { startKey: start, endKey: end }: Region, readTs?: Ts): ServerError | undefined {
     if (era === this.#era) return undefined
     if (era + 1 < (this.#gone[0]?.era ?? 0)) return forgotten
     return this.#gone.find(one => one.era > era && concerns(one.going, { start, end }, readTs))?.refusal
   }
 
-  /** For whoever can wait until nobody reads there. */
+  /** Whether any pin overlaps the range. For removals that can wait. */
   isHeld(range: Range): boolean {
     for (const pin of this.#pins) if (overlap(range, pin.range)) return true
     return false
   }
 
-  /** Versions that are needed to read at this timestamp, or above, may not go. undefined: nobody holds any. */
+  /** The lowest read timestamp of all pins, which GC must not pass; undefined if no pin has one. */
   get oldestReadTs(): Ts | undefined {
     let oldest: Ts | undefined
     for (const { readTs } of this.#pins) if (readTs !== undefined && (oldest === undefined || readTs < oldest)) oldest = readTs
     return oldest
   }
 
-  /** Lets go of what nobody came back for. */
+  /** Releases the pins that have timed out. */
   patrol(nowMs: number): void {
     for (const pin of this.#pins) {
       if (nowMs < pin.untilMs) continue
@@ -150,7 +150,7 @@ interface PinFacts {
 class PinnedState implements Pin {
   readonly #env: Env
   readonly #facts: PinFacts
-  /** undefined: let go. */
+  /** undefined once the pin is released. */
   #snapshot: EngineSnapshot | undefined
   #refusal: ServerError | undefined
   readonly sinceMs: number
@@ -194,8 +194,8 @@ class PinnedState implements Pin {
   get #failure(): PinEndedError { return new PinEndedError(this.#refusal ?? late) }
 
   /**
-   * Who comes back from another read to ask the next one has nobody above him who would catch: he is answered.
-   * What was read counts if the state still stood when it was there.
+   * Runs an asynchronous read, whose result is valid only if the pin has not ended by then. On a released pin it fails through
+   * the callback and does not throw, because the caller may itself be a read callback, with nothing above it to catch.
    */
   #later<T>(start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined, callback: ReadDone<T>): PendingRead | undefined {
     const done = containRead(this.#env, callback)

@@ -10,14 +10,14 @@ import type { Pin, PinWish, RegionView } from '../api.js'
 import type { Peer } from '../peer/peer.js'
 import type { Pins } from './pins.js'
 
-/** What views of all regions have in common. */
+/** The store's state that all region views share. */
 export interface ViewSource {
   readonly reader: EngineReader
   readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter }
   readonly failed: (regionId: RegionId, error: StorageError) => ServerError
 }
 
-/** What a replica shows to one reader. */
+/** One request's view of a replica. */
 // hot path: bench get
 export class PeerView implements RegionView {
   readonly #source: ViewSource

@@ -15,7 +15,7 @@ import type { Turn } from '../turn.js'
 
 type Done = (result: Result<RegionView, ServerError>) => void
 
-/** Reads of replicas that need not lead: whoever asks knows from a leader which entries the answer must show. */
+/** Serves reads on any replica. The caller supplies the index, obtained from the leader, that the replica must have applied. */
 export class ReplicaReads {
   readonly #shared: StoreShared
   readonly #turn: Turn
@@ -47,7 +47,7 @@ export class ReplicaReads {
     peer.deferral.end()
     if (peer.hasWork) this.#turn.markDirty(peer)
     if (behind > storeLimits.replicaLagEntriesMax) return refused(`this replica is ${behind} entries behind`)
-    // What the region is may change meanwhile.
+    // Repeat all checks afterwards, because the region may change during the wait.
     const resume = (isVisible: boolean): void => {
       if (isVisible) this.read(context, range, index, done)
       else refused('this replica did not catch up in time')

@@ -27,9 +27,9 @@ import type { ApplyState, Doomed, LogRecord, Swallowed } from '../apply/state-re
 
 export interface Recovered {
   readonly peers: readonly PeerStart[]
-  /** Peers that were removed and of which something is still there. */
+  /** Destroyed peers whose rows, metadata or log still need to be deleted. */
   readonly doomed: readonly Doomed[]
-  /** Peers of whose records the engine has nothing that can be read. */
+  /** Peers whose metadata in the engine is unreadable. */
   readonly lost: readonly Pick<Doomed, 'regionId' | 'peerId'>[]
   /** Those of `peers` whose half-written snapshot was wiped; see SnapshotInstaller.settleWiped. */
   readonly wiped: readonly RegionId[]
@@ -40,8 +40,8 @@ export interface Recovered {
 const isDamage = (error: unknown): boolean => isUnreadable(error) && !(error instanceof NewerFormatError)
 
 /**
- * A log for a region that begins at `initialLog`, unless there is one already: after a crash the split that made the
- * region is applied again, and what the region has done since stands in its own log.
+ * Creates the log of a new region at `initialLog`, unless it has one. After a crash the split that created the region is
+ * replayed, and the region's own log already holds what it has done since.
  */
 export function birthHardState(log: RaftLog, batch: LogBatch, region: Region, self: PeerId): HardState {
   const { regionId } = region
@@ -74,7 +74,7 @@ function writeInitialState(engine: Engine, region: Region): void {
   engine.write(writer.finish())
 }
 
-/** The first region of a cluster. @throws Error when it has no peer here */
+/** Writes a new cluster's first region to the log and the engine. @throws Error if it has no peer on this store */
 export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Region): void {
   const self = peerOnStore(region, deps.storeId)
   if (self === undefined) throw new Error('the first region has no peer on this store')
@@ -86,15 +86,15 @@ export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Reg
 }
 
 /**
- * Brings engine and log of a store together after any end (docs/design/recovery.md): finishes raft
- * snapshots whose rows are all there, then replays each region from its applied index to the commit index that its
- * HardState knows. Splits on the way make their children again, which are replayed in turn. Last, half-written snapshots go.
+ * Reconciles a store's engine and Raft log at startup (docs/design/recovery.md). It first completes Raft snapshots whose rows
+ * are all ingested. It then replays each region from its applied index to the commit index of its HardState; replayed splits
+ * recreate their children, which are replayed in turn. Finally it deletes partly installed snapshots.
  */
 export class Recovery {
   readonly #shared: StoreShared
   readonly #states = new Map<RegionId, ReplicaState>()
   readonly #records = new Map<RegionId, LogRecord>()
-  /** Regions whose records, or those of the region they were split from, cannot be read. */
+  /** The regions whose metadata, or that of the region that they were split from, is unreadable. */
   readonly #unreadable = new Set<RegionId>()
   #isDamaged = false
   #replayed = 0
@@ -127,7 +127,7 @@ export class Recovery {
       this.#loadAll()
     } catch (error) {
       if (!isDamage(error)) throw error
-      // One damaged block ends the walk over all; what it does not hold is found by name.
+      // One damaged block aborts the scan. Fall back to point reads, which find the regions in the other blocks.
       this.#isDamaged = true
       this.#states.clear()
       for (const id of this.#records.keys()) this.#loadOne(id)
@@ -176,8 +176,9 @@ export class Recovery {
   }
 
   /**
-   * `applying` was durable, and the old state was gone for good, before the rows were ingested. So: at its index
-   * all is there and only the log must follow; at another index nothing had begun; without any, see `#wipe`.
+   * Completes or cancels an interrupted snapshot. Before the ingest, `applying` was durable and the old state was durably
+   * deleted. A state at the snapshot's index thus means that only the log needs resetting, and an older one that the install
+   * had not begun. If there is no state, see `#wipe`.
    */
   #settleSnapshot(id: RegionId, record: Extract<LogRecord, { state: 'applying' }>, state: ReplicaState): void {
     const { log, env } = this.#shared
@@ -203,8 +204,8 @@ export class Recovery {
   }
 
   /**
-   * Where no split of the replay has made the region anew, its snapshot was half written. The rows go, and `applying` stays until
-   * the engine has flushed that (SnapshotInstaller.settleWiped): another crash may bring them back.
+   * Deletes the rows of partly installed snapshots, unless a replayed split has recreated the region. `applying` stays until
+   * the engine has flushed the deletion (SnapshotInstaller.settleWiped), because another crash could restore the rows.
    */
   #wipe(): readonly RegionId[] {
     const { applier, engine, log, env } = this.#shared
@@ -234,15 +235,15 @@ export class Recovery {
     return wiped
   }
 
-  /** The first region of the cluster, which the engine had not flushed yet. */
+  /** Recreates the cluster's first region, which the engine had not flushed before the crash. */
   #refound(id: RegionId, region: Region): void {
     writeInitialState(this.#shared.engine, region)
     this.#states.set(id, visibleState(region, initialApplied.index, initialApplied.term))
   }
 
   /**
-   * The engine may have flushed a split before the log synced the first records of its child: they were never promised to
-   * anybody, so they are written again.
+   * Creates a missing log for a split's child: the engine may have flushed the split before the child's first records were
+   * synced. No message depended on them, so they can be written again.
    */
   #bearLog({ region, appliedIndex }: ReplicaState): void {
     const { log, deps } = this.#shared
@@ -261,26 +262,27 @@ export class Recovery {
     this.#records.set(region.regionId, { state: 'created', peerId: peer })
   }
 
-  /** Who takes a region that is not there yet waits until the split that makes it has been replayed. */
+  /** Replays all regions. A merge whose source does not exist yet waits until the split that creates the source is replayed. */
   #replayAll(): void {
     const open = new Set(this.#states.values())
     for (let replayed = -1; open.size > 0 && replayed < this.#replayed;) {
       replayed = this.#replayed
-      // Grows while it is walked: splits make children.
+      // The set grows during this loop, because splits add their children.
       for (const state of open) if (this.#replay(state, open)) open.delete(state)
     }
   }
 
   /**
-   * @param open  children of splits are added
-   * @returns false: the next entry needs a region that is not there
+   * Replays one region.
+   * @param open  the regions left to replay; the children of splits are added
+   * @returns false if the next entry is a merge whose source does not exist yet
    */
   #replay(state: ReplicaState, open: Set<ReplicaState>): boolean {
     const id = state.region.regionId
     const commit = Math.max(this.#shared.log.region(id)?.hardState?.commit ?? 0, state.appliedIndex) as LogIndex
     while (state.appliedIndex < commit) {
       for (const entry of this.#entriesOf(state, commit)) {
-        // Another one has taken it meanwhile, by whose log it goes.
+        // The target's replay has merged this region in the meantime.
         if (this.#states.get(id) !== state) return true
         const source = takes(state, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
         if (source === 'wait') return false
@@ -299,12 +301,12 @@ export class Recovery {
     return log.entries(regionId, plus(appliedIndex, 1), plus(to, 1), storeLimits.replayBytes)
   }
 
-  /** @returns false: it cannot be applied here */
+  /** @returns false if the entry needs rows that cannot be read */
   #apply(state: ReplicaState, entry: Entry, open: Set<ReplicaState>, source?: ReplicaState): boolean {
     const applied = this.#shared.applier.apply(state, entry, source)
     this.#replayed++
     assert(applied !== undefined, 'a replay waits for the engine by itself')
-    // The peer comes to the same entry when it lives, and says what is wrong with it.
+    // The running peer will reach the same entry and report the damage.
     if (applied.kind === 'unreadable') {
       this.#isDamaged = true
       return false
@@ -315,8 +317,8 @@ export class Recovery {
   }
 
   /**
-   * The region that a merge takes, as far as it was taken: its own log has all entries but perhaps the last, which came with the merge
-   * (merges.ts). Whatever that log says of its commit is older than what the merge says.
+   * Replays a merge source up to its PrepareMerge. Its log has every entry except perhaps that one, which CommitMerge includes
+   * (merges.ts). The merge proves that they are committed, whatever the source's own HardState says.
    */
   #bring({ source: id, prepare }: CommitMerge, open: Set<ReplicaState>): ReplicaState | 'wait' {
     const source = this.#states.get(id)
@@ -341,7 +343,7 @@ export class Recovery {
       if (self === undefined) continue
       const record = this.#records.get(region.regionId)
       const isGone = record?.state === 'tombstone' && record.peerId >= self.peerId
-      // Part of another: that one's log takes it again, or it goes then.
+      // Skip a destroyed peer, but recreate a merged one: the target's replay absorbs it again, or it is destroyed afterwards.
       if (isGone && record.into === undefined) continue
       if (!isGone) this.#writeBirth(region, self.peerId)
       const state = this.#shared.applier.bear(region, parent)
@@ -361,7 +363,7 @@ export class Recovery {
       const record = this.#records.get(id)
       const hard = log.region(id)?.hardState ?? freshHardState
       const known = record === undefined ? undefined : { peerId: record.peerId, storeId: deps.storeId, role: 'voter' as const }
-      // Without a tombstone, one that the region has removed may still owe the others its vote (Lifecycle, #onRemoved).
+      // Keep a removed peer that has no tombstone, because the others may still need its vote (Lifecycle.#onRemoved).
       const self = state && (peerOnStore(state.region, deps.storeId) ?? (record?.state === 'tombstone' ? undefined : known))
       const isGone = record?.state === 'tombstone' && (self === undefined || self.peerId <= record.peerId)
       if (isGone || (state !== undefined && self === undefined)) {
@@ -372,11 +374,11 @@ export class Recovery {
         const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
         peers.push({ regionId: id, self, state, hardState, guardVotes: true })
       } else if (record !== undefined && (record.state === 'ending' || this.#heirOf(id) !== undefined)) {
-        // The engine knew of the merge, or the salvage, before the log knew of the tombstone.
+        // The engine flushed the merge or the unsafe recovery before the log synced the tombstone.
         doomed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#heirOf(id) })
       } else if (record !== undefined) {
         const hasLog = (log.region(id)?.lastIndex ?? 0) > 0
-        // A log and no state: the split that makes it is behind an entry that cannot be applied, or in a damaged block.
+        // The region has a log but no state: its split follows an entry that cannot be applied, or its metadata is in a damaged block.
         if (this.#unreadable.has(id) || (hasLog && this.#isDamaged)) {
           lost.push({ regionId: id, peerId: record.peerId })
           continue

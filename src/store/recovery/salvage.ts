@@ -46,7 +46,7 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 export class Salvage {
   readonly #ports: SalvagePorts
   readonly #shared: StoreShared
-  /** The end of a peer's log when it was replayed. */
+  /** Each replayed peer's last log index at the time of the replay. */
   readonly #replayed = new WeakMap<Peer, LogIndex>()
   #founding = 0
 
@@ -57,7 +57,7 @@ export class Salvage {
 
   readonly survey: RpcHandler<'SurveyReplicas'> = ({ afterRegionId }, respond) => {
     const peers = [...this.#shared.peers.values()].filter(peer => peer.regionId > afterRegionId)
-    // Such rows are in no report, and would be taken for lost.
+    // Rows that are being installed appear in no report, and would be considered lost.
     if (this.#founding > 0 || peers.some(peer => peer.isInstalling && !this.#hasLeader(peer))) {
       return respond(err(busy('a replica is being written')))
     }
@@ -129,7 +129,7 @@ export class Salvage {
 
   #refusal(peer: Peer | undefined, step: Step, regions: readonly Region[]): ServerError | undefined {
     if (peer === undefined) return { kind: 'RegionNotFound', regionId: step.regionId }
-    // A frozen region serves nobody, and without its target its leader never thaws it.
+    // A frozen merge source is eligible even with a leader: it serves no requests, and cannot roll back without its target.
     if (this.#hasLeader(peer) && (!peer.isMerging || step.action === 'replay')) return busy(`region ${peer.regionId} has a leader`)
     if (peer.isInstalling || peer.isTaken || peer.syncsPending > 0) return busy(`region ${peer.regionId} is being written`)
     const { region } = peer
@@ -139,8 +139,8 @@ export class Salvage {
   }
 
   /**
-   * A follower learns of a commit after the client does, so the end of its log may hold acknowledged writes. It is told what a next
-   * leader with this log would have told it, in the name of a peer that does not exist; all else goes the ordinary way.
+   * Applies a follower's uncommitted log tail, which may hold acknowledged writes because followers learn of commits after the client. It
+   * steps a heartbeat from a fictitious leader of the next term that commits the tail. The rest is ordinary applying.
    */
   #replay(peer: Peer): void {
     const { node } = peer
@@ -150,7 +150,7 @@ export class Salvage {
     this.#ports.turn.markDirty(peer)
   }
 
-  /** Before its own removal, which would delete what may be the last copy. */
+  /** Stops before the peer's own removal, which would delete what may be the last copy. */
   #replayEnd({ node, regionId: id }: Peer): LogIndex {
     let end = node.committed
     while (end < node.lastIndex) {
@@ -164,9 +164,9 @@ export class Salvage {
   }
 
   /**
-   * One engine batch decides: a crash leaves the old replica or the new regions, whole.
+   * Replaces a replica with new regions in one engine batch, so that a crash leaves either the old replica or all new regions.
    *
-   *   flush ─► `ending`, durable ─► batch: old records out, new ones in ─► flush ─► logs of the new, tombstone of the old
+   *   flush ─► `ending` is durable ─► batch: replace the metadata ─► flush ─► create the new logs, tombstone the old peer
    */
   #found(regions: readonly Region[], old: Peer | undefined, done: Done): void {
     const { table, log, engine, applier, env, pins } = this.#shared
@@ -191,7 +191,7 @@ export class Salvage {
     this.#founding++
     if (old?.region === undefined) return write()
     lifecycle.dissolve(old.regionId)
-    // Its keys stay taken until the batch is on its way.
+    // Keep the range reserved until the batch is submitted.
     table.set(old.region)
     pins.end({ start: old.region.startKey, end: old.region.endKey }, { kind: 'RegionNotFound', regionId: old.regionId })
     engine.flush(after('salvage.before-ending', () => {
@@ -217,7 +217,7 @@ export class Salvage {
   }
 }
 
-/** Of `old` the rows stay that a new region has. Without it the new regions are empty, whatever a damaged replica has left there. */
+/** Keeps the rows of `old` that the new regions cover. Without `old` they start empty, whatever a damaged replica left in their range. */
 function foundingBatch(applier: Applier, regions: readonly Region[], old: Region | undefined): Uint8Array {
   const writer = new BatchWriter()
   if (old === undefined) for (const region of regions) applier.deleteRows(writer, region)

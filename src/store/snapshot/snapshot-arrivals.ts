@@ -20,17 +20,17 @@ export interface ArrivalPorts {
   readonly receiver: SnapshotReceiver
   readonly installer: SnapshotInstaller
   readonly disk: DiskWatch
-  /** Hands a message to a peer's raft. */
+  /** Steps a message on a peer's Raft node. */
   readonly step: (peer: Peer, envelope: RaftEnvelope) => void
 }
 
-/** Raft snapshots that come: does their range belong to nobody else, and does raft want them? */
+/** Admits incoming Raft snapshots: checks that their range is free on this store, and offers complete ones to Raft. */
 export class SnapshotArrivals {
   readonly #ports: ArrivalPorts
 
   constructor(ports: ArrivalPorts) { this.#ports = ports }
 
-  /** Before any row travels. The range is looked at again when all have: much may change meanwhile. Without `first`: space alone. */
+  /** Checks space and overlaps before any row is sent. `arrived` checks the range again. Without `first`, only space is checked. */
   refusal(bytes: number, first?: RaftEnvelope): ServerError | undefined {
     if (first === undefined) return this.#ports.disk.snapshotRefusal(bytes)
     const { region, merge } = decodeSnapshotData(first.message.snapshot!.data)!
@@ -58,7 +58,7 @@ export class SnapshotArrivals {
     step(peer, envelope)
     if (peer.node.pendingSnapshotIndex !== snapshot.meta.index) receiver.discard(snapshotId)
     else if (peer.region === undefined || there.length > 0) {
-      // The range is taken from now on: raft cannot take its word back.
+      // Reserve the range now, because Raft cannot undo its acceptance of the snapshot.
       peer.swallowed = [...peer.swallowed, ...there.map(one => lifecycle.swallow(one.regionId, regionId))]
       table.set(region)
     }
@@ -66,8 +66,9 @@ export class SnapshotArrivals {
   }
 
   /**
-   * Its replica here was away while the sender, or whom that was cut from, has taken it. Where the one that took it has a replica here,
-   * too, that has not come to it yet, these rows are needed; unless that one is the sender, or goes as well.
+   * Whether a snapshot may replace an overlapping replica, because the sender or its ancestor absorbed that region while it was
+   * offline. Its rows are still needed if a local replica of the merge target has yet to apply the merge, unless that replica
+   * belongs to the sender's region or is replaced too.
    */
   #isOver({ regionId }: Region, sender: RegionId, merge: MergeFacts, going: readonly Region[]): boolean {
     const { peers } = this.#ports.shared
@@ -76,7 +77,7 @@ export class SnapshotArrivals {
     const by = takerOf(merge, regionId)
     if (by === undefined) return peer.isOver && merge.takenSince > 0
     const heir = by === sender || going.some(one => one.regionId === by) ? undefined : peers.get(by)
-    // One without a state may get an old one.
+    // An uninitialized target may still receive a snapshot from before the merge.
     return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, regionId))
   }
 }

@@ -13,7 +13,7 @@ import type { StoreShared } from '../shared.js'
 import type { ArrivedSnapshot, SnapshotReceiver } from './snapshot-receiver.js'
 import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from '../apply/state-records.js'
 
-/** What the installer asks of the store; see Turn and Lifecycle. */
+/** The installer's calls into the store; see Turn and Lifecycle. */
 export interface InstallEvents {
   finish(peer: Peer, responses: readonly Message[]): void
   onInstalled(peer: Peer): void
@@ -28,27 +28,28 @@ interface Install {
 }
 
 /**
- * Puts a raft snapshot in the place of a region's data, so that a crash at any point leaves something to go on from:
+ * Replaces a region's data with a Raft snapshot, so that the store can recover from a crash at any step:
  *
- *   1 log: Applying{index, region}, durable        4 engine: region and apply state, flush
- *   2 engine: old rows and old state away, flush   5 log: reset to index, HardState, Created, durable
- *   3 engine: ingest the rows                      6 acknowledge
+ *   1 log: Applying{index, region}, durable          4 engine: write region and apply state, flush
+ *   2 engine: delete old rows and state, flush       5 log: reset to index, HardState, Created, durable
+ *   3 engine: ingest the rows                        6 acknowledge
  *
- * An ingest may be durable ahead of all unflushed writes. The flush in 2 leaves none that concerns the range, so no crash shows the
- * new rows to an old state or its replay. A new replica in a range that is empty, also after a crash, has no step 2.
+ * An ingest may become durable before earlier unflushed writes. The flush in step 2 leaves none in this range, so no crash exposes the new
+ * rows to the old state or its replay. A new replica skips step 2 if its range is empty and would be after a crash too.
  *
- * Found after a crash: before the end of 2, the old state; before that of 4, no state: the range is wiped (`settleWiped`)
- * and another comes; after 4, the new state, and the log is reset again (recovery.ts). What raft
- * asks to be written meanwhile waits; its other messages leave, so that the leader knows that this peer lives.
+ * Recovery (recovery.ts) finds the old state until step 2 ends. Until step 4 ends it finds no state, wipes the range
+ * (`settleWiped`) and waits for another snapshot. After that it finds the new state and resets the log again. Raft's log writes
+ * wait during the install, but its other messages are sent, so the leader knows that this peer is alive.
  *
- * Peers of regions that this one has taken go the same way: named in 1, their rows and state away in 2, tombstones in 5, then their logs.
+ * Peers of regions that were merged into this one are listed in step 1, lose their rows and state in 2, and get tombstones in
+ * 5. Their logs are deleted last.
  */
 export class SnapshotInstaller {
   readonly #shared: StoreShared
   readonly #receiver: SnapshotReceiver
   readonly #events: InstallEvents
   #isWiping = false
-  /** Ranges of which all rows go soon, though nobody has them in the table. */
+  /** Ranges whose rows are about to be deleted, even if the region table no longer lists them. */
   readonly #clearing = new Set<Region>()
 
   constructor(shared: StoreShared, receiver: SnapshotReceiver, events: InstallEvents) {
@@ -57,7 +58,7 @@ export class SnapshotInstaller {
     this.#events = events
   }
 
-  /** Would rows that come now go with others? */
+  /** Whether rows written to this range now could be deleted by a pending cleanup. */
   isBusyIn(range: Region): boolean { return this.#isWiping || [...this.#clearing].some(one => regionsOverlap(one, range)) }
 
   begin(peer: Peer, work: Message): void {
@@ -68,7 +69,7 @@ export class SnapshotInstaller {
     peer.isInstalling = true
     this.#shared.applier.flush()
     const { index, term } = snapshot.meta
-    // Durable before the rows are: what is missing among them is refused here as it was there.
+    // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
     const install = (): void => { this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge }) }
@@ -85,8 +86,9 @@ export class SnapshotInstaller {
   }
 
   /**
-   * After a crash amid the rows: recovery took them away. Until that is flushed their peers are busy and no other snapshot comes:
-   * after another crash their records are the one thing that knows of the rows, and all in those ranges goes again.
+   * Finishes the cleanup of snapshots that a crash interrupted and recovery wiped. Until the wipe is flushed, their peers stay
+   * busy and no other snapshot is accepted. After another crash, only their `applying` records would identify the rows, and
+   * everything in those ranges would be deleted again.
    */
   settleWiped(peers: readonly Peer[]): void {
     if (peers.length === 0) return
@@ -108,7 +110,7 @@ export class SnapshotInstaller {
     engine.flush(() => { this.#shared.guarded(() => { log.append(batch, true, () => { this.#shared.guarded(settled) }) }) })
   }
 
-  /** Rows may be where no replica is: one whose records were damaged has left them. */
+  /** Clears the range unless it is empty. Even a range without a replica may hold rows, left by one whose metadata was damaged. */
   #makeRoom(install: Install, [cf, ...others]: readonly Cf[] = rowFamilies): void {
     const { engine, flushes } = this.#shared
     if (this.#ownOf(install.peer).length > 0 || flushes.isClearingUnflushed) return this.#clear(install)
@@ -142,7 +144,7 @@ export class SnapshotInstaller {
 
   #ownOf(peer: Peer): Region[] { return [peer, ...peer.swallowed].flatMap(({ region }) => region ?? []) }
 
-  /** Raft has taken the snapshot, so there is no way back: a full disk is waited for, any other failure ends the store. */
+  /** Raft has accepted the snapshot, so this cannot be undone: a full disk is retried, and any other failure stops the store. */
   #ingest(install: Install): void {
     const { env, flushes } = this.#shared
     env.failpoint('store.snapshot-vacant')

@@ -4,9 +4,9 @@ import { votes } from '../../common/region.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
-/** What transfers without a hurry get together: a share of the limit, and so many bytes a second at least. */
+/** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
 const leisure = { share: 1 / 5, bytesMin: 20 << 20 } as const
-/** Bytes a second into a region whose log might outrun a slow snapshot. */
+/** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
 const writtenBytesMax = 1 << 20
 const votersMin = 3
 
@@ -15,7 +15,7 @@ interface Transfer {
   readonly to: PeerId
 }
 
-/** How fast the raft snapshots of a store leave (`snap-io-max-bytes-per-sec`). A repair has all of that; a mere move makes no bursts. */
+/** Rate-limits a store's outgoing Raft snapshots (`snap-io-max-bytes-per-sec`). Repairs get the full rate, and rebalancing a lower one. */
 export class SnapshotPace {
   readonly #shared: StoreShared
   readonly #all: ByteBudget
@@ -27,7 +27,7 @@ export class SnapshotPace {
     this.#leisurely = new ByteBudget(clock, Math.max(leisure.bytesMin, leisure.share * config.snapshotBytesPerSecond))
   }
 
-  /** Until its next chunk may be read. */
+  /** The time until the transfer may read its next chunk. */
   waitMs(transfer: Transfer): number { return Math.max(this.#all.waitMs, this.#hasLeisure(transfer) ? this.#leisurely.waitMs : 0) }
 
   take(transfer: Transfer, bytes: number): void {
@@ -35,7 +35,7 @@ export class SnapshotPace {
     if (this.#hasLeisure(transfer)) this.#leisurely.take(bytes)
   }
 
-  /** There are clients who would feel a burst, and the region has its copies. */
+  /** A transfer is not urgent if the store has client load that a burst would disturb, and the region is fully replicated. */
   #hasLeisure({ peer, to }: Transfer): boolean {
     const { asked, env, config } = this.#shared
     if (asked.size === 0 || (peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damaged.size > 0) return false
@@ -55,7 +55,7 @@ class ByteBudget {
     this.#atMs = clock.monotonicMs()
   }
 
-  /** Until nothing is owed. */
+  /** The time until the bucket is out of debt. */
   get waitMs(): number {
     const perMs = this.bytesPerSecond / 1_000
     const now = this.clock.monotonicMs()
@@ -64,6 +64,6 @@ class ByteBudget {
     return Math.max(0, Math.ceil(-this.#bytes / perMs))
   }
 
-  /** A chunk may be larger than what the bucket holds: it is owed. */
+  /** A chunk may be larger than the bucket, which then goes into debt. */
   take(bytes: number): void { this.#bytes -= bytes }
 }

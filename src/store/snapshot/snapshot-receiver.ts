@@ -10,7 +10,7 @@ import type { StoreShared } from '../shared.js'
 import { decodeSnapshotData } from '../apply/state-records.js'
 
 type Done = (error: ServerError | undefined) => void
-/** Why the store has no place for so many more bytes, or for the range of this message. */
+/** The reason why the store cannot accept this many more bytes, or the range of this snapshot message. */
 type Refusal = (bytes: number, envelope?: RaftEnvelope) => ServerError | undefined
 
 export interface ArrivedSnapshot {
@@ -29,19 +29,19 @@ interface Incoming extends ArrivedSnapshot {
   phase: 'arriving' | 'sealing' | 'complete'
 }
 
-/** Four numbers and what is between them. */
+/** A snapshot id is four numbers with separators. */
 const snapshotIdLengthMax = 80
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 const unknown = invalid('no such snapshot is in progress')
 
-/** Raft snapshots on their way in. Their rows are staged beside the engine until all are here and raft wants them. */
+/** Receives Raft snapshots. Their rows are staged outside the engine until the snapshot is complete and Raft accepts it. */
 export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | 'chunk' | 'end'> {
   readonly #shared: StoreShared
   readonly #refusal: Refusal
   readonly #onComplete: (envelope: RaftEnvelope) => void
   readonly #incoming = new Map<string, Incoming>()
-  /** Chunks that wait for the disk, also of snapshots that were given up. */
+  /** Chunks that are waiting for the disk, including those of abandoned snapshots. */
   #unwritten = 0
 
   constructor(shared: StoreShared, refusal: Refusal, onComplete: (envelope: RaftEnvelope) => void) {
@@ -69,7 +69,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (this.#incoming.size >= config.snapshotConcurrencyMax) {
       return done({ kind: 'ServerIsBusy', reason: 'too many snapshots are in progress', backoffMs: 500 })
     }
-    // What others that are under way still bring is counted as if it were here.
+    // Count the remaining bytes of the other incoming snapshots as used.
     const refusal = this.#refusal(totalBytes + this.#bytesToCome(), envelope)
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     const { region } = data
@@ -80,7 +80,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     done(undefined)
   }
 
-  /** Children of a region that was cut meanwhile would take its place, and it would have travelled in vain. Its log makes them anyway. */
+  /** Finds an incoming snapshot of a region that has split since. Its children must not take its range: its log will create them anyway. */
   #arrivingIn(wanted: Omit<Region, 'peers'>): Region | undefined {
     const sinceMs = this.#shared.env.clock.monotonicMs() - storeLimits.snapshotClaimMs
     return [...this.#incoming.values()].find(({ region, touchedAtMs }) =>
@@ -94,11 +94,11 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     return bytes
   }
 
-  /** Answered when the rows are written: the disk sets the sender's pace. */
+  /** Stages a chunk and responds when it is written, so that the disk paces the sender. */
   chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
     if (incoming?.phase !== 'arriving') return done(unknown)
-    // Its answer was lost with a connection. The checksum of the whole says whether it was the same.
+    // A duplicate, whose response was lost with a connection. The final checksum verifies that it had the same contents.
     if (sequence < incoming.chunks) return done(undefined)
     const { checksum } = this.#shared
     const refusal = sequence !== incoming.chunks ? invalid(`received chunk ${sequence} instead of ${incoming.chunks}`)
@@ -110,7 +110,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     incoming.staged.add(rows, this.#whenWritten(snapshotId, done, () => { done(undefined) }))
   }
 
-  /** A sender may not wait for answers, and may bring more than it said. */
+  /** Guards against a sender that does not wait for responses, or sends more than it announced. */
   #noRoomFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
     if (this.#unwritten >= storeLimits.snapshotUnwrittenMax * this.#shared.config.snapshotConcurrencyMax) {
       return { kind: 'ServerIsBusy', reason: 'too many snapshot chunks are waiting for the disk', backoffMs: 500 }
@@ -135,7 +135,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }))
   }
 
-  /** Either `goOn` runs, or `done` hears why not. */
+  /** Wraps the completion of a staged write: runs `goOn` on success, and otherwise passes the error to `done`. */
   #whenWritten(snapshotId: string, done: Done, goOn: () => void): StageDone {
     const incoming = this.#incoming.get(snapshotId)!
     this.#unwritten++
@@ -151,7 +151,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }
   }
 
-  /** A disk that fills up, or fails, under a snapshot costs the snapshot. */
+  /** A full or failing disk fails only the snapshot, not the store. */
   #refusalOf({ code, message }: StorageError): ServerError {
     if (code === 'invalid') return invalid(message)
     return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `no disk space for a snapshot: ${message}` }
@@ -163,7 +163,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     done(refusal)
   }
 
-  /** Hands a complete one out; it is the caller's to ingest. */
+  /** Hands a complete snapshot over to the caller, which must ingest it. */
   take(snapshotId: string): ArrivedSnapshot | undefined {
     const incoming = this.#incoming.get(snapshotId)
     if (incoming?.phase !== 'complete') return undefined
@@ -171,7 +171,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     return incoming
   }
 
-  /** Raft has no use for it. */
+  /** Deletes a snapshot that Raft did not accept. */
   discard(snapshotId: string): void { this.#drop(snapshotId) }
 
   patrol(nowMs: number): void {
@@ -182,7 +182,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
 
   stop(): void { for (const id of [...this.#incoming.keys()]) this.#drop(id) }
 
-  /** A leader sends a peer one snapshot at a time: what it began before, or a leader before it, will never be whole. */
+  /** A leader sends a peer one snapshot at a time, so an incomplete one from this or an earlier term will never finish. */
   #dropAbandoned({ regionId, message }: RaftEnvelope): void {
     for (const [id, { envelope, phase }] of this.#incoming) {
       if (envelope.regionId === regionId && phase !== 'complete' && envelope.message.term <= message.term) this.#drop(id)

@@ -35,15 +35,15 @@ interface Prepared {
   readonly madeAtMs: number
 }
 
-/** Raft snapshots on their way out: a pinned view of the engine, read chunk by chunk as the receiver takes them. */
+/** Sends Raft snapshots. Each is a pinned view of the engine, read chunk by chunk at the receiver's pace. */
 export class SnapshotSender {
   readonly #shared: StoreShared
   readonly #onEnd: (peer: Peer) => void
   readonly #prepared = new Map<string, Prepared>()
   readonly #jobs = new Set<SendJob>()
-  /** Stores that took no snapshot the last time. */
+  /** Backoffs for stores that refused their last snapshot. */
   readonly #stores = new Backoffs<StoreId>(...storeLimits.snapshotBackoffMs)
-  /** Replicas whose snapshot broke on its way, and those whose range was somebody else's. */
+  /** Backoffs for replicas whose snapshot failed in transit, and for those whose range overlapped another replica. */
   readonly #replicas = new Backoffs<PeerId>(...storeLimits.snapshotBackoffMs)
   readonly #overlaps = new Backoffs<PeerId>(...storeLimits.snapshotOverlapBackoffMs)
   readonly #pace: SnapshotPace
@@ -57,7 +57,7 @@ export class SnapshotSender {
 
   get count(): number { return this.#prepared.size + this.#jobs.size }
 
-  /** RaftStorage.snapshot: the state as applied right now. */
+  /** Implements RaftStorage.snapshot: pins the region's currently visible state. */
   make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
     const { state } = peer
     const { config, pins, env, deps } = this.#shared
@@ -66,7 +66,7 @@ export class SnapshotSender {
     }
     if (this.#mustWait(peer.peerRef(to))) return 'temporarilyUnavailable'
     if ([...this.#jobs].some(job => job.peer === peer && job.to === to)) return 'temporarilyUnavailable'
-    // All versions go over, so none may go meanwhile.
+    // A snapshot copies all versions, so block GC until it is sent.
     const pinned = pins.take(state.region, state.visibleIndex, { readTs: tsZero, forMs: storeLimits.pinMsMax })
     if (!pinned.ok) return 'temporarilyUnavailable'
     const view = pinned.value
@@ -93,7 +93,7 @@ export class SnapshotSender {
     return this.#stores.isPaused(to.storeId, nowMs) || [this.#replicas, this.#overlaps].some(one => one.isPaused(to.peerId, nowMs))
   }
 
-  /** Who takes no snapshot is not asked again at once. What is wrong with one region's does not hold up those of others. */
+  /** Backs off from a store that refuses snapshots. A failure of one region pauses only that replica. */
   #onOutcome({ storeId, peerId }: PeerRef, { isAccepted, refusal }: SendJob, failure: string | undefined): void {
     const nowMs = this.#shared.env.clock.monotonicMs()
     if (failure === undefined) {
@@ -104,7 +104,7 @@ export class SnapshotSender {
     else this.#stores.failed(storeId, failure, nowMs, refusal?.kind === 'ServerIsBusy' ? refusal.backoffMs : 0)
   }
 
-  /** The view says itself what it is of: the engine may be ahead of what it has told us. */
+  /** Reads the region's state from the pinned view, because the engine may be ahead of the visible index. */
   #stateIn(view: Pin, peer: Peer): ApplyState & { readonly region: Region; readonly merge: MergeFacts } {
     const record = view.get(Cf.Raft, regionKey(peer.regionId))
     const applied = view.get(Cf.Raft, applyKey(peer.regionId))
@@ -113,7 +113,7 @@ export class SnapshotSender {
     return { region: decodeRegion(record), merge, ...decodeApplyState(applied) }
   }
 
-  /** Carries out a Snapshot message of raft. */
+  /** Starts the transfer for one of Raft's Snapshot messages. */
   send(peer: Peer, message: Message): void {
     const snapshotId = message.snapshot && decodeSnapshotData(message.snapshot.data)?.snapshotId
     const prepared = snapshotId === undefined ? undefined : this.#prepared.get(snapshotId)
@@ -148,7 +148,7 @@ export class SnapshotSender {
 
   #report(peer: Peer, to: NodeId, isOk: boolean): void {
     if (peer.isRemoved) return
-    // Not from inside the node's own step: it is asked in a turn of its own.
+    // Defer the report, because this may run while the Raft node is being stepped.
     this.#shared.env.defer(() => {
       this.#shared.guarded(() => {
         if (peer.isRemoved) return
@@ -158,7 +158,7 @@ export class SnapshotSender {
     })
   }
 
-  /** Lets go of what raft asked for and never sent, and of transfers that stand still. */
+  /** Releases snapshots that Raft requested but never sent, and aborts the transfers of peers that no longer lead. */
   patrol(nowMs: number): void {
     for (const backoffs of [this.#stores, this.#replicas, this.#overlaps]) backoffs.expire(nowMs)
     for (const [id, prepared] of this.#prepared) {
@@ -186,7 +186,7 @@ interface JobParts {
   readonly channel: RpcChannel
 }
 
-/** One transfer: begin, a window of chunks, end. When the connection breaks it goes on with the first chunk that was not answered. */
+/** One transfer: begin, a window of chunks, end. After a broken connection it resumes at the first unacknowledged chunk. */
 class SendJob {
   readonly #shared: StoreShared
   readonly #parts: JobParts
@@ -195,18 +195,18 @@ class SendJob {
   #cf = 0
   #start: Uint8Array
   #sequence = 0
-  /** Not answered yet, in order. */
+  /** The unacknowledged chunks, in order. */
   #underWay: Requests['SnapshotChunk'][] = []
-  /** Counts broken connections: answers to what was sent before the last one say nothing. */
+  /** Counts broken connections. Responses to chunks that were sent before the last break are ignored. */
   #breaks = 0
-  /** Since a chunk came through. */
+  /** Resume attempts since the last acknowledged chunk. */
   #resumes = 0
   #isBroken = false
   #crc = 0
   #isWaiting = false
   #isOver = false
   bytesSent = 0
-  /** The receiver has made room for it. */
+  /** The receiver accepted SnapshotBegin. */
   isAccepted = false
   refusal: ServerError | undefined
 
@@ -243,7 +243,7 @@ class SendJob {
     return false
   }
 
-  /** Reads and sends chunks while the window and the budget have room; one a turn of the loop. */
+  /** Reads and sends chunks while the window and the rate limit allow, one per event-loop iteration. */
   #pump(): void {
     if (this.#isOver || this.#isWaiting || this.#underWay.length >= storeLimits.snapshotWindow) return
     if (this.#cf >= rowFamilies.length) {
@@ -305,7 +305,7 @@ class SendJob {
     })
   }
 
-  /** The next rows of the view, read off the loop; what cannot be read ends the transfer and not the store. */
+  /** Reads the next page on a read thread. A read failure aborts the transfer, but does not stop the store. */
   #read(take: (page: ScanPage) => void): void {
     const { view, region } = this.#parts
     const options = {

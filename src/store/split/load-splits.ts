@@ -6,14 +6,14 @@ import { dataFamilies } from './region-size.js'
 import type { StoreShared } from '../shared.js'
 import type { Splits } from './splits.js'
 
-/** Writes a second that count as a stream: to one region, or to all regions of a store. */
+/** The writes per second that count as a stream: to one region, or to all regions of a store. */
 const streamWritesMin = { region: 20, store: 200 }
 
-/** Cuts regions that are asked too much, so that others can lead a part of them. */
+/** Tracks the load of leaders and splits hot regions, so that other stores can lead a part of them. */
 export class LoadSplits {
   readonly #shared: StoreShared
   readonly #splits: Splits
-  /** In the current second. */
+  /** Writes to the store in the current second. */
   #writes = 0
   #regionWritesMin = streamWritesMin.region
 
@@ -23,7 +23,7 @@ export class LoadSplits {
   }
 
   // hot path: bench get, bench put
-  /** @param key  of a request that this leader serves; borrowed. `writtenBytes` 0: a read */
+  /** Counts a request that this leader serves. @param key  borrowed @param writtenBytes  0 for a read */
   count(peer: Peer, key: Uint8Array, writtenBytes = 0): void {
     let { load } = peer
     if (load === undefined) {
@@ -44,7 +44,7 @@ export class LoadSplits {
   /** A read of a whole region is the store's own work, or a follower's request for a read index: the follower counts those reads. */
   countRead(peer: Peer, range: KeyRange): void { if (range.isWhole !== true) this.count(peer, range.start) }
 
-  /** Once a second. */
+  /** Updates the load statistics and splits hot regions. Call it once a second. */
   run(): void {
     const { splitRequestsMin, splitDetectSeconds } = this.#shared.config
     const nowMs = this.#shared.env.clock.monotonicMs()
@@ -69,7 +69,7 @@ export class LoadSplits {
 
   #cut(peer: Peer, sampled: Uint8Array): void {
     const { region } = peer
-    // What is asked for need not be a key: a range may begin anywhere.
+    // A sampled key may not be a valid boundary, because a scan can start anywhere.
     const { boundaryOf = asked => asked } = this.#shared.deps
     const key = boundaryOf(sampled)
     if (key === undefined || region === undefined || !peer.isLeader || !regionContains(region, key)) return

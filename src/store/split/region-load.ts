@@ -2,37 +2,37 @@ import { compareBytes, copyBytes } from '../../common/bytes.js'
 import type { Random } from '../../common/env.js'
 import type { Flow } from '../../wire/schedule-messages.js'
 
-/** Keys kept of one second. */
+/** Keys sampled per second. */
 const samplesMax = 20
-/** Where the sides of a border differ by more than this share of the load, it is none. */
+/** A split key is rejected if its two sides differ by more than this share of the load. */
 const imbalanceMax = 0.25
-/** The flow is the average of so many seconds. */
+/** The flow is averaged over this many seconds. */
 const flowSeconds = 5
 
 /**
- * What is asked of one region that is led here: how often, and where. A region that is asked too much for long is cut where about half of
- * the load is on each side (TiKV: load-based splitting, AutoSplitController).
+ * The request rate and key distribution of one region that this store leads. A region that stays hot is split where about half
+ * of the load falls on each side (TiKV: load-based splitting, AutoSplitController).
  */
 export class RegionLoad {
-  /** Requests in the second that runs. */
+  /** Requests in the current second. */
   #requests = 0
-  /** In the last whole one. */
+  /** Requests in the last full second. */
   perSecond = 0
-  /** The writes among both. */
+  /** Writes in the current second and in the last full one. */
   #writes = 0
   #writesBefore = 0
-  /** How many seconds in a row there were too many. */
+  /** The number of consecutive seconds above the split threshold. */
   #hotSeconds = 0
   #replicaReadSeconds = 0
   #sampled: Uint8Array[] = []
   readonly #keys: Uint8Array[] = []
-  /** Since the region was first asked, and as that was at the end of each of the last seconds. */
+  /** Running totals, and their values at the end of each of the last seconds. */
   readonly #total = { reads: 0, writes: 0, writtenBytes: 0 }
   #marks: (Flow & { readonly atMs: number; readonly version: number })[] = []
   flow: Flow = { reads: 0, writes: 0, writtenBytes: 0 }
 
   // hot path: bench get, bench put
-  /** @param key  of a request, or where its range begins; borrowed */
+  /** @param key  the request's key, or the start of its range; borrowed */
   count(key: Uint8Array, random: Random, writtenBytes = 0): void {
     if (writtenBytes === 0) this.#total.reads++
     else {
@@ -41,16 +41,16 @@ export class RegionLoad {
     }
     this.#total.writtenBytes += writtenBytes
     const requests = ++this.#requests
-    // Each of the second is as likely to be among the samples (Vitter's algorithm R).
+    // Reservoir sampling (Vitter's algorithm R): each request of this second is equally likely to be kept.
     const place = requests <= samplesMax ? requests - 1 : random.below(requests)
     if (place < samplesMax) this.#sampled[place] = copyBytes(key)
   }
 
   /**
-   * A second is over.
-   * @param hotMin  so many requests a second are too many
-   * @param secondsMin  for so long
-   * @returns where to cut; undefined: it need not be, or cannot
+   * Ends a second of sampling.
+   * @param hotMin  the requests per second at which a region is hot
+   * @param secondsMin  how long it must stay hot
+   * @returns the split key, or undefined if a split is unnecessary or would not help
    */
   endSecond(hotMin: number, secondsMin: number): Uint8Array | undefined {
     this.perSecond = this.#requests
@@ -74,7 +74,7 @@ export class RegionLoad {
     return below > 0 && below < sampled.length ? border : undefined
   }
 
-  /** Once a second. @param version  of the region's epoch: what was asked before a split was asked of other keys, too */
+  /** Updates `flow`, once a second. @param version  the epoch version. Totals from before a split are dropped: they cover other keys. */
   average(atMs: number, version: number): void {
     const last = { ...this.#total, atMs, version }
     this.#marks = [...this.#marks.filter(mark => mark.version === version).slice(-flowSeconds), last]
@@ -83,10 +83,10 @@ export class RegionLoad {
     this.flow = { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
   }
 
-  /** A follower has asked which entry it needs for a read. */
+  /** Records that a follower requested a read index. */
   onReplicaRead(): void { this.#replicaReadSeconds = flowSeconds }
 
-  /** It has `writesMin` writes a second, and no follower is waiting for a commit. */
+  /** Whether the region gets `writesMin` writes per second, and no follower read is waiting for commits. */
   isStreaming(writesMin: number): boolean {
     return Math.max(this.#writes, this.#writesBefore) >= writesMin && this.#replicaReadSeconds === 0
   }
@@ -94,7 +94,7 @@ export class RegionLoad {
   get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }
 }
 
-/** @returns the key with as many others below as at or above it, nearly; undefined: a few keys have it all */
+/** @returns the key that divides the samples most evenly, or undefined if a few keys carry all of the load */
 export function fairBorder(keys: Uint8Array[]): Uint8Array | undefined {
   keys.sort(compareBytes)
   let best: Uint8Array | undefined

@@ -9,16 +9,16 @@ import { noIds } from './splits.js'
 import type { Splits } from './splits.js'
 
 /**
- * Cuts regions that have grown too large, into equal parts, so that none is a small rest that would be merged again (TiKV:
- * coprocessor.region-max-size, region-max-keys). Who leads a region looks at it when a share of a region's size was written to it since
- * the last look, and once when it begins to lead.
+ * Splits regions that have grown too large (TiKV: coprocessor.region-max-size, region-max-keys). The parts are equal, so that
+ * no small remainder gets merged again. A leader checks its region when it is elected, and whenever a share of the split size
+ * has been written to it.
  */
 export class SplitChecker {
   readonly #shared: StoreShared
   readonly #splits: Splits
   readonly #due = new Set<Peer>()
   readonly #splitting = new Set<Peer>()
-  /** Each attempt uses up ids. */
+  /** Failed splits back off, because each attempt consumes ids. */
   readonly #backoffs = new Backoffs<Peer>(...storeLimits.splitBackoffMs)
 
   constructor(shared: StoreShared, splits: Splits) {
@@ -26,10 +26,10 @@ export class SplitChecker {
     this.#splits = splits
   }
 
-  /** It has grown, or nobody here knows how large it is. */
+  /** Queues a size check for a region that has grown or whose size is unknown. */
   note(peer: Peer): void { this.#due.add(peer) }
 
-  /** Some at a time: each asks the engine, and others have work, too. */
+  /** Checks a limited number of regions per run, because each check queries the engine on the event loop. */
   run(): void {
     let looks = 0
     const nowMs = this.#shared.env.clock.monotonicMs()
@@ -49,7 +49,7 @@ export class SplitChecker {
     if (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys) return
     const parts = Math.ceil(Math.max(size.bytes / config.regionSplitBytes, size.keys / config.regionSplitKeys))
     const keys = bordersOf(deps, region, Math.min(parts, storeLimits.splitPartsMax))
-    // One key with very many versions: it is looked at again when it has grown.
+    // Probably one key with very many versions. The region is checked again when it has grown.
     if (keys.length === 0) return
     env.log('info', 'region.too-large', { region: region.regionId, ...size, parts: keys.length + 1 })
     this.#splitting.add(peer)
@@ -57,7 +57,7 @@ export class SplitChecker {
       this.#splitting.delete(peer)
       if (result.ok) this.#backoffs.succeeded(peer)
       else if (result.error !== noIds) this.#backoffs.failed(peer, result.error.kind, env.clock.monotonicMs())
-      // Who leads the new ones looks at them by itself; this one may still be too large.
+      // The new regions' leaders check their own sizes, but this one may still be too large.
       this.note(peer)
     })
   }

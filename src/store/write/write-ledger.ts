@@ -7,9 +7,9 @@ export type WriteDone = (result: Result<readonly Uint8Array[], ServerError>) => 
 
 export const noOptions: WriteOptions = {}
 
-/** One client write on its way into an entry, and through it. */
+/** A client write, from admission until it is applied. */
 export interface QueuedWrite {
-  /** Let go once they are in an entry. */
+  /** Released once they are in a Raft entry. */
   records: Uint8Array
   readonly bytes: number
   readonly version: number
@@ -19,8 +19,8 @@ export interface QueuedWrite {
 }
 
 /**
- * Client writes of all regions of a store that may still be applied here: queued, proposed, committed and not visible. A write
- * that was answered `Undetermined` stays until it is *settled*, for nothing that belongs to it is free before.
+ * Counts the client writes of a store that may still be applied: queued, proposed, or committed but not visible. A write that
+ * got `Undetermined` counts until it is *settled*, because its resources are not free before then.
  */
 export class WriteLedger {
   #count = 0
@@ -34,13 +34,13 @@ export class WriteLedger {
     this.#bytes += write.bytes
   }
 
-  /** The answer, behind which nothing comes. */
+  /** Settles a write and sends its final result. */
   end(write: QueuedWrite, result: Result<readonly Uint8Array[], ServerError>): void {
     this.settle(write)
     write.done(result)
   }
 
-  /** Nothing here can apply it any more. */
+  /** Releases a write that is visible, or that this leader can no longer apply. */
   settle(write: QueuedWrite): void {
     this.#count--
     this.#bytes -= write.bytes

@@ -5,15 +5,15 @@ import type { StoreConfig } from '../api.js'
 export type EngineLoad = Pick<EngineStats, 'memtableBytes' | 'pendingCompactionBytes' | 'stalled'>
 type Limits = Pick<StoreConfig, 'applyPendingBytesMax' | 'memtableBytesMax' | 'compactionBytesMax'>
 
-/** A limit that was reached holds until the figure is down to this share of it. */
+/** Once a limit is reached, writes are rejected until the value falls to this share of it. */
 const reliefShare = 0.75
-/** A stalled engine is busy as soon as this share of what may wait for it does. */
+/** If the engine is stalled, writes are rejected as soon as the pending bytes reach this share of their limit. */
 const stalledShare = 1 / 8
 const backoffMs = 50
 
 /**
- * Does the engine keep up? Writes are refused at the door before it has to make anybody wait: raft, heartbeats and reads are
- * never held up by it.
+ * Admission control for the engine. It rejects client writes before the engine has to stall, so that Raft, heartbeats and reads
+ * are never blocked.
  */
 export class WritePressure {
   readonly #config: Limits
@@ -21,10 +21,10 @@ export class WritePressure {
 
   constructor(config: Limits) { this.#config = config }
 
-  /** What a write is answered; undefined: let it in. */
+  /** The error for new writes, or undefined to admit them. */
   get refusal(): ServerError | undefined { return this.#refusal }
 
-  /** @param pendingBytes committed and not in the engine */
+  /** Updates `refusal`. @param pendingBytes committed bytes that are not in the engine yet */
   look(pendingBytes: number, load: EngineLoad): void {
     const { applyPendingBytesMax, memtableBytesMax, compactionBytesMax } = this.#config
     const share = this.#refusal === undefined ? 1 : reliefShare

@@ -6,7 +6,7 @@ import type { WriteOptions } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { QueuedWrite } from './write-ledger.js'
 
-/** A replica that tells a watch of its writes. */
+/** The parts of a Peer that a WriteWatch uses. */
 export interface Watched {
   readonly node: { readonly term: Term; readonly lastIndex: LogIndex }
   readonly isLeader: boolean
@@ -14,16 +14,16 @@ export interface Watched {
 }
 
 /**
- * What a leader has proposed to a region since a moment. It lets somebody read rows, think about them, and change those that
- * are still as they were, without a condition in the entry and without a read on every replica:
+ * Records the writes that a leader proposes to a region from now on. A caller can then read rows and change those that are
+ * unmodified, without a conditional entry and its read on every replica:
  *
- *   watch ─► all up to `floor` visible ─► read ─► leave out what was written since ─► propose behind it, in the same term
+ *   watch ─► wait until `floor` is visible ─► read ─► skip the keys written since ─► propose, in the same term
  *
- * In one term only its leader proposes, so between the rows that were read and the new entry stands nothing unseen.
+ * Only the leader proposes within a term, so the watch has seen every entry between the read and the new one.
  */
 export class WriteWatch {
   readonly #term: Term
-  /** The last entry from before the watch. */
+  /** The last log index before the watch began. */
   readonly floor: LogIndex
   readonly #records: Uint8Array[] = []
   #bytes = 0
@@ -41,18 +41,18 @@ export class WriteWatch {
     }
   }
 
-  /** Has it seen everything that this peer may apply behind `floor`? */
+  /** Whether the watch has seen every write that this peer may apply after `floor`. */
   isGoodFor(peer: Watched): boolean {
     return peer.watch === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= storeLimits.watchedBytesMax
   }
 
-  /** @returns those keys that nobody has put anything under since */
+  /** @returns the keys that have not been written since the watch began */
   untouched(keys: readonly Uint8Array[]): readonly Uint8Array[] {
     if (keys.length === 0 || this.#records.length === 0) return keys
     const left = new Map(keys.map(key => [toHex(key), key]))
     for (const records of this.#records) {
       for (const { op, cf, key } of readBatch(records)) {
-        // A range that was deleted holds nothing to lose.
+        // Range deletes are ignored, because deleting such a key again loses nothing.
         if (cf === Cf.Default && op !== BatchOp.DeleteRange) left.delete(toHex(key))
       }
     }
