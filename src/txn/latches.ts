@@ -1,27 +1,27 @@
-/** Commands hold these while they decide and until what they decided is visible. */
+/** A command's claim on its keys, held from before it reads until its changes are visible. */
 export interface Latch {
   readonly slots: number[]
-  /** Slots in which somebody is ahead. */
+  /** The number of slots in which another command is ahead. */
   blockedBy: number
   readonly run: (latch: Latch) => void
 }
 
 /**
- * One command at a time works on a key; the others come in the order in which they asked (TiKV's latches). A command stands in all
- * of its queues at once, so there is no circle of waiting. Keys that share a hash share a queue: they wait for nothing,
- * rarely, and are safe.
+ * Serializes commands per key, in arrival order (TiKV's latches). A command joins all of its queues at once, so there can be no
+ * deadlock. Keys with the same hash share a queue, which is safe and only rarely causes a needless wait.
  */
 export class Latches {
   readonly #queues = new Map<number, Latch[]>()
   readonly #ready: Latch[] = []
   #isRunning = false
 
-  /** Slots that somebody holds. */
+  /** The number of slots that are held. */
   get held(): number { return this.#queues.size }
 
   /**
-   * @param run  when all keys are ours: now or later. To be followed by `release`, once.
-   * @param isNext  it has waited elsewhere, and comes right behind the holder. With one key only: more could close a circle
+   * Acquires the latches of `keys`.
+   * @param run  called, now or later, when all are held. It must lead to exactly one `release`.
+   * @param isNext  queue directly behind the holder, for a command that has already waited. Ignored for several keys: it could deadlock.
    */
   acquire(keys: readonly Uint8Array[], run: (latch: Latch) => void, isNext = false): void {
     const latch: Latch = { slots: [], blockedBy: 0, run }
@@ -53,7 +53,7 @@ export class Latches {
     this.#runReady()
   }
 
-  /** A command that is over at once lets the next one in: a loop, for there may be ten thousand. */
+  /** Runs the unblocked commands in a loop. One that finishes at once unblocks the next, and recursion could overflow the stack. */
   #runReady(): void {
     if (this.#isRunning) return
     this.#isRunning = true

@@ -15,20 +15,20 @@ import type { Modify } from './actions/changes.js'
 import type { Decision } from './actions/decide.js'
 
 export interface LeaderLockLimits {
-  /** 0: all locks go through raft. */
+  /** 0 disables in-memory locks: all locks go through Raft. */
   readonly regionBytesMax: number
   readonly storeBytesMax: number
 }
-/** TiKV's. */
+/** The same limits as TiKV's. */
 export const defaultLeaderLockLimits: LeaderLockLimits = { regionBytesMax: 512 << 10, storeBytesMax: 100 << 20 }
 
 interface Held {
   readonly engineKey: Uint8Array
   readonly record: Uint8Array
-  /** When it is to be saved. */
+  /** When the lock is due to be replicated. */
   dueMs: number
 }
-/** Of one leadership. */
+/** The in-memory locks of one region in one term. */
 interface Leadership {
   region: Region
   readonly term: Term
@@ -36,29 +36,29 @@ interface Leadership {
   bytes: number
   closedUntilMs: number
 }
-/** Locks that shall go through raft. */
+/** In-memory locks that should be replicated through Raft. */
 export interface Unsaved { readonly region: Region; readonly term: Term; readonly engineKeys: readonly Uint8Array[] }
 
-/** Map entry, two views, a name. */
+/** The estimated memory of a held lock: its map entry, two typed arrays and the key as a string. */
 const heldBytes = (engineKey: Uint8Array, record: Uint8Array): number => 200 + 3 * engineKey.length + record.length
-/** A short transaction has prewritten its keys by then. What is held for longer shall survive its leader. */
+/** A short transaction has prewritten its keys within this time. A lock that is held longer is replicated, to survive a failover. */
 export const savedAfterMs = 20
 const saveAgainMs = 1_000
-/** After it was announced that a region changes hands or is cut, it takes no locks for so long, or until that has happened. */
+/** After a transfer, split or merge is announced, a region takes no in-memory locks until it happens, or for at most this long. */
 const closedMs = 5_000
 
 /**
- * Pessimistic locks that only the leader of their region knows (TiKV's in-memory pessimistic locks): nothing is lost with them but
- * a promise, which prewrite checks again. So a short transaction has them without a round of raft.
+ * Pessimistic locks that exist only in the leader's memory, as in TiKV, which saves short transactions a Raft round. Losing one
+ * is safe, because prewrite checks for conflicts again.
  *
- * A lock stands either here or in the engine. It moves there with the first write to its key, when it has been held for a while,
- * and before the region changes hands; what is left when a leadership ends is lost. Who changes the lock of a key has its latch.
+ * A lock is either here or in the engine. It moves to the engine with the first write to its key, after it has been held for a while, or
+ * before a leader transfer. Those that remain when the leadership ends are lost. Changing a key's lock requires its latch.
  */
 export class LeaderLocks implements RegionObserver {
   readonly #clock: Clock
   readonly #limits: LeaderLockLimits
   readonly #led = new Map<RegionId, Leadership>()
-  /** Those with any locks. */
+  /** The leaderships that hold any locks. */
   readonly #holding = new Set<Leadership>()
   #bytes = 0
 
@@ -90,7 +90,7 @@ export class LeaderLocks implements RegionObserver {
     for (const [name, { engineKey }] of led.locks) if (!regionContains(rest, engineKey)) this.#drop(led, name)
   }
 
-  /** From now on new locks of this region go through raft. @returns those that have not; undefined: none */
+  /** Makes the region's new locks go through Raft. @returns the locks that are only in memory, if any */
   close(regionId: RegionId, term: Term): Unsaved | undefined {
     const led = this.#led.get(regionId)
     if (led?.term !== term) return undefined
@@ -98,7 +98,7 @@ export class LeaderLocks implements RegionObserver {
     return unsaved(led, [...led.locks.values()])
   }
 
-  /** Those that have been held for a while. They are told once, and again after a second if that was in vain. */
+  /** The locks that are old enough to be replicated. Each is returned once, and again after a second if it is still in memory. */
   due(): readonly Unsaved[] {
     const nowMs = this.#clock.monotonicMs()
     return [...this.#holding].flatMap(led => {
@@ -108,7 +108,7 @@ export class LeaderLocks implements RegionObserver {
     })
   }
 
-  /** What brings those of these keys through raft that are still here. */
+  /** The mutations that replicate those of the locks that are still in memory. */
   modifiesOf({ region, term, engineKeys }: Unsaved): readonly Modify[] {
     const locks = this.#locksOf(region.regionId, term)
     return engineKeys.flatMap(engineKey => {
@@ -122,7 +122,7 @@ export class LeaderLocks implements RegionObserver {
     return led?.term === term && led.locks.size > 0 ? led.locks : undefined
   }
 
-  /** What the engine has, and these locks. */
+  /** Overlays the in-memory locks on records that were prefetched from the engine. */
   overlay({ region, term }: RegionView, reads: readonly KeyRead[], fetched: readonly KeyMemory[]): readonly KeyMemory[] {
     const locks = this.#locksOf(region.regionId, term)
     if (locks === undefined) return fetched
@@ -132,7 +132,7 @@ export class LeaderLocks implements RegionObserver {
     })
   }
 
-  /** Those of a range, for who looks for locks there; to be asked before the engine is, for they only move that way. */
+  /** The in-memory locks that match a scan. Call it before reading the engine, because locks move only from memory to the engine. */
   within({ region, term }: RegionView, scan: LockScan): readonly FoundLock[] {
     const isWanted = lockFilter(scan)
     return [...this.#locksOf(region.regionId, term)?.values() ?? []].filter(({ engineKey }) => isWithin(engineKey, scan.start, scan.end))
@@ -140,8 +140,8 @@ export class LeaderLocks implements RegionObserver {
   }
 
   /**
-   * Carries out a decision that is about these locks alone.
-   * @returns false: nothing was done, it has to go through raft
+   * Applies a decision in memory if it changes only in-memory pessimistic locks.
+   * @returns false if nothing was done, and the decision must go through Raft
    */
   carryOut({ region, term }: RegionView, { modifies, acquired, memoryLocks }: Decision<unknown>): boolean {
     const led = this.#led.get(region.regionId)
@@ -155,7 +155,7 @@ export class LeaderLocks implements RegionObserver {
       if (value !== undefined) bytes += heldBytes(key, value)
       if (!isHeld) fresh++
     }
-    // What is neither here nor new stands in the engine.
+    // A lock that is neither in memory nor newly acquired is in the engine, and must be changed there.
     if (fresh !== acquired.length || (bytes > 0 && !this.#hasRoom(led, bytes))) return false
     for (const { key, value } of modifies) {
       const name = textKey(key)
@@ -170,14 +170,14 @@ export class LeaderLocks implements RegionObserver {
     return led.bytes + bytes <= regionBytesMax && this.#bytes + bytes <= storeBytesMax && this.#clock.monotonicMs() >= led.closedUntilMs
   }
 
-  /** These changes went through raft, or may have: what they say of a lock is true, or it is lost. */
+  /** Drops the locks on keys that a Raft write changed, or may have changed. If the write was not applied, those locks are lost. */
   forget(regionId: RegionId, modifies: readonly Modify[]): void {
     const led = this.#led.get(regionId)
     if (led === undefined || led.locks.size === 0) return
     for (const { cf, key } of modifies) if (cf === Cf.Lock) this.#drop(led, textKey(key))
   }
 
-  /** All rows there go, and these locks with them. */
+  /** Drops the locks in a range that is being deleted. */
   forgetWithin(regionId: RegionId, { start, end }: KeyRange): void {
     const led = this.#led.get(regionId)
     if (led === undefined) return

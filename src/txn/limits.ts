@@ -2,17 +2,17 @@ import type { RequestError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { LimitName } from '../common/limits.js'
 
-/** A client's key as it travels: with its keyspace in front. */
+/** The length of the keyspace prefix that precedes a client's key on the wire. */
 const prefixBytes = 4
 const keyBytesMax = limits.keyBytesMax + prefixBytes
-/** Bounds of ranges are engine keys: 9 bytes for each 8. */
+/** Range bounds are engine keys, whose encoding takes 9 bytes for every 8. */
 const boundBytesMax = Math.ceil(keyBytesMax / 8 + 1) * 9
 
 export const scanKeysMax = 512
 export const scanBytesMax = 1 << 20
 export const locksPageMax = 256
 export const versionsMax = 1_024
-/** Of one answer about waits. */
+/** Limits of one ListLockWaits response. */
 export const queuesPageMax = 1_024
 export const queueWaitersMax = 16
 

@@ -3,14 +3,14 @@ import type { Env } from '../common/env.js'
 interface Waiting { readonly untilMs: number; readonly goOn: (hasRoom: boolean) => void }
 
 const lookAgainMs = 10
-/** Overload that lasts longer is the client's business: TiKV's clients go away for seconds then. */
+/** Longer overload is reported to the client. The wait comes first because TiKV's clients back off for seconds on that error. */
 const waitMsMax = 1_000
 
-/** Commands that came, or are to be written, while the store has too much to do. Most often that is over in milliseconds. */
+/** Holds commands and their writes while the store is overloaded, which usually lasts only milliseconds. */
 export class OverloadQueue {
   readonly #env: Env
   readonly #isBusy: () => boolean
-  /** In the order in which they came. */
+  /** In arrival order. */
   readonly #waiting = new Set<Waiting>()
   #isLooking = false
 
@@ -21,10 +21,10 @@ export class OverloadQueue {
 
   get count(): number { return this.#waiting.size }
 
-  /** Of who begins to wait now. */
+  /** The deadline for a wait that begins now. */
   end(): number { return this.#env.clock.monotonicMs() + waitMsMax }
 
-  /** @param goOn  later, once: with room, perhaps, until it is `untilMs`; then without */
+  /** @param goOn  called once, later: with true if the store seems to have capacity, or with false at `untilMs` */
   wait(untilMs: number, goOn: (hasRoom: boolean) => void): void {
     this.#waiting.add({ untilMs, goOn })
     this.#lookSoon()
@@ -42,7 +42,7 @@ export class OverloadQueue {
 
   #look(): void {
     const nowMs = this.#env.clock.monotonicMs()
-    // Who finds no room after all waits behind those who are here now.
+    // Visit only the current waiters. One that is rejected again joins the end of the queue.
     let left = this.#waiting.size
     for (const one of this.#waiting) {
       if (left-- === 0) return

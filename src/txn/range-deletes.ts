@@ -1,28 +1,28 @@
 import type { RegionId } from '../common/ids.js'
 import type { RegionObserver } from '../store/api.js'
 
-/** Of one region in one leadership. */
+/** The range deletes of one region during one leadership. */
 interface Deletes {
   begun: number
-  /** Proposed, and perhaps not visible yet. */
+  /** The deletes that are proposed and may not be visible yet. */
   running: number
 }
 
 /**
- * Deletes of whole ranges look at no row and wait for no latch. What somebody decided on rows that have gone since must not be written: a
- * commit would point to a value that is no more.
+ * Orders commands against range deletes, which read no rows and take no latches. A command that read rows before they were
+ * deleted must not be written, because its commit record could point to a deleted value.
  */
 export class RangeDeletes implements RegionObserver {
   readonly #regions = new Map<RegionId, Deletes>()
 
-  /** @returns how many there have been, for who decides on what is there now; undefined: rows are about to go */
+  /** @returns the number of range deletes so far, to compare before a write; undefined while one is in progress */
   count(regionId: RegionId): number | undefined {
     const deletes = this.#regions.get(regionId)
     if (deletes === undefined) return 0
     return deletes.running > 0 ? undefined : deletes.begun
   }
 
-  /** @returns what ends it */
+  /** Registers a range delete. @returns a function to call when it has ended */
   begin(regionId: RegionId): () => void {
     const deletes = this.#regions.get(regionId) ?? { begun: 0, running: 0 }
     this.#regions.set(regionId, deletes)
@@ -31,6 +31,6 @@ export class RangeDeletes implements RegionObserver {
     return () => { deletes.running-- }
   }
 
-  /** The next leadership begins when all that was proposed is visible. */
+  /** The counts can be dropped, because the next leadership begins only when all earlier proposals are visible. */
   onFollowing(regionId: RegionId): void { this.#regions.delete(regionId) }
 }

@@ -9,7 +9,7 @@ type Done = WriteEnds['done']
 interface Delete {
   /** The region's applied index before the delete was proposed. */
   readonly afterIndex: number
-  /** undefined: it has been applied. */
+  /** The requests that share the delete; undefined once it is applied. */
   waiters: Done[] | undefined
 }
 
@@ -20,7 +20,7 @@ const deletesMax = 1_024
  * entry for all those requests.
  */
 export class RepeatedDeletes {
-  /** Oldest first. */
+  /** The recent deletes, oldest first. */
   readonly #deletes = new Map<string, Delete>()
 
   /**

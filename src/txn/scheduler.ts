@@ -38,15 +38,15 @@ export interface Command<Request, Value> {
   readonly action: Action<Request, Value>
   readonly request: Request
   readonly context: RequestContext
-  /** Monotonic; it is not begun any more afterwards. */
+  /** The deadline, on the monotonic clock. The command is not started after it. */
   readonly untilMs: number
-  /** It ends something: a full disk does not stop it. */
+  /** The command finishes a transaction or keeps it alive, so it may use the disk reserve. */
   readonly isRelief: boolean
-  /** It was woken for a lock, and goes before those who have come for the key since. */
+  /** The command was woken from a lock wait, and goes ahead of those that have queued for the key since. */
   readonly isWoken: boolean
-  /** What can be done of it in this leadership. */
+  /** Adjusts or rejects the request according to the current leadership. */
   readonly adapt?: ((request: Request, view: RegionView) => Result<Request, ServerError>) | undefined
-  /** Once. With an outcome that changed nothing it runs before anybody else has a go at the keys. */
+  /** Called once. If the command wrote nothing, it runs before the latches are released. */
   readonly done: (result: Result<Outcome<Value>, ServerError>) => void
 }
 
@@ -55,14 +55,14 @@ export interface SchedulerPorts {
   readonly store: RegionStore
   readonly concurrency: ConcurrencyManager
   readonly locks: LeaderLocks
-  /** The locks on these keys are gone, unless the write has failed. Their latches are still held: who is woken now is next. */
+  /** Called when locks are released, unless their write failed. The latches are still held, so a waiter that is woken now runs next. */
   readonly onReleased: (keys: readonly Uint8Array[]) => void
 }
 
 /** What a running command has to release. */
 interface Held {
   readonly latch: Latch
-  /** Of the latched keys. */
+  /** The range of the latched keys. */
   readonly range: KeyRange
   memoryLocks: Decision<unknown>['memoryLocks']
   /** The command has ended, or its write will end it. */
@@ -72,13 +72,13 @@ interface Held {
 const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are in progress', backoffMs: 20 })
 const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
 const late: ServerError = { kind: 'DeadlineExceeded' }
-/** Commands that wait for a latch or for raft. */
+/** The limit on commands that wait for a latch or for Raft. */
 const commandsMax = 65_536
 
 /**
- * Carries commands of transactions out: latches on their keys, then what they must see, then the decision, then raft. The
- * client's answer and the release of latches and memory locks are two events: an answer may be "nobody knows", and until the
- * store says that the write can no longer be applied, nobody else decides on these keys.
+ * Runs transactional commands: it takes latches on their keys, prefetches records, runs the action and proposes the changes.
+ * Responding and releasing the latches and memory locks are separate events. After an `Undetermined` response, the keys stay
+ * latched until the store reports that the write can no longer be applied.
  */
 // hot path: bench txn
 export class Scheduler {
@@ -98,7 +98,7 @@ export class Scheduler {
     ports.store.observe(this.#deletes)
   }
 
-  /** Commands that are not over, answered or not. */
+  /** The number of commands that have not finished, including those that already got a response. */
   get running(): number { return this.#running }
 
   run<Request, Value>(command: Command<Request, Value>): void {
@@ -194,8 +194,8 @@ export class Scheduler {
   }
 
   /**
-   * A region changes hands, or is cut: what only its leader knows goes through raft. New locks do from now on.
-   * @param done  as far as that could be
+   * Replicates a region's in-memory locks before a leader transfer, split or merge. New locks go through Raft from now on.
+   * @param done  called when the attempt has ended, whether or not it succeeded
    */
   saveLocks(regionId: RegionId, term: Term, done: () => void): void {
     const unsaved = this.#ports.locks.close(regionId, term)

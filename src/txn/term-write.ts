@@ -17,21 +17,21 @@ import type { OverloadQueue } from './overload-queue.js'
 
 export interface Decided {
   readonly context: RequestContext
-  /** In which it was decided. */
+  /** The term in which the command read. */
   readonly term: Term
   readonly modifies: readonly Modify[]
   readonly records: Uint8Array
   readonly range: KeyRange
   /** It finishes a transaction, so it may use the disk reserve. So may any write that stores no value, such as the prewrite of deletes. */
   readonly isRelief: boolean
-  /** Is what it was decided on gone? */
+  /** Whether a range delete has invalidated the rows that the command read. */
   readonly isVoid?: (() => boolean) | undefined
 }
 
 export interface WriteEnds {
-  /** Once: the write is visible, or never will be. Whoever decides on its keys from now on sees what became of it. */
+  /** Called once, when the write is visible or can no longer be applied. Later commands on its keys see its outcome. */
   readonly free: () => void
-  /** What the client is told, before or after that. */
+  /** Receives the result for the client, before or after `free`. */
   readonly done: (written: Result<unknown, ServerError>) => void
 }
 
@@ -46,7 +46,7 @@ type Written = Result<unknown, ServerError>
 const storesValue = ({ cf, value }: Modify): boolean =>
   value !== undefined && (cf === Cf.Default || typeOf(value) === (cf === Cf.Lock ? LockType.Put : WriteType.Put))
 
-/** What was decided in a term, on its way through raft in that term. */
+/** Proposes a command's changes in the term in which it read, and retries while the store is overloaded. */
 export class TermWrite {
   readonly #store: RegionStore
   readonly #locks: LeaderLocks
@@ -54,9 +54,9 @@ export class TermWrite {
   readonly #write: Decided
   readonly #ends: WriteEnds
   #patientUntilMs: number | undefined
-  /** The store can apply it no more. */
+  /** The store can no longer apply the write. */
   #isSettled = false
-  /** The client was told that nobody knows its end. */
+  /** The client got `Undetermined`. */
   #isUnknown = false
 
   constructor(tools: WriteTools, write: Decided, ends: WriteEnds) {
@@ -84,7 +84,7 @@ export class TermWrite {
 
   readonly #answered = (written: Written): void => {
     if (written.ok || written.error.kind !== 'ServerIsBusy') return this.#finish(written)
-    // It was not let in, and nobody else has decided on its keys: it is as good as before.
+    // The write was not admitted and the latches are still held, so it is still valid and can be retried.
     this.#patientUntilMs ??= this.#patience.end()
     this.#patience.wait(this.#patientUntilMs, hasRoom => {
       if (hasRoom) this.#propose()
@@ -103,7 +103,7 @@ export class TermWrite {
     if (this.#isUnknown) this.#free(true)
   }
 
-  /** Whether an unknown one was applied nobody says: a lock in memory that is in doubt is lost, which prewrite finds out. */
+  /** An undetermined write counts as applied, so the in-memory locks on its keys are dropped. Prewrite detects a lock that was lost. */
   #free(mayBeApplied: boolean): void {
     if (mayBeApplied) this.#locks.forget(this.#write.context.regionId, this.#write.modifies)
     this.#ends.free()

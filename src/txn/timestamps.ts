@@ -6,7 +6,7 @@ import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { RegionObserver } from '../store/api.js'
 
-/** A fresh timestamp of PD; undefined: PD is not there. */
+/** Requests a fresh timestamp from PD. The result is undefined if PD is unreachable. */
 export type AskTimestamp = (done: (ts: Ts | undefined) => void) => void
 
 /** A timestamp drops the fraction of its millisecond, so PD's clock may be this far ahead of the estimate. */
@@ -42,14 +42,14 @@ export class Timestamps implements RegionObserver {
   readonly #ask: AskTimestamp
   readonly #concurrency: ConcurrencyManager
   readonly #led = new Map<RegionId, Leadership>()
-  /** Began after the timestamp under way was asked for. */
+  /** The waiters that arrived after the request in flight was sent. They need the next one. */
   #due: Waiter[] = []
   #isFetching = false
   #isAsking = false
   #askedAtMs = Number.NEGATIVE_INFINITY
   /** The sample that PD's time is estimated from, and when it arrived. */
   #known: { readonly ts: Ts; readonly atMs: number } | undefined
-  /** The latest timestamp that has passed. The limit never drops below it: its request is checked again after its reads. */
+  /** The latest timestamp that was accepted. The limit never drops below it, because its request is checked again after its reads. */
   #accepted = tsZero
   #movedAtMs = Number.NEGATIVE_INFINITY
 
@@ -59,13 +59,13 @@ export class Timestamps implements RegionObserver {
     this.#concurrency = concurrency
   }
 
-  /** Leaderships that are remembered. */
+  /** The number of leaderships that are tracked. */
   get size(): number { return this.#led.size }
 
   onLeading({ regionId }: Region, term: Term): void { this.isInStep(regionId, term) }
   onFollowing(regionId: RegionId): void { this.#led.delete(regionId) }
 
-  /** Asked while we lead in this term and read the region locally. While it is `false`, commits are plain ones. */
+  /** Whether max_ts is synced for this leadership. Until it is, transactions use two-phase commit. The caller must lead in `term`. */
   isInStep(regionId: RegionId, term: Term): boolean {
     const known = this.#led.get(regionId)
     if (known?.term === term) return known.isInStep
@@ -73,7 +73,7 @@ export class Timestamps implements RegionObserver {
     this.#led.set(regionId, begun)
     this.#learnAnew(isKnown => {
       if (isKnown) begun.isInStep = true
-      // Who needs it asks again.
+      // PD did not respond. Forget the attempt, so that the next call retries.
       else if (this.#led.get(regionId) === begun) this.#led.delete(regionId)
     })
     return false
@@ -113,13 +113,13 @@ export class Timestamps implements RegionObserver {
     if (this.#known === undefined && issued !== tsZero) this.#learn(issued)
   }
 
-  /** About how long ago PD gave this one out. */
+  /** The approximate time since PD issued `ts`. */
   ageMs(ts: Ts): number {
     if (this.#known === undefined) return 0
     return Number((this.#known.ts >> physicalBits) - (ts >> physicalBits)) + this.#env.clock.monotonicMs() - this.#known.atMs
   }
 
-  /** One of PD that is asked for now. Whatever commits at a calculated timestamp from then on does so above it. */
+  /** Requests a new timestamp from PD and raises max_ts to it, so all later calculated commit timestamps are above it. */
   fresh(done: (now: Ts | undefined) => void): void {
     this.#ask(now => {
       if (now !== undefined) this.#learn(now)
@@ -127,7 +127,7 @@ export class Timestamps implements RegionObserver {
     })
   }
 
-  /** One timestamp for all: a store that starts, or takes over from another, leads thousands at once. */
+  /** Waits for a new timestamp. Waiters share one request, because a store gains thousands of leaders at startup or failover. */
   #learnAnew(then: Waiter): void {
     this.#due.push(then)
     this.#fetch()

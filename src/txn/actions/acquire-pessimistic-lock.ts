@@ -11,17 +11,15 @@ import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { abort, writeConflict } from './key-errors.js'
 
-/** What was asked for of a key, in the state that is locked. Values are borrowed. */
+/** The requested facts about a key, as of its lock. Values are borrowed. */
 export interface LockedKey {
   readonly exists: boolean | undefined
   readonly value: Uint8Array | undefined
-  /** Locked over a newer version than forUpdateTs: what the statement has read is out of date. */
+  /** Set if the key was locked over a version newer than forUpdateTs, so that what the statement has read is out of date. */
   readonly lockedWithConflictTs: Ts | undefined
 }
 
-/**
- * Locks keys for a statement, all or none. Error Locked: wait and decide anew, or refuse if the client will not wait.
- */
+/** Locks all keys of a statement or none. After a Locked error the caller waits and runs it again, unless the client does not wait. */
 export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, readonly LockedKey[]> = {
   name: 'acquirePessimisticLock',
   reads: ({ keys, startTs, returnValues, allowLockWithConflict }) => keys.map(({ key }) =>
@@ -47,7 +45,7 @@ export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, reado
 const readsKeys = (request: AcquirePessimisticLockRequest): boolean =>
   request.returnValues || request.checkExistence || request.keys.some(each => each.shouldNotExist)
 
-/** As in prewrite: is it mine already, am I over already, is somebody else here. */
+/** Checks in the same order as prewrite: the transaction's own lock, its outcome, then other transactions. */
 function lockKey(request: AcquirePessimisticLockRequest, shouldNotExist: boolean, view: KeyView, changes: Changes): LockedKey | KeyError {
   const { startTs } = request
   const { key, lock } = view
@@ -76,7 +74,7 @@ function lockFree(request: AcquirePessimisticLockRequest, shouldNotExist: boolea
   return answer(request, view, put, conflict?.commitTs)
 }
 
-/** The answer was lost, or a later statement locks the key again. */
+/** Handles a key that the transaction has already locked: a retry after a lost response, or a later statement. */
 function lockAgain(
   request: AcquirePessimisticLockRequest, shouldNotExist: boolean, view: KeyView, lock: Lock, changes: Changes,
 ): LockedKey | KeyError {
@@ -85,7 +83,7 @@ function lockAgain(
   const conflictTs = request.allowLockWithConflict && request.forUpdateTs < lock.forUpdateTs ? lock.forUpdateTs : undefined
   const isRead = conflictTs !== undefined || shouldNotExist || request.returnValues || request.checkExistence
   const data = isRead ? view.data : undefined
-  // Below the lock nothing has changed since; but the statement may have read before that.
+  // The key has not changed since it was locked, but the statement may have read it before that.
   if (data !== undefined && data.commitTs > (conflictTs ?? request.forUpdateTs)) return readAgain(request, view, data)
   const put = isRead ? view.put : undefined
   if (shouldNotExist && put !== undefined) {

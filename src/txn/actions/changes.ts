@@ -8,7 +8,7 @@ import type { Lock } from '../../mvcc/lock.js'
 import { encodeWrite } from '../../mvcc/write.js'
 import type { Write } from '../../mvcc/write.js'
 
-/** One change of the engine; all of a command are one atomic batch. Pessimistic locks may stay in memory instead. */
+/** One engine mutation. Those of a command form one atomic batch. Pessimistic locks may be kept in memory instead. */
 export interface Modify {
   readonly cf: Cf
   readonly key: Uint8Array
@@ -16,28 +16,28 @@ export interface Modify {
   readonly value: Uint8Array | undefined
 }
 
-/** For who waits on the key. */
+/** A lock that a command released, for waking the key's waiters. */
 export interface ReleasedLock {
   readonly key: Uint8Array
   readonly startTs: Ts
-  /** 0: rolled back, nothing has changed. */
+  /** 0 if the transaction was rolled back, which leaves the key unchanged. */
   readonly commitTs: Ts
 }
 
-/** For who waits on the key: whom for, from now on. */
+/** A lock that a command acquired on a previously unlocked key. */
 export interface AcquiredLock {
   readonly key: Uint8Array
   readonly startTs: Ts
 }
 
-/** What a command wants done, gathered while it decides. An error drops it all. */
+/** Collects a command's changes while it runs. If the command fails, all are discarded. */
 export class Changes {
   readonly modifies: Modify[] = []
   readonly released: ReleasedLock[] = []
   readonly acquired: AcquiredLock[] = []
   readonly memoryLocks: MemoryLock[] = []
 
-  /** @param shortValueBytes  values up to here ride in the records */
+  /** @param shortValueBytes  values up to this size are stored inline */
   constructor(readonly shortValueBytes: number) {}
 
   putLock(view: KeyView, lock: Lock): void {
@@ -45,7 +45,7 @@ export class Changes {
     this.modifies.push({ cf: Cf.Lock, key: view.engineKey, value: encodeLock(lock) })
   }
 
-  /** @param commitTs  0: it is rolled back */
+  /** @param commitTs  0 for a rollback */
   unlock(view: KeyView, startTs: Ts, commitTs: Ts): void {
     this.released.push({ key: view.key, startTs, commitTs })
     this.modifies.push({ cf: Cf.Lock, key: view.engineKey, value: undefined })
@@ -59,7 +59,7 @@ export class Changes {
     this.modifies.push({ cf: Cf.Write, key: versionKey(view.engineKey, commitTs), value: undefined })
   }
 
-  /** A value that is too long for the lock. */
+  /** Stores a value that is too long to be inline in the lock. */
   putValue(view: KeyView, startTs: Ts, value: Uint8Array): void {
     this.modifies.push({ cf: Cf.Default, key: versionKey(view.engineKey, startTs), value })
   }

@@ -10,12 +10,12 @@ import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { collapsePrevious, putRollback, remindLock } from './rollback-records.js'
 
-/** Decides an async commit whose client is gone: it is committed if, and only if, all its keys were prewritten. */
+/** Determines the outcome of an abandoned async commit: it is committed if and only if all of its keys were prewritten. */
 export const checkSecondaryLocks: Action<CheckSecondaryLocksRequest, SecondaryLocks> = {
   name: 'checkSecondaryLocks',
   reads: ({ keys, startTs }) => keys.map(key => readVersions(key, startTs)),
   latestTs: ({ startTs }) => startTs,
-  /** No commit may come to have the place of a rollback record. */
+  /** Raise max_ts, so that no calculated commit timestamp can collide with a rollback record at startTs. */
   readTs: ({ startTs }) => startTs,
   run({ startTs }, views, changes) {
     const locks: LockInfo[] = []
@@ -28,7 +28,7 @@ export const checkSecondaryLocks: Action<CheckSecondaryLocksRequest, SecondaryLo
   },
 }
 
-/** @returns the lock, or the transaction's commit ts, 0: rolled back */
+/** @returns the key's prewritten lock, or else the transaction's commit timestamp, which is 0 if it is rolled back */
 function checkSecondary(view: KeyView, startTs: Ts, changes: Changes): LockInfo | Ts {
   const { lock } = view
   const isOwn = lock?.startTs === startTs
@@ -37,7 +37,7 @@ function checkSecondary(view: KeyView, startTs: Ts, changes: Changes): LockInfo 
   if (isOwn) changes.unlock(view, startTs, tsZero)
   if (record.kind === 'committed') return record.commitTs
   if (record.kind === 'none') {
-    // Protected: were it collapsed, a late lock and prewrite could still succeed.
+    // The record is protected: if it were collapsed, a late lock request and prewrite could still succeed.
     if (!isOwn) remindLock(changes, view, startTs)
     putRollback(changes, view, startTs, record, true)
     collapsePrevious(changes, view)

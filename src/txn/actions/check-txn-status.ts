@@ -18,7 +18,7 @@ type Status = Result<TxnStatus, readonly KeyError[]>
 
 const ended = (action: CheckTxnAction, commitTs: Ts = tsZero): Status => ok({ action, lockTtl: 0n, commitTs, lock: undefined })
 
-/** What strangers may believe of a transaction, asked at its primary key; who is told "rolled back" can rely on it. */
+/** Reports a transaction's status to other transactions, from its primary key. A result of "rolled back" is final. */
 export const checkTxnStatus: Action<CheckTxnStatusRequest, TxnStatus> = {
   name: 'checkTxnStatus',
   reads: ({ primary, lockTs }) => [readVersions(primary, lockTs)],
@@ -35,17 +35,17 @@ function withLock(request: CheckTxnStatusRequest, view: KeyView, lock: Lock, cha
   const isPessimistic = lock.type === LockType.Pessimistic
   if (request.verifyIsPrimary && !equalBytes(lock.primary, view.key)) {
     if (!isPessimistic || request.resolvingPessimisticLock) return err([{ kind: 'PrimaryMismatch', lock: lockInfo(view.key, lock) }])
-    // Who asks has met a prewritten lock: its primary is final, and this one a left-over from before it changed.
+    // The caller met a prewritten lock, whose primary is final. This pessimistic lock is left over from before the primary changed.
     const status = withoutLock(request, view, changes)
     if (status.ok) changes.unlock(view, lock.startTs, tsZero)
     return status
   }
-  // The fate of an async commit is in its secondaries.
+  // The secondary locks decide an async commit.
   if (lock.useAsyncCommit && !request.forceSyncCommit) return alive(view, lock, false)
   if (isPessimistic && lock.isLockedWithConflict) {
     const record = view.commitRecord()
     if (record.kind !== 'none') {
-      changes.unlock(view, lock.startTs, tsZero) // a late copy of a request, when all was over
+      changes.unlock(view, lock.startTs, tsZero) // a late duplicate request took it after the transaction ended
       return record.kind === 'committed' ? ended('NoAction', record.commitTs) : ended('NoAction')
     }
   }
@@ -58,7 +58,7 @@ function withLock(request: CheckTxnStatusRequest, view: KeyView, lock: Lock, cha
   return ended('TTLExpireRollback')
 }
 
-/** A reader need not wait for who promises to commit above him. A lock whose minCommitTs is 0 makes no such promise. */
+/** Pushes the lock's minCommitTs above the reader, which then need not wait. A lock whose minCommitTs is 0 cannot be pushed. */
 function pushMinCommitTs({ callerStartTs, currentTs }: CheckTxnStatusRequest, view: KeyView, lock: Lock, changes: Changes): Status {
   if (callerStartTs === tsMax) return alive(view, lock, true)
   if (lock.minCommitTs === tsZero || callerStartTs < lock.minCommitTs) {

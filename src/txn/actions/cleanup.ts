@@ -11,12 +11,12 @@ import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
 import { collapsePrevious, putRollback, remindLock, rollbackLock } from './rollback-records.js'
 
-/** Rolls one key back, usually a primary, for others who have met the transaction. */
+/** Rolls back one key, usually a primary, on behalf of another transaction that met its lock. */
 export const cleanup: Action<CleanupRequest, undefined> = {
   name: 'cleanup',
   reads: ({ key, startTs }) => [readVersions(key, startTs)],
   latestTs: ({ startTs }) => startTs,
-  /** No commit may come to have the place of the rollback record. */
+  /** Raise max_ts, so that no calculated commit timestamp can collide with the rollback record. */
   readTs: ({ startTs }) => startTs,
   run({ startTs, currentTs }, [view], changes) {
     const error = rollbackKey(view!, { startTs, currentTs, isProtected: true }, changes)
@@ -24,7 +24,7 @@ export const cleanup: Action<CleanupRequest, undefined> = {
   },
 }
 
-/** The client gives its transaction up. */
+/** Rolls back keys on behalf of the transaction's own client. */
 export const batchRollback: Action<BatchRollbackRequest, undefined> = {
   name: 'batchRollback',
   reads: ({ keys, startTs }) => keys.map(key => readVersions(key, startTs)),
@@ -44,7 +44,7 @@ export interface KeyRollback {
   readonly isProtected: boolean
 }
 
-/** @returns Committed, or Locked when it has not expired */
+/** Rolls back one key. @returns Committed if it is too late, or Locked if the lock has not expired */
 export function rollbackKey(view: KeyView, { startTs, currentTs, isProtected }: KeyRollback, changes: Changes): KeyError | undefined {
   const { key, lock } = view
   if (lock?.startTs === startTs) {
@@ -55,7 +55,7 @@ export function rollbackKey(view: KeyView, { startTs, currentTs, isProtected }: 
   const record = view.commitRecord()
   if (record.kind === 'committed') return { kind: 'Committed', startTs, commitTs: record.commitTs, key }
   if (record.kind === 'rolledBack') return undefined
-  // Nothing is here yet: a prewrite that comes late must find the record.
+  // The key has no lock or record of the transaction. Write one, so that a late prewrite fails.
   if (isProtected) remindLock(changes, view, startTs)
   else collapsePrevious(changes, view)
   putRollback(changes, view, startTs, record, isProtected)
@@ -64,5 +64,5 @@ export function rollbackKey(view: KeyView, { startTs, currentTs, isProtected }: 
 
 const physicalBits = 18n
 
-/** A ttl may be as large as the wire allows. */
+/** Uses bigint arithmetic, because a TTL may be any 64-bit value. */
 export const isExpired = (lock: Lock, currentTs: Ts): boolean => (lock.startTs >> physicalBits) + lock.ttl < currentTs >> physicalBits

@@ -12,7 +12,7 @@ import { readLock } from './decide.js'
 import type { Action } from './decide.js'
 import { abort } from './key-errors.js'
 
-/** Second phase of commit (Percolator §2.2): locks become commit records. For the primary key this is the decision. */
+/** The second phase of commit (Percolator §2.2): replaces locks with commit records. Committing the primary commits the transaction. */
 export const commit: Action<CommitRequest, undefined> = {
   name: 'commit',
   reads: ({ keys, startTs }) => keys.map(key => readLock(key, startTs)),
@@ -38,7 +38,7 @@ export function commitKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Cha
     return { kind: 'CommitTsExpired', startTs, attemptedCommitTs: commitTs, key, minCommitTs: lock.minCommitTs }
   }
   if (lock.type === LockType.Pessimistic) {
-    // Locked in vain, and the request to unlock was lost: nothing was prewritten here.
+    // The key was locked but never prewritten, and the request to unlock it was lost.
     changes.unlock(view, startTs, tsZero)
     return undefined
   }

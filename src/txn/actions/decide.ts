@@ -15,25 +15,22 @@ import type { AcquiredLock, Modify, ReleasedLock } from './changes.js'
 import { abort, isAhead } from './key-errors.js'
 
 /**
- * A command in two steps: it names what it must see, and with that in memory it decides without waiting. `run` gets a
- * view for each read, in their order. It is run anew when something was missing, so it keeps nothing between.
+ * A transactional command in two steps: `reads` names the records to prefetch, and `run` decides synchronously. `run` gets one
+ * view per read, in order. It is repeated if it needs more records, so it must keep no state.
  */
 export interface Action<Request, Value> {
   readonly name: string
   readonly reads: (request: Request) => readonly KeyRead[]
-  /** The greatest timestamp that a record would get from the request. */
+  /** The highest timestamp that the request would write into a record. */
   readonly latestTs: (request: Request) => Ts
-  /** It reads here, or nobody may commit here any more: calculated commit timestamps will be above. */
+  /** The timestamp to raise max_ts to, because the command reads there or must rule out commits there. */
   readonly readTs?: (request: Request) => Ts
-  /**
-   * Of what makes locks: when its transaction began. Below the safe point nobody remembers that it was rolled back, nor what it
-   * conflicts with.
-   */
+  /** For commands that create locks: the start timestamp. Below the GC safe point, rollbacks and conflicts may have been deleted. */
   readonly beganAt?: (request: Request) => Ts
   readonly run: (request: Request, keys: readonly KeyView[], changes: Changes, concurrency: ConcurrencyManager) => Outcome<Value>
 }
 
-/** Several errors are all of kind Locked. */
+/** A command's result. If there are several errors, all are of kind Locked. */
 export type Outcome<Value> = Result<Value, readonly KeyError[]>
 
 export interface Decision<Value> {
@@ -42,11 +39,11 @@ export interface Decision<Value> {
   readonly modifies: readonly Modify[]
   readonly released: readonly ReleasedLock[]
   readonly acquired: readonly AcquiredLock[]
-  /** Readers see them from now on. To be unlocked when `modifies` are visible in the engine, or never will be. */
+  /** Already visible to readers. The caller must unlock them when `modifies` are in the engine or can no longer be applied. */
   readonly memoryLocks: readonly MemoryLock[]
 }
 
-/** More must be fetched: these reads instead of the former. */
+/** The command needs more records: prefetch these reads instead of the previous ones, and run it again. */
 export interface Undecided {
   readonly kind: 'unread'
   readonly reads: readonly KeyRead[]
@@ -54,21 +51,21 @@ export interface Undecided {
 
 export interface Fetched {
   readonly reads: readonly KeyRead[]
-  /** An answer for each. */
+  /** One result per read. */
   readonly memory: readonly KeyMemory[]
 }
 
 /**
- * Latches on the keys of `reads` are held from before they are fetched until `modifies` are visible.
+ * Runs a command on prefetched records. The caller must hold latches on the keys from before the prefetch until `modifies` are visible.
  *
- * @param shortValueBytes  longer values stand in CF default
+ * @param shortValueBytes  longer values are stored in CF default
  */
 export function decide<Request, Value>(
   action: Action<Request, Value>, request: Request, { reads, memory }: Fetched, concurrency: ConcurrencyManager,
   shortValueBytes = shortValueBytesMax,
 ): Decision<Value> | Undecided {
   assert(reads.length === memory.length, 'an answer for each read')
-  // In records, timestamp 0 stands for "none".
+  // In records, timestamp 0 means "none".
   const unstarted = reads.find(({ startTs }) => startTs === tsZero)
   if (unstarted !== undefined) return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: get one from PD'))
   const [latestTs, readTs] = [action.latestTs(request), action.readTs?.(request) ?? tsZero]
@@ -93,17 +90,17 @@ export function decide<Request, Value>(
 const refused = (error: KeyError): Decision<never> =>
   ({ kind: 'decided', outcome: err([error]), modifies: [], released: [], acquired: [], memoryLocks: [] })
 
-// ---- what to read ----
+// ---- prefetch requests ----
 
-/** The lock alone; versions come when it turns out that they matter. */
+/** Reads only the key's lock. Its versions are fetched later if the command needs them. */
 export const readLock = (key: Uint8Array, startTs: Ts): KeyRead =>
   ({ key, engineKey: encodeBytes(key), startTs, withVersions: false, value: 'none' })
 
-/** Also what has happened to the key. */
+/** Reads the key's lock and versions. */
 export const readVersions = (key: Uint8Array, startTs: Ts): KeyRead =>
   ({ key, engineKey: encodeBytes(key), startTs, withVersions: true, value: 'none' })
 
-/** If versions matter for one key, they likely do for all. */
+/** Extends the reads by what was missing. If one key needs its versions, the others probably do too. */
 function widen(reads: readonly KeyRead[], missing: number, what: 'versions' | Ts): readonly KeyRead[] {
   if (what === 'versions') return reads.map(read => ({ ...read, withVersions: true }))
   return reads.map((read, at) => at === missing ? { ...read, value: what } : read)

@@ -12,10 +12,10 @@ import { checkMutations, keepValue, lockTypes } from './prewrite.js'
 import { requiresAbsence } from './prewrite-key.js'
 import type { Free } from './prewrite-key.js'
 
-/** Nobody knows yet how large it will be: large enough that its locks are resolved by region. */
+/** The final size is unknown, so use the maximum, which makes clients resolve the locks region by region. */
 const unknownTxnSize = 0xffff_ffff_ffff_ffffn
 
-/** Prewrites a part of a large transaction whose buffer the client will not hold. */
+/** Prewrites part of a large transaction, so that the client can drop it from its buffer. */
 export const flush: Action<FlushRequest, undefined> = {
   name: 'flush',
   reads: ({ mutations, startTs }) => mutations.map(({ key }) => readVersions(key, startTs)),
@@ -45,7 +45,7 @@ function flushKey(request: FlushRequest, mutation: Mutation, view: KeyView, { pr
   const type = lockTypes[mutation.op]
   const carriesValue = type !== LockType.Put || shortValue !== undefined
   if (previous?.type === LockType.Put && previous.shortValue === undefined && carriesValue) changes.deleteValue(view, startTs)
-  // Readers may have pushed the commit ts, heartbeats the ttl.
+  // Keep a minCommitTs that readers pushed, and a TTL that heartbeats extended.
   const minCommitTs = laterTs(tsNext(startTs), previous?.minCommitTs ?? tsZero)
   const ttl = longerTtl(request.lockTtl, previous?.ttl ?? 0n)
   changes.putLock(view, {

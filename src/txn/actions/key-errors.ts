@@ -7,7 +7,7 @@ export const abort = (reason: AbortReason, startTs: Ts, key: Uint8Array, detail:
 
 interface Who { readonly startTs: Ts; readonly primary: Uint8Array }
 
-/** Somebody else's version is in the way. */
+/** The error for a conflict with another transaction's version. */
 export const writeConflict = (who: Who, view: KeyView, { write, commitTs }: Version, reason: WriteConflictReason): KeyError => ({
   kind: 'WriteConflict', startTs: who.startTs, conflictTs: write.startTs, conflictCommitTs: commitTs, key: view.key,
   primary: who.primary, reason,

@@ -5,7 +5,7 @@ import { LockType } from '../../mvcc/lock.js'
 import { readLock } from './decide.js'
 import type { Action } from './decide.js'
 
-/** Gives back locks that a statement took in vain. No record: the transaction goes on. */
+/** Releases pessimistic locks that a statement no longer needs. It writes no record, because the transaction continues. */
 export const pessimisticRollback: Action<PessimisticRollbackRequest, undefined> = {
   name: 'pessimisticRollback',
   reads: ({ keys, startTs }) => keys.map(key => readLock(key, startTs)),

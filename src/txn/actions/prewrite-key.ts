@@ -9,15 +9,15 @@ import type { Lock } from '../../mvcc/lock.js'
 import { abort, writeConflict } from './key-errors.js'
 
 /**
- * What prewrite has found out about a key.
+ * The result of prewrite's checks on one key.
  *
- * - free: it may be locked. `lastChange` is for a Lock record, `previous` our own lock that is replaced.
- * - done: our own lock stands already, from a copy of this request.
+ * - free: the key may be locked. `lastChange` is for a Lock record, and `previous` is the transaction's own lock that gets replaced.
+ * - done: a duplicate of this request has already written the lock.
  */
 export type Prewritable = Free | { readonly kind: 'done'; readonly lock: Lock }
 export interface Free { readonly kind: 'free'; readonly lastChange: LastChange; readonly previous: Lock | undefined }
 
-/** Three questions in this order: is it mine already, am I over already, is somebody else here. */
+/** Checks whether a key may be prewritten: first for the transaction's own lock, then for its outcome, then for other transactions. */
 export function prewritable(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Prewritable | KeyError {
   const { lock } = view
   if (lock?.startTs === txn.startTs) return withOwnLock(txn, mutation, view, lock)
@@ -30,39 +30,39 @@ export function prewritable(txn: PrewriteTxn, mutation: Mutation, view: KeyView)
 function foreignLockRefusal(txn: PrewriteTxn, mutation: Mutation, view: KeyView, lock: Lock): KeyError {
   if (mutation.pessimisticAction === 'DoPessimisticCheck') return lockIsLost(txn, view, `locked by ${lock.startTs}`)
   const info = lockInfo(view.key, lock)
-  // A pessimistic transaction is protected by its locks: who is on this key is over, and may be resolved without delay.
+  // The pessimistic transaction's other locks protect this key, so its holder has finished. TTL 0 lets the client resolve it at once.
   return { kind: 'Locked', lock: txn.forUpdateTs === tsZero ? info : { ...info, lockTtl: 0n } }
 }
 
 function withOwnLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView, lock: Lock): Prewritable | KeyError {
   if (lock.type === LockType.Pessimistic) return withPessimisticLock(txn, mutation, view, lock)
-  // A copy of this request, or of a flush that has been overtaken.
+  // A duplicate of this request, or a flush that a later one has overtaken.
   if (txn.generation <= lock.generation) return { kind: 'done', lock }
   if (lock.type === LockType.Put && requiresAbsence(mutation)) return { kind: 'AlreadyExist', key: view.key }
-  // A key is asserted once, at its first flush.
+  // Assertions are checked only at a key's first flush.
   return brokenConstraint(txn, mutation, view) ?? { kind: 'free', lastChange: lastChange(txn, mutation, view), previous: lock }
 }
 
-/** What was checked when it was locked holds; only an assertion may still be asked for. */
+/** Prewrites over the transaction's pessimistic lock. The checks made when it was acquired still hold, but assertions remain. */
 function withPessimisticLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView, lock: Lock): Prewritable | KeyError {
   if (txn.forUpdateTs === tsZero) return abort('LockTypeNotMatch', txn.startTs, view.key, 'it has a pessimistic lock')
   const expected = mutation.expectedForUpdateTs
-  // Without a word of it, the client has not heard of any version above its own forUpdateTs: this lock is a late copy's.
+  // If the client names no expected timestamp, it knows of no version above its forUpdateTs. A later lock came from a late duplicate.
   const isUnheardOf = expected === undefined ? lock.isLockedWithConflict && lock.forUpdateTs > txn.forUpdateTs
     : expected !== lock.forUpdateTs
   if (isUnheardOf) {
     return isOver(txn, view) ??
       lockIsLost(txn, view, `forUpdateTs is ${lock.forUpdateTs}: the one of ${expected ?? txn.forUpdateTs} is lost`)
   }
-  // Granted over a conflict: perhaps to a late copy of a request, when all was over.
+  // A lock granted despite a conflict may come from a late duplicate request, after the transaction ended.
   const over = lock.isLockedWithConflict ? isOver(txn, view) : undefined
   const refusal = over ?? brokenConstraint(txn, mutation, view) ?? failedAssertion(txn, mutation, view, !skipsConstraints(txn, mutation))
   return refusal ?? { kind: 'free', lastChange: mutation.op === 'Lock' ? lock.lastChange : unknownChange, previous: lock }
 }
 
 /**
- * The pessimistic lock is gone: it was only in memory, or its proposal was lost. If nobody has changed the key since the
- * transaction began, nobody has made use of that.
+ * Handles a lost pessimistic lock, which was only in memory or whose proposal was dropped. The loss is harmless if the key has
+ * not changed since the transaction started.
  */
 function amendLostLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Prewritable | KeyError {
   if (view.newestTs >= txn.startTs) return isOver(txn, view) ?? lockIsLost(txn, view, `the key was changed at ${view.newestTs}`)
@@ -70,8 +70,8 @@ function amendLostLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Pre
 }
 
 /**
- * A prewrite that comes after the end of its transaction must not lock again. TiKV looks only where the request says
- * that it is a retry; a copy that the network made does not say so.
+ * The error for a prewrite that arrives after its transaction ended, and must not lock again. TiKV checks this only for
+ * requests that are marked as retries, but a duplicate that the network made is not marked.
  */
 function isOver(txn: PrewriteTxn, view: KeyView): KeyError | undefined {
   const record = view.commitRecord()
@@ -95,29 +95,29 @@ function newerVersion(txn: PrewriteTxn, mutation: Mutation, view: KeyView): KeyE
     if (isOptimistic) return writeConflict(txn, view, view.newest!, 'Optimistic')
     if (mutation.pessimisticAction === 'DoConstraintCheck') return writeConflict(txn, view, view.newest!, 'LazyUniquenessCheck')
   }
-  // Others' rollbacks are written whether or not our locks stand.
+  // Ignore Rollback records, which other transactions write even while the key is locked.
   if (!isOptimistic && view.newestCommitTs > txn.forUpdateTs) return lockIsLost(txn, view, `the key was changed at ${view.newestCommitTs}`)
   return requiresAbsence(mutation) && view.put !== undefined ? { kind: 'AlreadyExist', key: view.key } : undefined
 }
 
 /**
- * Assertions find bugs of clients. They are checked where that costs nothing, at level Strict everywhere.
+ * Checks the mutation's assertion, which exists to find client bugs. Level Fast checks only if that needs no extra read.
  *
- * @param isLoaded  TiKV would have looked at the newest record anyway
+ * @param isLoaded  whether TiKV would have read the newest record anyway
  */
 function failedAssertion(txn: PrewriteTxn, mutation: Mutation, view: KeyView, isLoaded: boolean): KeyError | undefined {
   const { assertion } = mutation
   if (assertion === 'None' || txn.assertionLevel === 'Off' || (txn.assertionLevel === 'Fast' && !isLoaded)) return undefined
   if ((view.put !== undefined) === (assertion === 'Exist')) return undefined
   const { data } = view
-  // A rollback or a newer version may be the cause: then that is the answer.
+  // If a rollback or a newer version explains the failure, report that instead.
   return isOver(txn, view) ?? newerVersion(txn, mutation, view) ?? {
     kind: 'AssertionFailed', startTs: txn.startTs, key: view.key, assertion,
     existingStartTs: data?.write.startTs ?? tsZero, existingCommitTs: data?.commitTs ?? tsZero,
   }
 }
 
-/** Puts and Deletes are changes themselves; only a Lock record says where the last one is. */
+/** Only a Lock record needs a last-change pointer, because Puts and Deletes are changes themselves. */
 const lastChange = (txn: PrewriteTxn, mutation: Mutation, view: KeyView): LastChange =>
   mutation.op === 'Lock' ? view.lastChange() : unknownChange
 

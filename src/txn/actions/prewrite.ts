@@ -15,14 +15,14 @@ import type { Action, Outcome } from './decide.js'
 import { prewritable, requiresAbsence } from './prewrite-key.js'
 import type { Free, Prewritable } from './prewrite-key.js'
 
-/** First phase of commit (Percolator §2.2) in all of TiKV's varieties. Nothing is written unless all keys can be. */
+/** The first phase of commit (Percolator §2.2), in all of TiKV's variants. It writes all keys or none. */
 export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
   name: 'prewrite',
   reads: ({ mutations, startTs }) => mutations.map(({ key, pessimisticAction }) =>
     pessimisticAction === 'DoPessimisticCheck' ? readLock(key, startTs) : readVersions(key, startTs)),
   beganAt: ({ startTs }) => startTs,
   latestTs: ({ startTs, forUpdateTs, minCommitTs }) => laterTs(startTs, laterTs(forUpdateTs, minCommitTs)),
-  /** To find a key absent is to read it. */
+  /** Checking that a key is absent is a read, so it must raise max_ts. */
   readTs: ({ mutations, startTs }) => mutations.some(requiresAbsence) ? startTs : tsZero,
   run(request, keys, changes, concurrency) {
     const checked = checkMutations(request, request.mutations, keys)
@@ -56,15 +56,15 @@ function supersededIn(mutations: readonly Mutation[]): ReadonlySet<number> | und
   return new Set(written.slice(0, -1).filter((at, rank) => equalBytes(mutations[at]!.key, mutations[written[rank + 1]!]!.key)))
 }
 
-/** What the client is told when all is, or will be, committed at this ts; 0: it decides itself. */
+/** The response for a transaction that is or will be committed at `commitTs`. With 0, the client commits in two phases. */
 const resultOf = (request: PrewriteRequest, commitTs: Ts): PrewriteResult => ({
   minCommitTs: request.secondaries !== undefined && !request.tryOnePc ? commitTs : tsZero,
   onePcCommitTs: request.tryOnePc ? commitTs : tsZero,
 })
 
 /**
- * Asks for each key whether it may be locked. All locks that are in the way are told together, any other error alone, a
- * failed assertion last. `Committed`: an earlier copy of this request has done its work.
+ * Checks every key of a prewrite. All blocking locks are reported together. Any other error is reported alone, and a failed
+ * assertion only after all keys are checked. `Committed` means that a duplicate of this request has already succeeded.
  */
 export function checkMutations(
   txn: PrewriteTxn, mutations: readonly Mutation[], keys: readonly KeyView[],
@@ -85,8 +85,8 @@ export function checkMutations(
 }
 
 /**
- * Async commit and 1PC: above whatever anybody has read at. 0: neither was asked for, the bound is passed, or an earlier
- * copy of the request has fallen back to two-phase commit; then all of it does.
+ * The commit timestamp for async commit or 1PC, above all earlier reads. It is 0, and the whole request uses two-phase commit,
+ * if neither was requested, maxCommitTs is exceeded, or an earlier duplicate of the request fell back.
  */
 function calculatedCommitTs(
   request: PrewriteRequest, keys: readonly KeyView[], checked: readonly Prewritable[], concurrency: ConcurrencyManager,
@@ -100,10 +100,10 @@ function calculatedCommitTs(
       commitTs = laterTs(commitTs, found.lock.minCommitTs)
     } else if (request.mutations[at]!.op !== 'CheckNotExists') {
       commitTs = laterTs(commitTs, tsNext(laterTs(concurrency.maxTs, request.forUpdateTs)))
-      // A lock was granted above all versions. Without one a pessimistic transaction may write over a newer version, and
-      // must not come to stand in its place.
+      // A pessimistic lock was granted above all versions. An unlocked key may have a newer version, and the commit must be
+      // above it so as not to overwrite its record.
       commitTs = laterTs(commitTs, found.previous?.minCommitTs ?? tsNext(keys[at]!.newestTs))
-      // Locks that stand are not asked: others may have decided by them already.
+      // Existing locks are exempt from this bound, because other transactions may already have acted on them.
       if (request.maxCommitTs !== tsZero && commitTs > request.maxCommitTs) return tsZero
     }
   }
@@ -134,7 +134,7 @@ export const lockTypes = {
   Put: LockType.Put, Insert: LockType.Put, Del: LockType.Delete, Lock: LockType.Lock, CheckNotExists: LockType.Lock,
 } as const
 
-/** @returns the value if it is short enough to ride in the record; a longer one goes to CF default */
+/** @returns the value if it is short enough to be inline. A longer one is written to CF default. */
 export function keepValue(view: KeyView, { op, value }: Mutation, startTs: Ts, changes: Changes): Uint8Array | undefined {
   if (op !== 'Put' && op !== 'Insert') return undefined
   if (value.length <= changes.shortValueBytes) return value
@@ -143,8 +143,8 @@ export function keepValue(view: KeyView, { op, value }: Mutation, startTs: Ts, c
 }
 
 /**
- * 1PC: the lock is for readers alone, until the commit record is visible. No protected rollback can stand at this commit
- * ts: it would have raised max_ts.
+ * 1PC: writes the commit record directly. The lock exists only in memory, to block readers until the record is visible. No
+ * protected rollback can exist at this commit timestamp, because it would have raised max_ts.
  */
 function commitAtOnce(view: KeyView, lock: Lock, commitTs: Ts, changes: Changes): void {
   changes.putWrite(view, commitTs, newWrite(writeTypeOf(lock.type), lock.startTs, lock.shortValue, lock.lastChange, lock.txnSource))

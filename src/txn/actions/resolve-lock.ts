@@ -11,7 +11,7 @@ import { commitKey } from './commit.js'
 import { readLock, readVersions } from './decide.js'
 import type { Action } from './decide.js'
 
-/** A lock whose transaction's fate is known. */
+/** A lock whose transaction's outcome is known. */
 export interface ResolvedLock {
   readonly key: Uint8Array
   readonly startTs: Ts
@@ -21,11 +21,11 @@ export interface ResolvedLock {
 
 export interface ResolveLockRequest {
   readonly locks: readonly ResolvedLock[]
-  /** The client names the keys, and none may be missing. Else a LockScan has found them, and others may have been faster. */
+  /** True if the client named the keys, and every one must be resolved. Otherwise a scan found them, and some may be gone by now. */
   readonly isLite: boolean
 }
 
-/** Does on other keys what was decided at the primary. */
+/** Commits or rolls back secondary locks according to their primary's outcome. */
 export const resolveLock: Action<ResolveLockRequest, undefined> = {
   name: 'resolveLock',
   reads: ({ locks }) => locks.map(({ key, startTs, commitTs }) => (commitTs === tsZero ? readVersions : readLock)(key, startTs)),
@@ -53,7 +53,7 @@ function resolveKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Changes):
   return commitKey(view, startTs, commitTs, changes)
 }
 
-/** Pairs what a scan has found with the fates that the client knows. */
+/** Pairs the locks that a scan found with the transaction outcomes that the client supplied. */
 export function resolvedLocks(
   found: readonly { readonly key: Uint8Array; readonly lock: { readonly startTs: Ts } }[],
   fates: readonly { readonly startTs: Ts; readonly commitTs: Ts }[],

@@ -9,14 +9,13 @@ import { newRollback, WriteType } from '../../mvcc/write.js'
 import type { Changes } from './changes.js'
 
 /**
- * A rollback leaves a record, so that a prewrite that comes late finds the transaction over. Two rules keep them few
- * and safe:
+ * Writes a rollback record, which makes a late prewrite fail. Two rules keep these records few and safe:
  *
- * - *Collapsed*: of unprotected ones only the newest stays; whoever comes late meets it as a newer record.
- * - *Protected*: those on which the fate of a transaction hangs (its primary, what CheckTxnStatus and CheckSecondaryLocks
- *   have told others, flushed locks) stay. Where another's commit record has their place they become a mark on it.
+ * - *Collapsed*: only the newest unprotected record is kept. A late prewrite of an older transaction conflicts with it.
+ * - *Protected*: records that decide a transaction's outcome are kept: on its primary, on flushed keys, and those that CheckTxnStatus or
+ *   CheckSecondaryLocks reported. If another transaction's commit record has the same timestamp, the rollback becomes a flag on it.
  *
- * @param record  what the key knows of the transaction: nothing yet
+ * @param record  the key's lookup result for the transaction, which has no record yet
  */
 export function putRollback(changes: Changes, view: KeyView, startTs: Ts, record: NoRecord, isProtected: boolean): void {
   const { overlapped, gcFence } = record
@@ -33,10 +32,10 @@ export function collapsePrevious(changes: Changes, view: KeyView): void {
   if (previous?.write.type === WriteType.Rollback && !previous.write.isProtected) changes.deleteWrite(view, previous.commitTs)
 }
 
-/** Takes away a lock and what was prewritten with it. */
+/** Rolls back a lock and its prewritten value. */
 export function rollbackLock(changes: Changes, view: KeyView, lock: Lock, collapses: boolean): void {
   const record = view.commitRecord()
-  // With a record the transaction is over here: the lock came late, and the value may belong to the record.
+  // If the transaction already has a record, the lock came from a late request, and the value may belong to that record.
   if (record.kind === 'none') {
     if (lock.type === LockType.Put && lock.shortValue === undefined) changes.deleteValue(view, lock.startTs)
     putRollback(changes, view, lock.startTs, record, equalBytes(view.key, lock.primary) || lock.generation > 0n)
@@ -46,8 +45,8 @@ export function rollbackLock(changes: Changes, view: KeyView, lock: Lock, collap
 }
 
 /**
- * Another transaction holds the key while ours gets a protected rollback record. If it is an async commit, the commit ts
- * that it comes to may be our start ts: then its commit record must carry our rollback, and its lock reminds it.
+ * Notes a protected rollback in another transaction's async commit lock on the key. That transaction's commit timestamp may
+ * turn out to equal `startTs`, and its commit record must then carry the rollback.
  */
 export function remindLock(changes: Changes, view: KeyView, startTs: Ts): void {
   const { lock } = view

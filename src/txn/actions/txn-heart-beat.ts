@@ -6,7 +6,7 @@ import { lockInfo, longerTtl } from '../../mvcc/lock.js'
 import { readLock } from './decide.js'
 import type { Action } from './decide.js'
 
-/** The client lives: its primary lock must not expire. */
+/** Extends the TTL of a live transaction's primary lock. */
 export const txnHeartBeat: Action<TxnHeartBeatRequest, LockInfo> = {
   name: 'txnHeartBeat',
   reads: ({ primary, startTs }) => [readLock(primary, startTs)],

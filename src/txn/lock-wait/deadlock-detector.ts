@@ -8,30 +8,30 @@ import type { RegionObserver } from '../../store/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { WaitGraph } from './deadlock.js'
 
-/** A store that waits tells so several times a second (wait-reports.ts). What one that is silent has told is over. */
+/** A store with waiters reports several times a second (wait-reports.ts). The waits of a store that is silent for longer are dropped. */
 const silentMsMax = 2_000
-/** Of the whole cluster. More are not looked at: they wait until their time is over. */
+/** The limit for the whole cluster. Further waits are not checked for deadlocks, and end by their timeout. */
 const waitsMax = 1 << 20
 
 /**
- * Finds deadlocks of the whole cluster, on the store that leads the first region: there is one at a time. It remembers nothing
- * that stores do not tell again: another leader begins with an empty graph, and refuses who has not told it everything.
+ * Detects deadlocks across the cluster. It runs on the one store that leads the first region. All of its state can be rebuilt:
+ * a new detector starts with an empty graph, and rejects a store's incremental reports until that store has sent a full one.
  */
 export class DeadlockDetector implements RegionObserver {
   readonly #clock: Clock
   #graph = new WaitGraph()
   #firstRegion: RegionId | undefined
-  /** Whom we have heard everything of, and when last. */
+  /** The stores that have sent a full report, with the time of their last report. */
   readonly #heardAtMs = new Map<StoreId, number>()
 
   constructor(clock: Clock) { this.#clock = clock }
 
-  /** The region that makes this store the detector; undefined: another one is. */
+  /** The first region, if this store leads it and so is the detector. */
   get firstRegion(): RegionId | undefined { return this.#firstRegion }
 
   onLeading({ regionId, startKey }: Region): void { if (startKey.length === 0) this.#begin(regionId) }
   onFollowing(regionId: RegionId): void { if (regionId === this.#firstRegion) this.#begin(undefined) }
-  /** The old id stays on the right. */
+  /** After a split, the parent's id belongs to the rightmost part, which is no longer the first region. */
   onSplit(regions: readonly Region[]): void { if (regions.at(-1)?.regionId === this.#firstRegion) this.#begin(undefined) }
 
   #begin(firstRegion: RegionId | undefined): void {

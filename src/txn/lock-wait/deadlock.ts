@@ -4,18 +4,18 @@ import type { WaitForEntry } from '../../common/key-error.js'
 
 interface Edge extends WaitForEntry { readonly storeId: StoreId }
 
-/** Who waits for whom, and whether one wait more would close a circle. Pure: the owner says who waits, where, and who does not any more. */
+/** The wait-for graph, which detects whether a new wait would close a cycle. It is pure: the caller adds and removes the waits. */
 export class WaitGraph {
-  /** By the one that waits. A transaction may wait for several keys at a time. */
+  /** Indexed by the waiting transaction, which may wait for several keys at once. */
   readonly #edges = new Map<Ts, Edge[]>()
   #count = 0
 
-  /** Waits, not transactions. */
+  /** The number of waits, not of transactions. */
   get size(): number { return this.#count }
 
   /**
-   * `wait.txn` begins to wait.
-   * @returns the way from whom it would wait for back to itself; undefined: no circle, and the wait is remembered
+   * Adds a wait, unless it would cause a deadlock.
+   * @returns the path from `wait.waitForTxn` back to `wait.txn`, or undefined if there is no cycle and the wait was added
    */
   add(wait: WaitForEntry, storeId: StoreId): readonly WaitForEntry[] | undefined {
     const circle = this.#wayTo(wait.waitForTxn, wait.txn)
@@ -37,7 +37,7 @@ export class WaitGraph {
     if (waits.length === 0) this.#edges.delete(wait.txn)
   }
 
-  /** All that this store has told of. */
+  /** Removes all waits that this store reported. */
   forget(storeId: StoreId): void {
     for (const [txn, waits] of this.#edges) {
       const left = waits.filter(one => one.storeId !== storeId)

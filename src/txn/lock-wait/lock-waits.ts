@@ -4,38 +4,38 @@ import type { RegionId, Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/key-error.js'
 import type { LockQueue } from '../../wire/messages.js'
 
-/** Somebody who wants a lock that another transaction has. */
+/** A request that waits for another transaction's lock. */
 export interface Waiter {
   readonly regionId: RegionId
   readonly startTs: Ts
   readonly lock: LockInfo
   readonly untilMs: number
-  /** Its turn: it tries again. `late`: its time is over. */
+  /** Ends the wait. `released`: the request should try again. `late`: it has timed out. */
   readonly resume: (why: 'released' | 'late') => void
 }
 
 interface Place {
   readonly timer: Timer
-  /** Monotonic. */
+  /** The start of the wait, on the monotonic clock. */
   readonly sinceMs: number
 }
 
-/** Whoever waits looks again after so long, in case that a lock went without our hearing of it. */
+/** A waiter retries after this time, in case a lock was released without a notification. */
 const lookAgainMs = 1_000
-/** Who asks for the same lock again within this time has waited all the while: clients wait a second or so in one request. */
+/** A new request for the same lock within this time continues the previous wait, because clients wait about a second per request. */
 const sameWaitMs = 2_000
 const endedMax = 65_536
 
 /**
- * Those who wait for locks, by key; the oldest transaction comes first (TiKV's lock wait queues). One at a time is woken:
- * whoever then does not take the lock calls `next`.
+ * Per-key queues of lock waiters, with the oldest transaction first (TiKV's lock wait queues). One waiter is woken at a time,
+ * and calls `next` if it does not take the lock.
  */
 export class LockWaits {
   readonly #env: Env
   readonly #queues = new Map<string, Waiter[]>()
-  /** Everybody. */
+  /** All waiters, by region. */
   readonly #inRegions = new Map<RegionId, Map<Waiter, Place>>()
-  /** Waits that are over, the latest last. */
+  /** Recently ended waits, oldest first. */
   readonly #ended = new Map<string, { readonly sinceMs: number; readonly atMs: number }>()
   #count = 0
 
@@ -43,7 +43,7 @@ export class LockWaits {
 
   get count(): number { return this.#count }
 
-  /** The start of the oldest transaction for whose lock somebody waits. */
+  /** The start timestamp of the oldest transaction that blocks a waiter. */
   get oldestHolder(): Ts | undefined {
     let oldest: Ts | undefined
     for (const [first] of this.#queues.values()) {
@@ -75,19 +75,19 @@ export class LockWaits {
     queue.splice(at, 0, waiter)
   }
 
-  /** The lock on this key is gone, or whoever was woken for it has not taken it. */
+  /** Wakes the key's first waiter, because the lock was released or the previously woken waiter did not take it. */
   next(key: Uint8Array): void {
     if (this.#count === 0) return
     const first = this.#queues.get(textKey(key))?.[0]
     if (first !== undefined) this.#resume(first, 'released')
   }
 
-  /** This region is not led here any more, or was cut: all who wait in it look again, and hear where to go. */
+  /** Wakes all waiters of a region that has split or lost its leader. Their retries return the new route. */
   wakeAll(regionId: RegionId): void {
     for (const waiter of [...this.#inRegions.get(regionId)?.keys() ?? []]) this.#resume(waiter, 'released')
   }
 
-  /** It waits no longer, and is not resumed. @returns false: it did not wait */
+  /** Removes a waiter without resuming it. @returns false if it was not waiting */
   cancel(waiter: Waiter): boolean {
     const inRegion = this.#inRegions.get(waiter.regionId)
     const place = inRegion?.get(waiter)

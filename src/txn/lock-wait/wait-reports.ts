@@ -7,10 +7,10 @@ import type { Result } from '../../common/result.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
-/** Where the first region is led, as far as PD knows; undefined: nobody knows, or it should be here. */
+/** Looks up in PD the leader of the first region. The result is undefined if it is unknown, or if PD names this store. */
 export type FindDetector = (done: (found: { readonly regionId: RegionId; readonly channel: RpcChannel } | undefined) => void) => void
 
-/** This store's own detector, when it is the one. */
+/** This store's detector, which is active if it has a `firstRegion`. */
 export interface OwnDetector {
   readonly firstRegion: RegionId | undefined
   report(request: Requests['ReportWaits'], storeId: StoreId): Result<Responses['ReportWaits'], ServerError>
@@ -18,24 +18,24 @@ export interface OwnDetector {
 
 export interface Report {
   readonly wait: WaitForEntry
-  /** The wait would close a circle, and is over. @param chain  from whom it waits for back to itself */
+  /** Called if the wait would cause a deadlock, which ends it. @param chain  the path from the lock's holder back to the waiter */
   readonly onDeadlock: (chain: readonly WaitForEntry[]) => void
 }
 
 type Say = (request: Omit<Requests['ReportWaits'], 'regionId'>, done: (answer: Responses['ReportWaits'] | undefined) => void) => void
 
-/** To our own detector; no other store has this id. */
+/** The store id for reports to the local detector. No real store has it. */
 const ourselves = storeId(0)
-/** While anybody waits, the detector hears of us so often: it believes us for a few of these, and we notice when it is another. */
+/** The report interval while any request waits. The detector keeps the waits for several intervals, and a new one is noticed quickly. */
 const beatMs = 200
 const lookAgainMs = 50
-/** Whoever does not answer in this time may be dead, and another the detector soon. */
+/** A detector that does not respond within this time may be down, and about to be replaced. */
 const answerMsMax = 250
 const waitsPerReport = 4_096
 
 /**
- * Tells the detector of deadlocks who waits on this store. One report at a time, so they arrive in order; whenever an answer does not
- * come, everything is told anew to whoever is the detector then. So each wait is known to one detector, and a circle has one victim.
+ * Reports this store's lock waits to the deadlock detector. One report is in flight at a time, so they arrive in order. After any failure,
+ * all waits are resent to the current detector. Each wait is thus known to one detector, and a cycle has one victim.
  */
 export class WaitReports {
   readonly #env: Env
@@ -44,14 +44,14 @@ export class WaitReports {
   readonly #open = new Set<Report>()
   #began: Report[] = []
   #ended: WaitForEntry[] = []
-  /** Of those in `#open`: the detector knows them, or soon will. */
+  /** The open waits that have been sent to the detector. */
   readonly #known = new Set<Report>()
-  /** What the detector may know of us is void. */
+  /** The next report must replace everything that the detector knows of this store. */
   #isAll = true
   #say: Say | undefined
-  /** Whom we spoke to last. */
+  /** The detector that got the last report. */
   #told: Say | undefined
-  /** A report is on its way, or there is nobody to hear it yet. */
+  /** A report is scheduled or in flight, or the detector is being looked up. */
   #isBusy = false
   #beat: Timer | undefined
 
@@ -68,7 +68,7 @@ export class WaitReports {
     this.#soon()
   }
 
-  /** Does nothing when it is over already. */
+  /** Reports the end of a wait. Idempotent. */
   end(report: Report): void {
     if (!this.#open.delete(report) || !this.#known.delete(report)) return
     this.#ended.push(report.wait)
@@ -82,7 +82,7 @@ export class WaitReports {
     this.#isAll = true
   }
 
-  /** With all that this turn of the loop brings. */
+  /** Schedules a report that includes all changes of this event-loop iteration. */
   #soon(): void {
     if (this.#isBusy) return
     this.#isBusy = true
@@ -132,7 +132,7 @@ export class WaitReports {
     })
   }
 
-  /** The detector has not taken it up. */
+  /** Ends a wait that the detector rejected as a deadlock. It is not in the graph, so its end is not reported. */
   #refuse(report: Report | undefined, chain: readonly WaitForEntry[]): void {
     if (report === undefined || !this.#open.delete(report)) return
     this.#known.delete(report)

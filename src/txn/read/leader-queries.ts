@@ -10,13 +10,13 @@ import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 
-/** What its leader has to know of a read that another replica serves. */
+/** What the leader needs to know about a read that another replica serves. */
 export type ReplicaRead = Requests['KvReadIndex']['reads'][number]
 
-/** For what one store asks another; undefined: nobody knows where that one is. */
+/** Returns the channel to another store, or undefined if its address is unknown. */
 export type ChannelTo = (storeId: StoreId) => RpcChannel | undefined
 
-/** How a read ends: with a view, or with locks that are in its way and that only the leader knows. */
+/** The outcomes of a follower read: an error, blocking locks that exist only in the leader's memory, or a view to read. */
 export interface ReadEnds {
   readonly refused: (error: Result<never, ServerError>) => void
   readonly blocked: (errors: readonly KeyError[]) => void
@@ -31,14 +31,14 @@ interface Asking {
   readonly ends: ReadEnds
 }
 
-/** A leader that is silent for longer is not waited for: its client has other replicas, and the next leader. */
+/** The timeout of a query to the leader. The client can retry on another replica or with the next leader. */
 const askMsMax = 1_000
 const readsPerQuestion = 1_024
 
 /**
- * What followers and learners have to know of their leader before they answer a read: it hears of the read, so that it never commits at or
- * below its timestamp afterwards; it tells of locks that are in its memory alone; and it says how far this replica must have come.
- * All reads of a region that come in one turn share a question.
+ * Sends the KvReadIndex query that a follower or learner needs before it serves a read. The leader raises its max_ts, so that
+ * it never commits at or below the read's timestamp. It returns any blocking memory locks, and the index that this replica must
+ * have applied. All reads of a region in one event-loop iteration share one query.
  */
 export class LeaderQueries {
   readonly #env: Env
@@ -52,7 +52,7 @@ export class LeaderQueries {
     this.#channelTo = channelTo
   }
 
-  /** @returns false: we lead, and it is a read like any other */
+  /** @returns false if this store is the leader, and the caller should serve an ordinary read */
   ask(context: RequestContext, range: KeyRange, read: ReplicaRead, ends: ReadEnds): boolean {
     const leader = this.#store.leaderOf(context, range)
     if (!leader.ok) ends.refused(leader)
@@ -76,7 +76,7 @@ export class LeaderQueries {
     for (const together of questions.values()) this.#send(together)
   }
 
-  /** All were let in by the replica here in one turn: they are of one shape of the region, and of one leader. */
+  /** Sends one query. The reads passed the local checks in the same turn, so they have the same epoch and leader. */
   #send(together: readonly Asking[]): void {
     const { context: { regionId, epoch }, leader } = together[0]!
     const refuse = (reason: string): void => { for (const { ends } of together) ends.refused(notReady(regionId, reason)) }
@@ -109,7 +109,7 @@ export class LeaderQueries {
   }
 }
 
-/** What says more of the region than the client may know. */
+/** Whether the leader's error tells the client something about the region, and is passed on unchanged. */
 const isForClient = ({ kind }: ServerError): boolean => kind === 'EpochNotMatch' || kind === 'NotLeader' || kind === 'ServerIsBusy'
 
 const notReady = (regionId: RegionId, reason: string): Result<never, ServerError> => err({ kind: 'ReadIndexNotReady', regionId, reason })

@@ -6,7 +6,7 @@ import type { RpcResult } from '../../wire/messages.js'
 
 type Respond = (result: RpcResult<'KvGet'>) => void
 
-/** A lock that is older may be abandoned, and the client has to resolve it. A read waits no longer than this in all. */
+/** The longest total wait of a read. An older lock may be abandoned, and the client has to resolve it. */
 export const readWaitMsMax = 250
 /** Further reads return the lock at once. */
 export const waitingReadsMax = 4_096

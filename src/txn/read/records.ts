@@ -16,7 +16,7 @@ import { readFailure } from '../../store/api.js'
 import type { RegionView } from '../../store/api.js'
 
 const { frameBytesMax } = limits
-/** What keys hold, or locks on them: whoever asks for fewer keys is answered. */
+/** The error for a result that does not fit into a frame. The client can request fewer keys. */
 const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytesMax + 1, max: frameBytesMax }
 
 type Answer = Uint8Array | undefined | ScanPage
@@ -25,14 +25,14 @@ const crowded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting for 
 /** Like ReadDone. `crowded`: the read pool was full when the read had to continue. */
 type Fetched<T> = (result: Result<T, StorageError> | typeof crowded, blocksRead?: number) => void
 
-/** The data is in no cache. */
+/** Thrown when a read misses the caches. `fetch` reads the data on a read thread. */
 class Cold extends Error {
   constructor(readonly question: string, readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined) { super('cold') }
 }
 
 /**
- * Answers from caches, or with what was fetched for the same question of an earlier run. The questions of two runs may differ: a state
- * that is held loses old versions all the same (mvcc/gc.ts), those that nobody needs who reads it.
+ * Serves a read from the caches, or from what an earlier attempt fetched for the same query. Two attempts may make different
+ * queries, because GC can remove from a pinned state the old versions that its reader does not need (mvcc/gc.ts).
  */
 class HotRecords implements RecordSource {
   constructor(readonly reader: EngineReader, readonly fetched: ReadonlyMap<string, Answer>) {}
@@ -71,11 +71,11 @@ type Read<T> = (source: RecordSource) => T
 const nothingFetched: ReadonlyMap<string, Answer> = new Map()
 
 /**
- * Runs a pure read of MVCC records on what the region has now, without holding up the event loop: what is in no cache is
- * fetched on another thread, and `read` runs again on the same state.
+ * Runs a pure read of MVCC records on the region's current state without blocking the event loop. Data that misses the caches
+ * is fetched on a read thread, and `read` then runs again on the same state.
  *
- * @param isOneState  all that it asks must be of one moment, also while other threads write
- * @param done  now or in a later turn; the answer is that of now
+ * @param isOneState  all of its queries must see one snapshot, even while other threads write
+ * @param done  called now or in a later turn, with the result as of now
  */
 export function readRecords<T>(
   view: RegionView, isOneState: boolean, read: Read<T>, done: (result: Result<T, ServerError>) => void, readTs?: Ts,
@@ -93,11 +93,11 @@ export function readRecords<T>(
   })
 }
 
-/** Many keys, or a page of rows: in one call where the engine knows records. Of one state. */
+/** Runs a batch get, scan or prefetch on one snapshot, in a single native call if the engine supports that. */
 // hot path: bench txn
 export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void): void {
   const { records } = view.reader
-  // An engine without it is in memory, where nobody writes while we read.
+  // An engine without a record reader is in memory, so no other thread writes during the read.
   if (records === undefined) return readRecords(view, false, read.reference, done, read.readTs)
   const request = read.request()
   const found = decoded(() => records.tryRead(request), read)
@@ -123,7 +123,7 @@ export function readValues(
   if (pending === undefined) done(err(crowded))
 }
 
-/** readPacked for rows that a client gets. */
+/** Like readPacked, for rows that are sent to a client. It also records their size for the heat map. */
 export function serveRows<T extends { readonly rows: PackedRows }>(
   view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void,
 ): void {

@@ -20,9 +20,9 @@ import type { TxnReads } from './txn-reads.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
-/** A lock may be here that the leader has no more: "the latest" must not pass it. */
+/** A follower may still have a lock that the leader has committed, so a read of the latest version must not ignore it. */
 const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true })
-/** Whoever has a lock here commits above what is safe. */
+/** At or below the safe timestamp, locks can be ignored, because their transactions will commit above it. */
 const ofSafe = (at: ReadAt): ReadAt => at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at
 
 interface Asked {
@@ -34,8 +34,8 @@ interface Asked {
 }
 
 /**
- * Reads that any replica may answer: by itself where it knows that nothing is missing (safe-ts.ts), else with a question to the leader,
- * unless that is not wished. Where we lead they are reads like others.
+ * Serves follower and stale reads. Below its safe timestamp (safe-ts.ts) a replica reads on its own. Otherwise it queries the
+ * leader, or rejects the read if it is a stale read. On the leader, such reads take the ordinary path.
  */
 export class ReplicaReads {
   readonly #store: RegionStore
@@ -50,7 +50,7 @@ export class ReplicaReads {
     this.#leader = leader
   }
 
-  /** @returns false: it is a read for the leader that we are */
+  /** @returns false if this store is the leader, and the caller should serve an ordinary read */
   #serve(context: RequestContext, { range, read, refused, blocked, answer }: Asked): boolean {
     const { regionId, peerId, extras } = context
     const seen = (view: RegionView, at: ReadAt): void => {
@@ -83,7 +83,7 @@ export class ReplicaReads {
     const isServed = this.#serve(context, {
       range: rangeOfKeys(engineKeys), read: { at, keys: engineKeys, isRange: false }, refused: respond,
       blocked: errors => {
-        // Those before the first that is locked can be told; what is neither told nor an error counts as absent.
+        // Return only the keys before the first locked one, because a key without a row or an error counts as absent.
         const [error] = errors
         const free = error?.kind === 'Locked' ? keys.findIndex(key => equalBytes(key, error.lock.key)) : 0
         if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, respond)

@@ -39,14 +39,14 @@ export const nothingRead = { rows: noRows, commitTs: [], statistics: { processed
 export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & { readonly start: Uint8Array | undefined; readonly end?: Uint8Array }
 
 /**
- * Reads of transactions, at a timestamp. In this order: raise max_ts, look for locks in memory, read the engine
- * (ConcurrencyManager says why).
+ * Serves transactional reads on the leader. Each raises max_ts, checks the memory locks and then reads the engine;
+ * ConcurrencyManager explains the order.
  */
 export class TxnReads {
   readonly #store: RegionStore
   readonly #concurrency: ConcurrencyManager
 
-  /** Locks that the engine does not have, of a scan's range. */
+  /** Returns the in-memory pessimistic locks that match a scan. */
   unwritten: (view: RegionView, scan: LockScan) => readonly FoundLock[] = () => []
 
   constructor(store: RegionStore, concurrency: ConcurrencyManager) {
@@ -65,7 +65,7 @@ export class TxnReads {
       let keys = asked
       const blocked = this.#arrive(at, reader => {
         const engineKeys = asked.map(encodeBytes)
-        // Those before the first that is locked in memory can be told; what is neither told nor an error counts as absent.
+        // Return only the keys before the first memory lock, because a key without a row or an error counts as absent.
         const free = engineKeys.findIndex(key => this.#concurrency.blocking(reader, key) !== undefined)
         if (free > 0) keys = asked.slice(0, free)
         return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
@@ -110,7 +110,7 @@ export class TxnReads {
     })
   }
 
-  /** Of a read that another replica serves. @returns what it hears instead of rows */
+  /** Raises max_ts and checks the memory locks for a read that another replica serves. @returns the errors that block it */
   #blockedFor({ at, keys, isRange }: ReplicaRead, region: Region): readonly KeyError[] {
     return this.#arrive(at, reader => {
       const [start = emptyBytes, end = emptyBytes] = keys
@@ -123,7 +123,7 @@ export class TxnReads {
     })
   }
 
-  /** What another replica has to show to reads that it serves. */
+  /** Serves KvReadIndex: returns the index that a follower must apply before it serves these reads. */
   readIndex({ context, reads }: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
     this.#store.read(context, wholeRegion, viewed => {
       if (!viewed.ok) return respond(viewed)
@@ -134,15 +134,15 @@ export class TxnReads {
   }
 
   /**
-   * Asked when the region is open to the read, and not before: what goes goes in a later turn, and who reads on another thread then is told
-   * by his view (RegionView.ended).
+   * Checks the GC safe point. Call it after obtaining the view: GC deletes only in a later turn, and the view then reports that
+   * to a read on another thread (RegionView.ended).
    */
   tooOld({ ts, isolation }: ReadAt): Result<never, ServerError> | undefined {
     const { safePoint } = this.#store
     return isolation !== 'RC' && ts < safePoint ? err({ kind: 'BelowSafePoint', safeTs: safePoint }) : undefined
   }
 
-  /** @returns errors that end the read before it looks at the engine */
+  /** Raises max_ts and checks the memory locks. @returns the errors that end the read before it reaches the engine */
   #arrive(at: ReadAt, blocking: (reader: Reader) => KeyError | readonly KeyError[]): readonly KeyError[] {
     if (at.isolation === 'RC') return []
     if (!this.#concurrency.raiseMaxTs(at.ts)) return [isAhead(at.ts, emptyBytes)]
@@ -170,7 +170,7 @@ export class TxnReads {
     })
   }
 
-  /** One page of a region's locks. @param scan  without `start`: from its beginning */
+  /** Reads one page of a region's locks. @param scan  without `start`, it begins at the region's start */
   locks(context: RequestContext, scan: RegionLockScan, done: (page: Result<LockPage, ServerError>) => void): void {
     const { start, end = emptyBytes } = scan
     this.#store.read(context, start === undefined ? wholeRegion : singleKey(start), viewed => {
@@ -194,7 +194,7 @@ export class TxnReads {
     })
   }
 
-  /** Records as they are stored: who asks decodes them. */
+  /** Returns a key's records undecoded. The client decodes them. */
   inspect({ context, key, ...asked }: Requests['KvInspect'], respond: Respond<'KvInspect'>): void {
     const refusal = checkKeys([key])
     if (refusal !== undefined) return respond(err(refusal))
@@ -226,7 +226,7 @@ function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
   return smallest === largest ? singleKey(encodeBytes(smallest)) : rangeOfKeys([encodeBytes(smallest), encodeBytes(largest)])
 }
 
-/** @param end  inside the region */
+/** @param end  the request's end, clipped to the region */
 export const scanRead = (
   { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'], at: ReadAt, end: Uint8Array,
 ): ScanRead => ({

@@ -17,18 +17,18 @@ import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { readRecords } from '../read/records.js'
 
-/** What one leadership knows of its region's locks. */
+/** The lock state of a region during one leadership. */
 export interface LedRegion {
   region: Region
   readonly term: Term
-  /** The last entry in which a transaction wrote, or by which the region loses keys: that one from its proposal on. */
+  /** The index of the last transactional write, or of the last split or merge that takes keys away, counted from its proposal. */
   index: LogIndex
   readonly locks: LockIndex
-  /** An `index` at which it had no lock of any kind: while that stands, nobody has to look. */
+  /** An `index` at which the region had no lock of any kind. While `index` is unchanged, no lock scan is needed. */
   locklessAt: LogIndex | undefined
 }
 
-/** Regions whose locks are read at a time: a store that takes over from another has thousands to read. */
+/** The number of regions whose locks are scanned at once. After a failover, a store may have thousands to scan. */
 const readingMax = 8
 const pageRows = 1_024
 const pageBytes = 1 << 20
@@ -43,15 +43,15 @@ interface LockRows {
 }
 
 /**
- * For each region that is led here, up to when everything that is committed is in its log already. That needs the locks of all
- * transactions that have prewritten there: those that stood when the leadership began are read once, all others come by the log.
+ * Computes each local leader's resolved timestamp, up to which all commits are in the region's log. That requires the locks of all
+ * prewritten transactions. Those that exist when the leadership begins are scanned once, and the rest are tracked from the log.
  */
 export class ResolvedTs implements RegionObserver {
   readonly #env: Env
   readonly #store: RegionStore
   readonly #concurrency: ConcurrencyManager
   readonly #led = new Map<RegionId, LedRegion>()
-  /** In which something has changed since somebody looked, or that are held back: all others go with the time. */
+  /** The regions that changed since the last round or are held back by a lock. All others advance with PD's time. */
   readonly moving = new Set<LedRegion>()
   readonly #unread: LedRegion[] = []
   #reading = 0
@@ -88,7 +88,10 @@ export class ResolvedTs implements RegionObserver {
     this.#move(led, index)
   }
 
-  /** Others may apply it first, and commit in those keys. Whoever relies on what is told from now on has applied it, too, and knows. */
+  /**
+   * Other replicas may apply the split or merge first and commit in those keys. Advance the index, so that a follower that
+   * relies on a later safe timestamp must have applied the entry too.
+   */
   onReshaping(regionId: RegionId, index: LogIndex): void {
     const led = this.#led.get(regionId)
     if (led !== undefined) this.#move(led, index)
@@ -115,7 +118,7 @@ export class ResolvedTs implements RegionObserver {
     this.moving.add(led)
   }
 
-  /** Asynchronous commits that are under way have no lock in any log yet. */
+  /** Marks the regions that have an async commit in flight, whose lock is not in any log yet. */
   moveLocked(): void {
     for (const { engineKey } of this.#concurrency.held) {
       const led = this.#led.get(this.#store.regionAt(engineKey)?.regionId ?? 0 as RegionId)
@@ -124,8 +127,9 @@ export class ResolvedTs implements RegionObserver {
   }
 
   /**
-   * @param now  a timestamp of PD at or below which nothing commits any more at a calculated timestamp (`Timestamps.fresh`)
-   * @returns up to where all commits are in the log, at `led.index`; undefined: not known yet
+   * The region's resolved timestamp.
+   * @param now  a timestamp from PD that all future calculated commit timestamps exceed (`Timestamps.fresh`)
+   * @returns the timestamp up to which all commits are in the log at `led.index`; undefined until the initial scan ends
    */
   upTo(led: LedRegion, now: Ts): Ts | undefined {
     const oldest = led.locks.oldest
@@ -149,7 +153,7 @@ export class ResolvedTs implements RegionObserver {
     return earliest !== undefined && earliest <= ts ? tsPrevious(earliest) : ts
   }
 
-  // —— locks that stood before
+  // --- initial lock scan ----
 
   readonly #readNext = (): void => {
     while (this.#reading < readingMax) {
@@ -183,7 +187,7 @@ export class ResolvedTs implements RegionObserver {
     this.#readNext()
   }
 
-  /** Reads what the engine has, with all that was applied so far. */
+  /** Runs a read on the engine once the entries up to `led.index` are visible. */
   #see<T>(led: RegionAt, read: (source: RecordSource) => T, done: (found: Result<T, unknown>) => void): void {
     const { region: { regionId, epoch }, index } = led
     const context: RequestContext = { regionId, epoch, peerId: peerId(0), timeoutMs }
@@ -193,7 +197,9 @@ export class ResolvedTs implements RegionObserver {
     })
   }
 
-  /** @param done  true: with all that was applied so far, and `index` at least, nobody who began at `maxTs` or before has any lock there */
+  /**
+   * @param done  gets true if no transaction that began at or before `maxTs` has a lock, with at least the entries up to `index` applied
+   */
   isFree({ region, index }: RegionAt, maxTs: Ts, done: (isFree: boolean) => void): void {
     const led = this.#led.get(region.regionId)
     if (led === undefined) return done(false)
@@ -204,7 +210,7 @@ export class ResolvedTs implements RegionObserver {
     })
   }
 
-  /** Finds out which large transactions are over. To be called now and then. */
+  /** Scans for the locks of large transactions, to find those that have finished. Call it periodically. */
   checkLarge(): void {
     for (const led of this.moving) for (const txn of led.locks.large) this.#look(led, txn, led.region.startKey)
   }
@@ -219,7 +225,7 @@ export class ResolvedTs implements RegionObserver {
   }
 }
 
-/** The next locks of a range, as they are stored. */
+/** Reads the next page of undecoded locks in a range. */
 function lockRows(source: RecordSource, start: Uint8Array, end: Uint8Array): LockRows {
   const page = source.scan({ cf: Cf.Lock, start, end, rowsMax: pageRows, bytesMax: pageBytes })
   return { rows: page.rows, resume: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }

@@ -11,10 +11,10 @@ import type { LedRegion, ResolvedTs } from './resolved-ts.js'
 import type { SafeTs, SafeTsChange } from './safe-ts.js'
 import type { Timestamps } from '../timestamps.js'
 
-/** What is told of a round is confirmed in the next: so what followers know is less than two of these old. */
+/** The interval between rounds. A round's result is sent with the next one, so followers lag by less than two intervals. */
 export const advanceMsDefault = 900
 const answerMsMax = 500
-/** Of one message. With more to tell, the timestamp for all waits. */
+/** The most changes in one message. While more are queued, the store-wide timestamp does not advance. */
 const changesMax = 8_192
 
 export interface SafeTsPorts {
@@ -22,18 +22,18 @@ export interface SafeTsPorts {
   readonly storeId: StoreId
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
-  /** Of this store. */
+  /** This store's own safe timestamps. */
   readonly safe: SafeTs
   readonly channelTo: ChannelTo
   readonly advanceMs: number
 }
 
-/** A store with replicas of what is led here. */
+/** The stream of updates to one store that has replicas of regions led here. */
 interface Stream {
   sequence: number
-  /** It knows nothing yet, or nobody can tell. */
+  /** The next message must be a full one, because the store has no state yet or may have missed a message. */
   isNew: boolean
-  /** It has answered the last time. */
+  /** Whether the store responded to the last message. */
   isHeard: boolean
   readonly changes: Map<RegionId, SafeTsChange>
 }
@@ -41,9 +41,9 @@ interface Stream {
 interface Told {
   readonly led: LedRegion
   change: SafeTsChange
-  /** Who is told of it. */
+  /** The peers that receive the region's updates. */
   peers: readonly PeerRef[]
-  /** Stores that have heard of a newer term, or have no replica. */
+  /** The stores that have seen a newer term, or have no replica of the region. */
   doubts: Set<StoreId> | undefined
 }
 
@@ -52,32 +52,32 @@ interface Measured {
   readonly version: number
   readonly index: number
   readonly ts: Ts | undefined
-  /** A transaction is open. It may have begun after `now` was given out, and holds back the next one. */
+  /** The region has an open transaction. It may have begun after `now` was issued, but it holds back the next timestamp. */
   readonly isLocked: boolean
 }
 
 /**
- * Tells the followers of all regions that are led here up to when their data is whole: one message a store and round, about what has
- * changed alone. A region in which nothing does costs nothing: the timestamp that comes for all is its own.
+ * Sends safe timestamps to the followers of all regions that this store leads. Each round sends one message per store, with
+ * only the regions that changed. Idle regions cost nothing: they are *open*, and follow one store-wide timestamp.
  *
- *   PD's now ─► what has moved: where is it resolved? ─► a message to each store ─► answers: who has not heard of a newer leader
- *                                                                                      └─► a majority: true, and told with the next one
+ *   timestamp from PD ─► resolve the changed regions ─► a message to each store ─► responses: who has seen no newer term
+ *                                                                                  └─► a majority: valid, and sent in the next round
  *
- * A majority that has followed us *after* the timestamp was given out has elected nobody before: so nobody else has committed below it.
+ * If a majority still follows this leader *after* the timestamp was issued, no other leader can have committed below it.
  */
 export class SafeTsRounds implements RegionObserver {
   readonly #ports: SafeTsPorts
   readonly #streams = new Map<StoreId, Stream>()
   readonly #told = new Map<RegionId, Told>()
-  /** Up to there all open regions are whole. */
+  /** The store-wide safe timestamp, which applies to all open regions. */
   #closedTs = tsZero
-  /** Stores that did not answer in the last round. */
+  /** The ids of the stores that did not respond in the last round, joined for comparison. */
   #silent = ''
   #isBusy = false
-  /** PD's last word, and when it came. */
+  /** The last timestamp from PD, and when it arrived. */
   #now = tsZero
   #nowAtMs = 0
-  /** Of the round under way, which has taken these out of `resolved.moving`. */
+  /** The regions of the current round, which has removed them from `resolved.moving`. */
   #measured: readonly Measured[] = []
 
   constructor(ports: SafeTsPorts) {
@@ -92,7 +92,7 @@ export class SafeTsRounds implements RegionObserver {
     }, true)
   }
 
-  // —— what is led here
+  // --- region events -
 
   onLeading(region: Region): void {
     const led = this.#ports.resolved.get(region.regionId)!
@@ -108,7 +108,7 @@ export class SafeTsRounds implements RegionObserver {
     this.#told.delete(regionId)
   }
 
-  /** Who is new knows nothing of the region. Who has left may keep its replica for long, and hears of no more changes: it stays behind. */
+  /** A new member needs the region's state. A removed one may keep its replica for long without updates, so its timestamp is frozen. */
   onMembers({ regionId, peers }: Region): void {
     const told = this.#told.get(regionId)
     if (told === undefined) return
@@ -117,7 +117,7 @@ export class SafeTsRounds implements RegionObserver {
     this.#tell(peers, told.change)
   }
 
-  /** As far as it has come, and no further with the timestamp for all. */
+  /** Freezes a region at its current safe timestamp, so that it no longer follows the store-wide one. */
   #closed(change: SafeTsChange): SafeTsChange {
     return change.isOpen ? { ...change, ts: this.#closedTs, isOpen: false } : change
   }
@@ -130,14 +130,14 @@ export class SafeTsRounds implements RegionObserver {
     }
   }
 
-  /** It stays where it was, whatever comes for all. */
+  /** Freezes an open region's safe timestamp, and notifies its peers. */
   #hold(told: Told): void {
     if (!told.change.isOpen) return
     told.change = this.#closed(told.change)
     this.#tell(told.led.region.peers, told.change)
   }
 
-  // —— rounds
+  // --- rounds 
 
   #round(): void {
     const { timestamps, resolved } = this.#ports
@@ -155,7 +155,7 @@ export class SafeTsRounds implements RegionObserver {
       const measured = this.#measured = [...resolved.moving].map((led): Measured => ({
         led, version: led.region.epoch.version, index: led.index, ts: resolved.upTo(led, now), isLocked: led.locks.oldest !== undefined,
       }))
-      // Whatever changes from now on is looked at in the next round.
+      // Later changes are handled in the next round.
       resolved.moving.clear()
       this.#ask(answered => {
         this.#conclude(now, measured, answered)
@@ -176,7 +176,7 @@ export class SafeTsRounds implements RegionObserver {
         if (storeId !== own) stream.isNew = true
         continue
       }
-      // Who has been silent is not waited for.
+      // Do not wait for a store that did not respond last time.
       if (stream.isHeard) waiting.add(storeId)
       stream.isHeard = false
       channel.send('TellSafeTs', this.#next(storeId, stream), { timeoutMs: answerMsMax }, result => {
@@ -209,7 +209,7 @@ export class SafeTsRounds implements RegionObserver {
     return { sequence: ++stream.sequence, isAll, closedTs: stream.changes.size === 0 ? this.#closedTs : tsZero, changes }
   }
 
-  /** It is asked again with each round: its replica may only be on its way. */
+  /** Records that a store did not confirm this leader. The region is resent each round, because its replica may not exist there yet. */
   #doubt(storeId: StoreId, regionId: RegionId): void {
     const told = this.#told.get(regionId)
     if (told === undefined || peerOnStore(told, storeId) === undefined) return
@@ -221,7 +221,7 @@ export class SafeTsRounds implements RegionObserver {
 
   #conclude(now: Ts, measured: readonly Measured[], answered: ReadonlySet<StoreId>): void {
     const { resolved, safe, storeId: own } = this.#ports
-    // Who has not been told that we lead could not say that it knows better.
+    // A store that has not been sent this leadership could not have disputed it, so its response does not count.
     const isUntold = (storeId: StoreId, id: RegionId): boolean => storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
     const isAgreed = ({ led: { region: { regionId, peers } }, doubts }: Told): boolean =>
       haveMajority(peers, ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUntold(storeId, regionId))
@@ -229,7 +229,7 @@ export class SafeTsRounds implements RegionObserver {
     const isSame = silent === this.#silent
     this.#silent = silent
     const looked = new Set(measured.map(({ led }) => led))
-    // Others stood still, and are confirmed as before, unless somebody else is silent now or doubts.
+    // Unchanged regions stay confirmed, unless the set of silent stores has changed or a store disputes them.
     for (const led of isSame ? resolved.moving : resolved.all) {
       const told = looked.has(led) ? undefined : this.#told.get(led.region.regionId)
       if (told?.change.isOpen !== true || isAgreed(told)) continue
@@ -256,7 +256,7 @@ export class SafeTsRounds implements RegionObserver {
     const known = change.isOpen ? this.#closedTs : change.ts
     if (!isOpen) this.#ports.resolved.moving.add(led)
     if (version === change.version && (isOpen ? change.isOpen && change.index === index : ts! <= known)) {
-      // Held back where it was, whatever comes for all.
+      // The region has not advanced, so it must not follow the store-wide timestamp.
       if (!isOpen) this.#hold(told)
       return
     }
@@ -264,9 +264,9 @@ export class SafeTsRounds implements RegionObserver {
     this.#tell(led.region.peers, told.change)
   }
 
-  // —— for people
+  // --- status --
 
-  /** Nothing is committed any more at this timestamp or below in what is led here, and why not later. */
+  /** The minimum resolved timestamp of the regions that this store leads, and the lock that holds it back. */
   report(): { readonly resolvedTs: Ts; readonly heldBy: HoldingLock | undefined } {
     let resolvedTs = this.#closedTs
     let oldest: LedRegion | undefined
@@ -281,7 +281,7 @@ export class SafeTsRounds implements RegionObserver {
     return { resolvedTs, heldBy: sample && { key: sample.key, primary: sample.lock.primary, startTs: sample.lock.startTs } }
   }
 
-  /** By PD's clock, which goes on while PD is away. 0: not known, or nothing is led here. */
+  /** The age of a timestamp by PD's clock, extrapolated while PD is unreachable. 0 if it is unknown or this store leads nothing. */
   secondsSince(ts: Ts): number {
     if (ts === tsZero || this.#now === tsZero || this.#told.size === 0) return 0
     return Math.max(0, Number((this.#now - ts) >> 18n) + this.#ports.env.clock.monotonicMs() - this.#nowAtMs) / 1_000

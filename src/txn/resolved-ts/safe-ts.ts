@@ -10,11 +10,11 @@ import type { Requests, Responses } from '../../wire/messages.js'
 
 export type SafeTsChange = Requests['TellSafeTs']['changes'][number]
 
-/** A store that leads regions of which there are replicas here. */
+/** A store that leads regions with replicas on this one. */
 interface Source {
   sequence: number
   closedTs: Ts
-  /** Regions that it was not told yet that we doubt. */
+  /** The regions whose leadership this store will dispute in its next response. */
   readonly doubted: Set<RegionId>
 }
 
@@ -22,8 +22,8 @@ interface Source {
 type RegionInEpoch = Pick<Region, 'regionId' | 'epoch'>
 
 /**
- * Nothing is committed any more at `ts` or below but what the region's log has up to `index`: true for ever, whoever says it, of the keys
- * that the region had in this `version` of its epoch. A later one may have taken a neighbour, with transactions that are still open.
+ * States that all commits at or below `ts` are in the region's log up to `index`. That stays true under any leader, but only
+ * for the keys of this epoch `version`: a later one may have absorbed a neighbour with open transactions.
  */
 interface Fact {
   readonly version: number
@@ -34,15 +34,15 @@ interface Fact {
 interface Known {
   readonly source: Source
   readonly change: SafeTsChange
-  /** What was known before: it may need fewer entries. */
+  /** The previous fact, which may need fewer applied entries. */
   readonly before: Fact
 }
 
 const nothing: Fact = { version: 0, ts: tsZero, index: logIndex(0) }
 
 /**
- * Up to which timestamps the replicas of this store can answer reads without a word to anybody. Leaders tell (safe-ts-rounds.ts) what
- * changes; regions in which nothing does go on with the timestamp that comes for all.
+ * The safe timestamps of this store's replicas, up to which they serve reads without contacting the leader. Leaders send the
+ * regions that change (safe-ts-rounds.ts), and idle regions follow their leader's store-wide timestamp.
  */
 export class SafeTs implements RegionObserver {
   readonly #store: Pick<RegionStore, 'termOf'>
@@ -56,13 +56,13 @@ export class SafeTs implements RegionObserver {
   learn({ sequence, isAll, closedTs, changes }: Requests['TellSafeTs'], from: StoreId): Result<Responses['TellSafeTs'], ServerError> {
     let source = this.#sources.get(from)
     if (isAll) {
-      // What it does not tell any more stays as it is.
+      // A full update: the regions that it omits keep their current safe timestamp.
       for (const known of this.#regions.values()) if (known.source === source) this.#settle(known)
       this.#sources.set(from, source = { sequence: sequence - 1, closedTs, doubted: new Set() })
     }
     if (source === undefined || source.sequence + 1 !== sequence) return err({ kind: 'StaleCommand' })
     source.sequence = sequence
-    // Those that are told anew first: what they had goes by the old closedTs.
+    // Apply the changes first, because the regions' previous state depends on the old closedTs.
     for (const change of changes) this.#change(source, change)
     if (closedTs > source.closedTs) source.closedTs = closedTs
     const doubted = [...source.doubted]
@@ -81,7 +81,7 @@ export class SafeTs implements RegionObserver {
     this.#regions.set(regionId, { source, change, before: known === undefined ? nothing : factOf(known) })
   }
 
-  /** Its source speaks of it no longer. */
+  /** Freezes a region's safe timestamp, because its source no longer reports it. */
   #settle(known: Known): void {
     this.#regions.set(known.change.regionId, { ...known, change: { ...known.change, ...factOf(known), isOpen: false } })
   }
@@ -96,14 +96,14 @@ export class SafeTs implements RegionObserver {
     this.#regions.delete(regionId)
   }
 
-  /** The latest that is known; its `ts` is 0 when nothing is. */
+  /** The region's latest safe timestamp and index. `ts` is 0 if none is known. */
   of({ regionId, epoch }: RegionInEpoch): Fact {
     const known = this.#regions.get(regionId)
     const fact = known === undefined ? nothing : factOf(known)
     return fact.version >= epoch.version ? fact : nothing
   }
 
-  /** @returns the entry up to which a replica must have come to answer reads at `ts`; undefined: something may be missing yet */
+  /** @returns the index that the replica must have applied to serve reads at `ts`; undefined if `ts` is not yet safe */
   indexFor(region: RegionInEpoch, ts: Ts): LogIndex | undefined {
     const before = this.#regions.get(region.regionId)?.before
     if (before === undefined) return undefined

@@ -20,14 +20,14 @@ import { readRecords, readValues } from '../read/records.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
 
-/** Of one answer, without values that are longer than the rest. */
+/** The size limit of one response. Its last value may exceed it. */
 export const answerBytesMax = 1 << 20
-/** Answers that others are about to ask for, too, and for how long that is likely. */
+/** The size and lifetime of the cache of recent responses, which other watchers are likely to request too. */
 const recentBytesMax = 16 << 20
 const recentMs = 100
-/** To put together so few costs less than to know them again. */
+/** Building a response with fewer changes is cheaper than looking it up in the cache. */
 const fewChanges = 8
-/** Searches among old versions at a time; others wait. */
+/** The number of concurrent scans of old versions. Others wait. */
 const searchesMax = 4
 /** Values requested from the engine for one response. */
 const valuesMax = 4_096
@@ -36,13 +36,13 @@ const timeoutMs = 10_000
 export type WatchAnswer = RpcResult<'KvWatch'>
 export type AnswerWatch = (answer: WatchAnswer) => void
 
-/** What somebody watches, and how far he has come. */
+/** A watched range and its cursor. */
 export interface Watched {
   readonly led: LedRegion
-  /** In which the region had all of the range. */
+  /** An epoch in which the region contained the whole range. */
   readonly epoch: Epoch
   readonly start: Uint8Array
-  /** Within the region. */
+  /** Clipped to the region. */
   readonly end: Uint8Array
   readonly cursor: Cursor
 }
@@ -63,8 +63,8 @@ const isUnread = ({ value }: Change): boolean => value === undefined
 const isLong = (change: Change): boolean => isUnread(change) && change.shortValueBytes === undefined
 
 /**
- * Answers to watchers, each put together once: all who have come as far on the same range are sent the same bytes, also those who ask
- * while it is being read, or a moment later.
+ * Builds each watch response once. Watchers with the same range and cursor share its bytes, including those that poll while it
+ * is being read or shortly after.
  */
 export class WatchAnswers {
   readonly #env: Env
@@ -82,13 +82,13 @@ export class WatchAnswers {
     this.backlogs = new WatchBacklogs(env)
   }
 
-  /** Changes that are known but for their long values. */
+  /** Responds with changes from the region's change log, after reading any long values. */
   tell(watched: Watched, part: Part, done: AnswerWatch): void {
     if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchAnswer(part))
     this.#once(watched, done, all => { this.#withValues(watched, part, all) })
   }
 
-  /** Changes that are older than the region's change log. @param upTo  the resolved timestamp */
+  /** Responds with changes that are older than the region's change log. @param upTo  the resolved timestamp */
   search(watched: Watched, upTo: Ts, done: AnswerWatch): void {
     this.#once(watched, done, all => {
       if (this.#fromBacklog(watched, all)) return
@@ -122,7 +122,7 @@ export class WatchAnswers {
     })
   }
 
-  /** What comes behind a place stays true: whoever hears only a part of it goes on from there. */
+  /** Caches a response. It stays valid for its cursor even if newer changes exist, because the watcher continues from its end. */
   #remember(name: string, answer: WatchAnswer): void {
     if (!answer.ok || answer.value.changes.length === 0) return
     const { length: bytes } = answer.value.changes.bytes
@@ -161,7 +161,7 @@ export class WatchAnswers {
     })
   }
 
-  /** May something be gone that is behind the cursor? To be asked after it was read, too. */
+  /** The error if GC may have deleted changes after the cursor. Check it again after reading. */
   tooOld(cursor: Cursor): Result<never, ServerError> | undefined {
     const { safePoint } = this.#store
     return neededTs(cursor) < safePoint ? err({ kind: 'BelowSafePoint', safeTs: safePoint }) : undefined

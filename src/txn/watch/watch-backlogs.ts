@@ -2,7 +2,7 @@ import type { Env, Timer } from '../../common/env.js'
 import type { Cursor } from '../../mvcc/changes.js'
 import type { Backlog } from '../../mvcc/past-changes.js'
 
-/** Of one backlog: about 200,000 changes with short keys. */
+/** The size limit of one backlog: about 200,000 changes with short keys. */
 export const backlogBytesMax = 16 << 20
 const storeBytesMax = 64 << 20
 const backlogsMax = 1_024

@@ -25,23 +25,23 @@ import type { AnswerWatch } from './watch-answers.js'
 import { WatchPolls } from './watch-polls.js'
 import type { Poll } from './watch-polls.js'
 
-/** Of one region's latest changes, and of all together. */
+/** The size limits of one region's change log, and of all change logs of the store. */
 const regionBytesMax = 8 << 20
 const storeBytesMax = 64 << 20
-/** A commit waits so long for others to be told with it, and longer the more are to be told: they cost time that others want, too. */
+/** The delay that batches commits for watchers. It grows with the number of responses, which compete with other work for the CPU. */
 const gapMsMin = 4
 const gapMsMax = 80
-/** When it comes this soon after the last were told, more will: it waits as long, and a stream of commits costs half the rounds. */
+/** A commit this soon after the last responses suggests a stream of them. It waits this long too, which halves the rounds. */
 const streamGapMs = 15
 const gapMsPerAnswer = 0.06
 const againMs = 50
-/** Who was not told anything hears how far all is known; whose region nobody watches any more forgets its changes. */
+/** Each sweep sends expired polls the current resolved timestamp, and drops the change logs of regions that are no longer watched. */
 const sweepMs = 100
 const idleMs = 10_000
 const waitMsMax = 30_000
 /** Watchers are shown the locks of transactions older than this, to resolve or push them: their clients may be gone. */
 const heldMsMin = 1_500
-/** Of the locks in one response. */
+/** Limits on the blocking locks in one response. */
 const blockersMax = 1_024
 const blockerBytesMax = 1 << 20
 /** So many polls of a region get all those locks in one sweep. The rest get one, because one client is enough to resolve them. */
@@ -73,19 +73,19 @@ interface WatchedRegion {
 }
 
 /**
- * Changes of regions that are led here, for those who watch them. They are told when nothing can be committed before them any more: that
- * needs a timestamp of PD, asked for right after a commit, for all regions together. Who has come as far as the latest changes go is told
- * out of memory; whoever is older, or slower, out of the versions that the engine keeps.
+ * Serves watches on the regions that this store leads. A change is sent once no transaction can commit before it. That needs a
+ * timestamp from PD, which is requested right after a commit, once for all regions. Watchers that are up to date are served
+ * from an in-memory change log, and older or slower ones from the engine's stored versions.
  */
 export class WatchHub implements RegionObserver {
   readonly #ports: WatchPorts
   readonly #answers: WatchAnswers
   readonly #regions = new Map<RegionId, WatchedRegion>()
   #isDue = false
-  /** Something has happened since PD was asked: its answer may be too old for that. */
+  /** A commit or poll arrived after the timestamp in flight was requested, so another round is needed. */
   #isStirred = false
   #retry: Timer | undefined
-  /** Questions that are not answered. */
+  /** The number of polls that have not been answered. */
   #open = 0
   #isSweeping = false
   #answered = 0
@@ -173,7 +173,7 @@ export class WatchHub implements RegionObserver {
     this.#answers.tell(poll, part, poll.respond)
   }
 
-  // —— what happens to regions
+  // --- region events --------
 
   // hot path: bench txn
   onApplied(regionId: RegionId, _index: LogIndex, records: Uint8Array): void {
@@ -202,7 +202,7 @@ export class WatchHub implements RegionObserver {
     this.#ports.env.defer(() => { for (const { respond } of polls) respond(err(error)) })
   }
 
-  // —— how far all is known
+  // --- advancing the resolved timestamp 
 
   #soon(): void {
     this.#isStirred = true
@@ -223,7 +223,7 @@ export class WatchHub implements RegionObserver {
 
   readonly #advance = (): void => {
     const { timestamps, resolved } = this.#ports
-    // A log that is begun later may lack what was committed since PD has answered.
+    // Remember each region's current log. One that is created later may lack commits above this timestamp.
     const needy = [...this.#regions.values()].filter(isNeedy).map(region => ({ region, log: region.log }))
     this.#isStirred = false
     this.#isDue = needy.length > 0
@@ -236,7 +236,7 @@ export class WatchHub implements RegionObserver {
     })
   }
 
-  /** Nobody else has led when `now` was given out, if we can say so now. */
+  /** Advances a region to `now` after a leader read, which confirms that no other store led it when `now` was issued. */
   #ask(region: WatchedRegion, now: Ts): void {
     const { led, log } = region
     const { store, resolved } = this.#ports
@@ -246,7 +246,7 @@ export class WatchHub implements RegionObserver {
         log.begin(now)
         this.#resolve(region, resolved.upToForWatches(led, now) ?? log.mark)
       }
-      // A transaction that is open holds it back: it is looked at again when that ends, and now and then.
+      // An open transaction holds the region back. Check again when it ends, and periodically.
       if (isNeedy(region)) this.#again()
     })
   }
@@ -292,7 +292,9 @@ export class WatchHub implements RegionObserver {
     }
   }
 
-  /** Where nothing happens this costs no question. A successor may have said it, of entries that are not here. */
+  /**
+   * Advances an idle region to its safe timestamp, without a request to PD. A newer leader's may refer to entries that are missing here.
+   */
   #followSafeTs(region: WatchedRegion): void {
     const { led, log } = region
     const { store, safe, resolved } = this.#ports
@@ -308,7 +310,7 @@ export class WatchHub implements RegionObserver {
     const blockers = this.#blockers(led)
     for (const [at, poll] of expired.entries()) {
       polls.delete(poll, log.mark)
-      // The latest, because the client of an earlier poll may have left.
+      // Choose the latest polls, because the client of an earlier one may have left.
       const isResolver = at >= expired.length - resolversMax
       poll.respond(watchAnswer({ changes: [], next: poll.cursor }, isResolver ? blockers : blockers.slice(0, 1)))
     }
@@ -344,7 +346,7 @@ function restartLog(region: WatchedRegion): void {
   region.log = new ChangeLog(regionBytesMax)
 }
 
-/** Records what a watcher has found at the primary keys of open transactions. */
+/** Records the lower bounds of commit timestamps that a watcher found at the primary keys of open transactions. */
 function push({ locks }: LedRegion, bounds: readonly Ts[]): void {
   const byStart = new Map<Ts, Ts>()
   for (let at = 0; at + 1 < bounds.length; at += 2) byStart.set(bounds[at]!, bounds[at + 1]!)

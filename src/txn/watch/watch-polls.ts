@@ -50,7 +50,7 @@ export class WatchPolls {
     } else if (this.active.delete(poll) && poll.wanted > 0n) this.#wanting--
   }
 
-  /** For when changes after `mark` may be missed. */
+  /** Makes all parked polls active, because changes after `mark` may be missed. */
   activateAll(mark: Ts): void {
     for (const poll of this.#parked) {
       this.delete(poll, mark)
