@@ -1,4 +1,4 @@
-/** A broken invariant: our bug, never the caller's. The process that sees one stops rather than lies. */
+/** A broken invariant, which is a bug in karst and never the caller's fault. Stopping is safer than returning a wrong result. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
@@ -13,5 +13,5 @@ export function unreachable(value: never, what = 'value'): never {
   throw new AssertionError(`unreachable ${what}: ${JSON.stringify(value)}`)
 }
 
-/** Spells an ignored result, with the reason, where an empty catch would hide it. */
+/** Marks a result as deliberately ignored, with the reason, where an empty catch would hide that. */
 export function ignore(_result: unknown, _why: string): void {}

@@ -4,7 +4,7 @@ interface Failure {
   why: string
 }
 
-/** Who failed waits, longer each time; who does well again, or has not been heard of for long, starts anew. */
+/** Exponential backoff per key. A key's backoff resets when it succeeds, or has not failed for a long time. */
 export class Backoffs<Key> {
   readonly #failures = new Map<Key, Failure>()
 
@@ -12,7 +12,7 @@ export class Backoffs<Key> {
 
   get size(): number { return this.#failures.size }
 
-  /** @param leastMs  what the other side has asked for */
+  /** @param leastMs  the minimum wait that the other side requested */
   failed(key: Key, why: string, nowMs: number, leastMs = 0): void {
     const count = (this.#failures.get(key)?.count ?? 0) + 1
     const waitMs = Math.min(this.msMax, Math.max(leastMs, this.msMin * 2 ** Math.min(count - 1, 30)))
@@ -23,7 +23,7 @@ export class Backoffs<Key> {
 
   isPaused(key: Key, nowMs: number): boolean { return nowMs < (this.#failures.get(key)?.untilMs ?? -Infinity) }
 
-  /** In words for people; undefined: no need to wait. */
+  /** Describes why the key is paused, for messages; undefined if it is not. */
   reason(key: Key, nowMs: number): string | undefined {
     const failure = this.#failures.get(key)
     if (failure === undefined || failure.untilMs <= nowMs) return undefined
@@ -31,7 +31,7 @@ export class Backoffs<Key> {
     return `${failure.why}${times}; next attempt in ${Math.ceil((failure.untilMs - nowMs) / 1_000)} s`
   }
 
-  /** Memory of what is long over goes. */
+  /** Forgets the failures whose backoff ended long ago. */
   expire(nowMs: number): void {
     for (const [key, { untilMs }] of this.#failures) if (nowMs - untilMs >= this.msMax) this.#failures.delete(key)
   }

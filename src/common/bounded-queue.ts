@@ -1,6 +1,6 @@
 import { assert } from './assert.js'
 
-/** First in, first out, with a limit in items and in bytes. When full it says so; it never waits. */
+/** A FIFO queue with limits on items and bytes. When it is full, `push` fails instead of waiting. */
 export class BoundedQueue<T> {
   #items: { item: T; bytes: number }[] = []
   #head = 0

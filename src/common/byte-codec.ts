@@ -10,10 +10,10 @@ export class NewerFormatError extends StorageError {
   }
 }
 
-/** `varint`: little-endian base-128, PD's records. `wide`: eight bytes, little-endian, those of a store. */
+/** How integers are encoded. `varint`: little-endian base-128, for PD's records. `wide`: eight bytes little-endian, for a store's. */
 export type NumberForm = 'varint' | 'wide'
 
-/** Small records that outlive a process. Strings and byte strings carry their length. Same value, same bytes. */
+/** Encodes small persistent records, deterministically. Strings and byte strings are prefixed with their length. */
 export class ByteWriter {
   readonly #isWide: boolean
   #bytes = new Uint8Array(128)
@@ -70,7 +70,7 @@ export class ByteWriter {
   finish(): Uint8Array { return copyBytes(this.#bytes.subarray(0, this.#length)) }
 }
 
-/** Reads what ByteWriter wrote; anything else is corruption and throws StorageError('corruption'), which names `what`. */
+/** Decodes what ByteWriter wrote. Anything else throws StorageError('corruption') with a message that names `what`. */
 export class ByteReader {
   readonly #source: Uint8Array
   readonly #what: string

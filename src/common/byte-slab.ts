@@ -1,4 +1,4 @@
-/** Of one slab. What is kept of it keeps all of it: small enough that one forgotten piece costs little. */
+/** The size of one slab. One retained piece keeps the whole slab alive, so it is small. */
 const slabBytesDefault = 16 << 10
 /** Larger pieces get memory of their own. */
 export const slabPieceBytesMax = 2 << 10

@@ -1,4 +1,4 @@
-/** Bytes are Uint8Array everywhere. `subarray` is a view, `copyBytes` is a copy; `.slice` is never used. */
+/** All binary data is Uint8Array. Use `subarray` for a view and `copyBytes` for a copy, never `.slice`. */
 
 export const emptyBytes: Uint8Array = new Uint8Array(0)
 
@@ -44,10 +44,10 @@ const decoder = new TextDecoder()
 export const utf8 = (text: string): Uint8Array => encoder.encode(text)
 export const fromUtf8 = (bytes: Uint8Array): string => decoder.decode(bytes)
 
-/** By length. V8 passes a plain array as arguments directly, but converts a typed one in its runtime. */
+/** Scratch arrays, indexed by length. V8 passes a plain array as arguments directly, but converts a typed one in its runtime. */
 const charCodes = Array.from({ length: 65 }, (_, length) => Array.from({ length }, () => 0))
 
-/** For Maps: key[from, end) with one character a byte, so texts compare as the bytes do. */
+/** Converts key[from, end) to a Map key with one character per byte, so the strings sort like the bytes. */
 export function textKeyAt(key: Uint8Array, from: number, end: number): string {
   const codes = charCodes[end - from]
   if (codes === undefined) return String.fromCharCode.apply(null, key.subarray(from, end) as unknown as number[])

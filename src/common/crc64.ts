@@ -1,4 +1,4 @@
-/** CRC-64 of ECMA-182, reflected, as TiKV's checksums have it: in halves of 32 bits, since a bigint a byte would be slow. */
+/** The reflected CRC-64 of ECMA-182, as in TiKV's checksums. It uses 32-bit halves, because a bigint per byte would be slow. */
 const polynomial = { high: 0xc96c5795, low: 0xd7870f42 }
 const highs = new Uint32Array(256)
 const lows = new Uint32Array(256)
@@ -14,7 +14,7 @@ for (let byte = 0; byte < 256; byte++) {
   lows[byte] = low
 }
 
-/** Of all parts, one behind the other. */
+/** The checksum of the concatenated parts. */
 export function crc64(...parts: readonly Uint8Array[]): bigint {
   let [high, low] = [-1, -1]
   for (const part of parts) {

@@ -4,7 +4,7 @@ import type { Region } from './region.js'
 
 const namedMax = 20
 
-/** What there is, for a message about what there is not. */
+/** Lists the existing items, for an error message about a missing one. */
 export const listText = (all: readonly (string | number)[]): string =>
   all.length === 0 ? 'none' : `${all.slice(0, namedMax).join(', ')}${all.length > namedMax ? ', …' : ''}`
 
@@ -16,7 +16,7 @@ export const noReplicaText = ({ regionId, peers }: Region, store: number): strin
 
 export const noRegionText = (id: number): string => `PD knows no region ${id}; \`karst ctl region\` lists them`
 
-/** A refusal of an operator's request, in words. */
+/** Formats the error of an administrative request as a sentence. */
 export function errorText(error: ServerError): string {
   if ('reason' in error) return error.reason
   if (error.kind === 'LimitExceeded') return `${error.limit} is ${error.max}, and this request has ${error.actual}`

@@ -63,7 +63,7 @@ export function isRegionError(error: ServerError): error is RegionError {
   return regionErrorKinds.has(error.kind)
 }
 
-/** The world broke (disk, corruption). Ends at the request boundary or the process boundary, nowhere between. */
+/** A storage failure, such as a disk error or corruption. It is handled only at the request boundary or the process boundary. */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
   constructor(readonly code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge', message: string, options?: ErrorOptions) {
@@ -79,14 +79,14 @@ export class BadRecordError extends StorageError {
   constructor(message: string, options?: ErrorOptions) { super('corruption', message, options) }
 }
 
-/** A call to the disk does not return, and so neither does the thread that made it. */
+/** A disk operation has not returned, so the thread that made it is stuck. */
 export class HungDiskError extends StorageError {}
 
-/** Nothing is broken: the others of the cluster use what this version of the program does not know. The message says what to do. */
+/** The cluster uses a feature that this version does not support. Nothing is damaged, and the message says what to do. */
 export class OutdatedError extends Error {
   override readonly name = 'OutdatedError'
 }
 
-/** Something on the disk is not what it was; not that an engine is closed, or full. */
+/** Whether the error indicates damaged or unreadable data, as opposed to a closed engine or a full disk. */
 export const isUnreadable = (error: unknown): error is StorageError =>
   error instanceof StorageError && (error.code === 'corruption' || error.code === 'io')

@@ -31,8 +31,9 @@ export class Histogram {
   }
 
   /**
-   * As Prometheus' series. With labels there are none before the first observation: most kinds never come.
-   * @param name  ends in `_seconds` @param labels  such as `kind="RawGet"`
+   * The histogram as Prometheus series. A labelled one has none before its first observation, because most kinds never occur.
+   * @param name  ends in `_seconds`
+   * @param labels  such as `kind="RawGet"`
    */
   figures(name: string, labels = ''): Record<string, number> {
     if (labels !== '' && !this.#buckets.some(count => count > 0)) return {}
@@ -50,20 +51,21 @@ export class Histogram {
 
 const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0)
 
-/** What was observed between two readings. A count that went back means a restart: then all of `now` is new. */
+/** The observations between two readings. A count that decreased means a restart, and then all of `now` is new. */
 export function bucketsSince(now: readonly number[], before: readonly number[] = []): readonly number[] {
   const added = now.map((count, at) => count - (before[at] ?? 0))
   return added.some(count => count < 0) ? now : added
 }
 
-/** Of several kinds of requests, or several stores, together. */
+/** Adds up the buckets of several request kinds or stores. */
 export function mergeBuckets(all: readonly (readonly number[])[]): readonly number[] {
   return Array.from({ length: boundCount + 1 }, (_, at) => sumOf(all.map(buckets => buckets[at] ?? 0)))
 }
 
 /**
- * Interpolated inside its bucket, as by Prometheus' `histogram_quantile`; never above the last bound.
- * @param quantile  0 to 1 @returns undefined: nothing was observed
+ * Estimates a quantile by interpolating inside its bucket, like Prometheus' `histogram_quantile`. It never exceeds the last bound.
+ * @param quantile  0 to 1
+ * @returns undefined if there are no observations
  */
 export function quantileMs(buckets: readonly number[], quantile: number): number | undefined {
   const total = sumOf(buckets)

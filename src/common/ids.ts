@@ -14,8 +14,8 @@ export type LogIndex = Branded<'LogIndex'>
 export type Ts = bigint & { readonly [brand]: 'Ts' }
 
 /**
- * The same integer, in the form that V8 stores in place. What comes of floating-point arithmetic is boxed, however small; and one boxed
- * index in one entry changes the hidden class of all entries, of which compiled code then converts each that it makes.
+ * Returns the same integer in the form that V8 stores inline. Results of floating-point arithmetic are boxed however small they are. One
+ * boxed index in one entry changes the hidden class of all entries, and compiled code then converts each one that it creates.
  */
 export const unboxed = (value: number): number => (value | 0) === value ? value | 0 : value
 

@@ -7,7 +7,7 @@ const depthMax = 16
 const isDeeperThan = (depth: number, value: unknown): boolean =>
   typeof value === 'object' && value !== null && (depth === 0 || Object.values(value).some(one => isDeeperThan(depth - 1, one)))
 
-/** JSON of a stranger. @returns the value, or what is wrong with the text */
+/** Parses untrusted JSON. @returns the value, or the reason why the text is invalid */
 export function parseJson(text: string): Result<unknown, string> {
   try {
     const value: unknown = JSON.parse(text)

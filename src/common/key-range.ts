@@ -1,14 +1,14 @@
 import { compareBytes, emptyBytes } from './bytes.js'
 import type { PackedKeys } from './packed-keys.js'
 
-/** Smallest key, and an exclusive end; `end` empty = no bound; `single`: just the one key `start`. Engine keys. */
+/** A range of engine keys, [start, end). An empty `end` is unbounded. With `single`, it is only the key `start`. */
 export interface KeyRange {
   readonly start: Uint8Array
   readonly end: Uint8Array
   readonly single: boolean
-  /** Of a list of keys: the largest, for errors; `end` lies just behind it and is no key. */
+  /** For the range of a list of keys: the largest, for error messages. `end` is just after it and is not a valid key. */
   readonly last?: Uint8Array
-  /** Whatever the region holds, from its start to its end. */
+  /** The range is the whole region, whatever its bounds are. */
   readonly isWhole?: true
 }
 
@@ -16,14 +16,14 @@ export const wholeRegion: KeyRange = { start: emptyBytes, end: emptyBytes, singl
 
 export const singleKey = (start: Uint8Array): KeyRange => ({ start, end: emptyBytes, single: true })
 
-/** The smallest key above this one; not an encoding itself, good for bounds only. */
+/** The smallest byte string after this key. It is not a valid encoded key, so use it only as a bound. */
 export function afterKey(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1)
   next.set(key)
   return next
 }
 
-/** From the smallest to just after the largest of some keys. */
+/** The range from the smallest key to just after the largest. */
 export function rangeOfKeys(keys: readonly Uint8Array[]): KeyRange {
   let smallest = keys[0] ?? emptyBytes
   let largest = smallest
@@ -34,7 +34,7 @@ export function rangeOfKeys(keys: readonly Uint8Array[]): KeyRange {
   return smallest === largest ? singleKey(smallest) : { start: smallest, end: afterKey(largest), single: false, last: largest }
 }
 
-/** The same of keys in one piece of memory. */
+/** Like rangeOfKeys, for packed keys. */
 export function rangeOfPackedKeys(keys: PackedKeys): KeyRange {
   const { smallest, largest } = keys.ends()
   return smallest === largest ? singleKey(smallest) : { start: smallest, end: afterKey(largest), single: false, last: largest }

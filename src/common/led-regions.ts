@@ -17,7 +17,7 @@ const mix = (hash: number, value: number): number => {
   return high ^ (high >>> 16)
 }
 
-/** What one region adds to the digest, by exclusive or: another epoch, leader or term adds something else. */
+/** One region's contribution to the digest, combined by XOR. It changes with the epoch, the leader and the term. */
 export function markOf(regionId: RegionId, { confVer, version }: Epoch, leaderId: PeerId, term: number): number {
   return mix(mix(mix(mix(mix(1, regionId), confVer), version), leaderId), term) >>> 0
 }

@@ -1,9 +1,8 @@
 import { emptyBytes } from './bytes.js'
 
 /**
- * Order-preserving byte codec of the field (MyRocks, TiKV): groups of 8 bytes padded with zeros, each
- * followed by 0xff minus the number of pad bytes. Encoded order equals plain order, and no encoded key is
- * a proper prefix of another, so that suffixes (timestamps) never disturb the order.
+ * The memcomparable codec of MyRocks and TiKV: groups of 8 bytes padded with zeros, each followed by 0xff minus the number of pad bytes. It
+ * preserves order, and no encoded key is a proper prefix of another, so a timestamp suffix never disturbs the order.
  */
 const groupBytes = 8
 const marker = 0xff

@@ -1,6 +1,6 @@
 import { copyBytes, emptyBytes } from './bytes.js'
 
-/** In front of a key: its length, u32 little-endian. */
+/** The size of the length that precedes each key, a little-endian u32. */
 export const keyHeaderBytes = 4
 
 /** Keys packed into one buffer, in the format of the wire protocol and the addon, so that a batch needs no object per key. */
@@ -65,7 +65,7 @@ export const keyLengthAt = (bytes: Uint8Array, at: number): number =>
 const keyAt = (bytes: Uint8Array, at: number): Uint8Array =>
   copyBytes(bytes.subarray(at + keyHeaderBytes, at + keyHeaderBytes + keyLengthAt(bytes, at)))
 
-/** Order of two keys by their places. */
+/** Compares the keys at two offsets. */
 function compareKeys(bytes: Uint8Array, left: number, right: number): number {
   if (left === right) return 0
   const leftBytes = keyLengthAt(bytes, left)

@@ -10,9 +10,9 @@ export interface PeerRef {
   readonly role: PeerRole
 }
 
-/** Its vote counts now; in a joint configuration in at least one of the two halves. */
+/** Whether the peer's vote counts now. In a joint configuration, that means in at least one half. */
 export const votes = ({ role }: PeerRef): boolean => role !== 'learner'
-/** Is this a majority of those who vote, of both sets in a joint configuration? */
+/** Whether the agreeing peers are a majority of the voters; in a joint configuration, of both halves. */
 export function haveMajority(peers: readonly PeerRef[], agrees: (peer: PeerRef) => boolean): boolean {
   const among = (isVoter: (peer: PeerRef) => boolean): boolean => {
     const voters = peers.filter(isVoter)
@@ -20,9 +20,9 @@ export function haveMajority(peers: readonly PeerRef[], agrees: (peer: PeerRef) 
   }
   return among(keepsVote) && (!isJoint(peers) || among(({ role }) => role === 'voter' || role === 'demotingVoter'))
 }
-/** It votes, and goes on voting when a joint configuration is left: who may lead, or take over. */
+/** Whether the peer is a voter and remains one after a joint configuration ends, so that it may take over leadership. */
 export const keepsVote = ({ role }: PeerRef): boolean => role === 'voter' || role === 'incomingVoter'
-/** Between two sets of voters: a majority of each is needed for everything. */
+/** Whether the peers are in a joint configuration, in which every decision needs a majority of both voter sets. */
 export const isJoint = (peers: readonly PeerRef[]): boolean =>
   peers.some(({ role }) => role === 'incomingVoter' || role === 'demotingVoter')
 
@@ -52,7 +52,7 @@ export function regionCovers(region: Region, start: Uint8Array, end: Uint8Array)
   return end.length !== 0 && compareBytes(end, region.endKey) <= 0
 }
 
-/** Where a range that begins in the region ends at the latest. Empty: no bound. */
+/** Clips the end of a range to the region. An empty end is unbounded. */
 export function endWithin(end: Uint8Array, { endKey }: Region): Uint8Array {
   if (end.length === 0) return endKey
   return endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end
@@ -81,5 +81,5 @@ export function sameRange(left: Region, right: Region): boolean {
   return equalBytes(left.startKey, right.startKey) && equalBytes(left.endKey, right.endKey)
 }
 
-/** What a leader reports as the down time of a replica that votes and has damaged rows: for ever, so it is replaced at once. */
+/** The down time that a leader reports for a replica with damaged rows. It is the maximum, so that PD replaces it at once. */
 export const damagedDownSeconds = 0xffff_ffff

@@ -5,7 +5,7 @@ export interface Row {
   readonly value: Uint8Array
 }
 
-/** In front of a row: u32 key bytes, u32 value bytes, little-endian. Key and value follow. */
+/** The size of a row's header: u32 key bytes, u32 value bytes, little-endian. The key and the value follow. */
 export const rowHeaderBytes = 8
 
 /** Rows packed into one buffer, in the format of the addon and the wire protocol, so that a scan page needs no object per row. */

@@ -1,6 +1,6 @@
 import type { RegionId } from './ids.js'
 
-/** What is counted of a region, in the order of all packed forms. */
+/** The traffic counters of a region, in the order that all packed forms use. */
 export const measures = ['reads', 'readBytes', 'writes', 'writtenBytes'] as const
 export type Measure = (typeof measures)[number]
 export type Counts = [reads: number, readBytes: number, writes: number, writtenBytes: number]
@@ -24,7 +24,7 @@ export class TrafficMeter {
   readonly #counts = new Map<RegionId, Counts>()
   #sequence = 0
   #sinceMs: number
-  /** Of all reports so far. */
+  /** The totals of all reports so far. */
   readonly totals = { readBytes: 0, writtenBytes: 0 }
 
   constructor(nowMs: number) { this.#sinceMs = nowMs }
@@ -49,7 +49,7 @@ export class TrafficMeter {
     return counts
   }
 
-  /** Begins anew. @returns undefined: nothing was served */
+  /** Returns the report and starts a new period. @returns undefined if no request was served */
   take(nowMs: number): Traffic | undefined {
     const ms = Math.round(nowMs - this.#sinceMs)
     this.#sinceMs = nowMs
@@ -69,8 +69,8 @@ export class TrafficMeter {
 const goldenRatio = 0.618_033_988_75
 
 /**
- * At most `rowsMax` rows (8 or more) with the same totals, by systematic sampling in proportion to size, for each measure by itself.
- * A large count stays as it is. Small ones are gathered and booked on one of their regions, in each report on others.
+ * Reduces a report to at most `rowsMax` rows (8 or more) with the same totals, by systematic sampling proportional to size, for each
+ * measure separately. Large counts are kept. Small ones are summed and attributed to one of their regions, a different one in each report.
  */
 export function sampleRows({ rows, sequence }: Traffic, rowsMax: number): readonly number[] {
   const length = rows.length - rows.length % rowLength

@@ -4,10 +4,10 @@ import type { Ts } from './ids.js'
 import { readBigU32, writeBigU32 } from './u32.js'
 
 /**
- * 64-bit numbers in bytes, ten times as fast as the DataView's BigInt methods.
+ * Encodes 64-bit numbers, ten times as fast as DataView's BigInt methods.
  *
- * A timestamp has one form in bytes: the eight bytes of NOT ts, big-endian. Newer sorts first, and the form in a record
- * is the form in a key: it can be copied from one to the other and compared without being decoded.
+ * A timestamp has one encoding: the eight bytes of NOT ts, big-endian, so that newer ones sort first. Keys and records both use
+ * it, so it can be copied between them and compared without decoding.
  */
 const word = new BigUint64Array(1)
 const halves = new Uint32Array(word.buffer)
@@ -16,14 +16,14 @@ assert(halves[0] === 1, 'a little-endian machine')
 
 export const tsBytes = 8
 export const tsZero = ts(0n)
-/** "The latest": no transaction has it. */
+/** Requests the latest version. No transaction has this timestamp. */
 export const tsMax = ts(0xffff_ffff_ffff_ffffn)
-/** The next greater timestamp; there is none after the greatest. */
+/** The next timestamp, saturating at tsMax. */
 export const tsNext = (value: Ts): Ts => (value === tsMax ? tsMax : value + 1n) as Ts
 export const tsPrevious = (value: Ts): Ts => (value === tsZero ? tsZero : value - 1n) as Ts
 export const laterTs = (left: Ts, right: Ts): Ts => left > right ? left : right
 
-/** @returns the position behind it */
+/** @returns the offset after the timestamp */
 export function writeTs(target: Uint8Array, at: number, value: Ts): number {
   word[0] = value
   writeBigU32(target, at, ~halves[1]!)
@@ -37,13 +37,13 @@ export function readTs(source: Uint8Array, at: number): Ts {
   return word[0] as Ts
 }
 
-/** Whether ts 0 stands there. */
+/** Whether the encoded timestamp at `at` is 0. */
 export function isTsZeroAt(source: Uint8Array, at: number): boolean {
   for (let i = 0; i < tsBytes; i++) if (source[at + i] !== 0xff) return false
   return true
 }
 
-/** A plain number, big-endian. @returns the position behind it */
+/** Writes a big-endian u64, not inverted. @returns the offset after it */
 export function writeU64(target: Uint8Array, at: number, value: bigint): number {
   word[0] = value
   writeBigU32(target, at, halves[1]!)

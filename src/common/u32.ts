@@ -1,6 +1,6 @@
 /**
- * Little-endian numbers without a DataView of their own, which costs more than all else where there are few of them: the bytes of a
- * short array have to leave V8's own heap for it.
+ * Writes a little-endian u32 without a DataView. For a few numbers, creating one is the main cost, because it moves a short
+ * array's bytes off V8's heap.
  */
 export function writeU32(target: Uint8Array, at: number, value: number): number {
   target[at] = value
@@ -13,14 +13,14 @@ export function writeU32(target: Uint8Array, at: number, value: number): number 
 export const readU32 = (source: Uint8Array, at: number): number =>
   (source[at]! | (source[at + 1]! << 8) | (source[at + 2]! << 16) | (source[at + 3]! << 24)) >>> 0
 
-/** u32 length, bytes. @returns the position behind them */
+/** Writes a u32 length and the bytes. @returns the offset after them */
 export function writeSized(target: Uint8Array, at: number, bytes: Uint8Array): number {
   const behind = writeU32(target, at, bytes.length)
   target.set(bytes, behind)
   return behind + bytes.length
 }
 
-/** Big-endian, as in keys and MVCC records. @returns the position behind it */
+/** Writes a big-endian u32, as in keys and MVCC records. @returns the offset after it */
 export function writeBigU32(target: Uint8Array, at: number, value: number): number {
   target[at] = value >>> 24
   target[at + 1] = value >>> 16
@@ -34,7 +34,7 @@ export const readBigU32 = (source: Uint8Array, at: number): number =>
 
 const float = new DataView(new ArrayBuffer(8))
 
-/** Little-endian. @returns the position behind it */
+/** Writes a little-endian f64. @returns the offset after it */
 export function writeF64(target: Uint8Array, at: number, value: number): number {
   float.setFloat64(0, value, true)
   return writeU32(target, writeU32(target, at, float.getUint32(0, true)), float.getUint32(4, true))

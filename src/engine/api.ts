@@ -11,10 +11,10 @@ export type Cf = (typeof Cf)[keyof typeof Cf]
 export const cfNames = ['default', 'lock', 'write', 'raft'] as const
 
 /**
- * Operations of a packed batch, little-endian records (native/LAYOUT.md):
+ * The operations of a packed batch. Its records are little-endian (native/LAYOUT.md):
  *   u8 op, u8 cf, u16 0, u32 keyBytes, u32 valueBytes, key, value
- * DeleteRange: key = start, value = end (empty = no bound). Ops from 16 on never reach an engine: they are the
- * state machine's own (store/apply resolves them to Put and Delete).
+ * For DeleteRange, key is the start and value the end (empty: unbounded). Ops from 16 on never reach an engine: they belong to
+ * the state machine, and store/apply resolves them to Put and Delete.
  */
 export const BatchOp = { Put: 1, Delete: 2, DeleteRange: 3 } as const
 export type BatchOp = (typeof BatchOp)[keyof typeof BatchOp]
@@ -82,7 +82,7 @@ export interface EngineReader {
   get(cf: Cf, key: Uint8Array): Uint8Array | undefined
   multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage
   scan(options: ScanOptions): ScanPage
-  /** @param tailBytes  only the last so many bytes of the value; default all */
+  /** @param tailBytes  return only this many bytes from the end of the value; default: all */
   tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined>
   tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage>
   tryScan(options: ScanOptions): Hot<ScanPage>
@@ -104,7 +104,7 @@ export interface RecordReader {
   readLater(request: Uint8Array, done: ReadDone<Uint8Array>): PendingRead | undefined
 }
 
-/** `tailBytes` of a whole value. */
+/** The `tailBytes` that requests the whole value. */
 export const wholeValue = 0x7fff_ffff
 
 /** How another thread of the process finds a snapshot: the engine's folder, and the snapshot's number. */
@@ -228,9 +228,9 @@ export interface Engine extends EngineReader {
   flush(onDone: () => void): void
   /** Reads only what would survive a crash now (RocksDB kPersistedTier). */
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined
-  /** Rough; data in memtables may be missing. */
+  /** An estimate of a range's size. It may miss data in memtables. */
   approximateBytes(cf: Cf, start: Uint8Array, end: Uint8Array): number
-  /** Rough, like `approximateBytes`. It counts all versions and tombstones. */
+  /** An estimate of a range's row count, like `approximateBytes`. It counts all versions and tombstones. */
   approximateRows(cf: Cf, start: Uint8Array, end: Uint8Array): number
   /** Some key that splits the range's data in about two halves; undefined when it has too little data. */
   middleKey(cf: Cf, start: Uint8Array, end: Uint8Array): Uint8Array | undefined
@@ -272,7 +272,7 @@ export interface RegionLog {
   readonly regionId: RegionId
   readonly truncatedIndex: LogIndex
   readonly truncatedTerm: Term
-  /** = truncatedIndex when there are no entries. */
+  /** Equal to truncatedIndex if there are no entries. */
   readonly lastIndex: LogIndex
   readonly hardState: HardState | undefined
 }

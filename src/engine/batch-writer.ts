@@ -8,24 +8,24 @@ import type { Cf } from './api.js'
 const initialBytes = 256
 const keptBytesMax = 4 << 20
 
-/** Packs operations into the record stream of engine/api.ts. `finish` hands the bytes out and starts anew. */
+/** Builds a packed batch in the record format of engine/api.ts. */
 export class BatchWriter {
   #buffer = new Uint8Array(initialBytes)
   #view = new DataView(this.#buffer.buffer)
   #length = 0
   #count = 0
 
-  /** Bytes so far. */
+  /** The size of the batch so far. */
   get bytes(): number { return this.#length }
-  /** Operations so far. */
+  /** The number of operations so far. */
   get count(): number { return this.#count }
 
   put(cf: Cf, key: Uint8Array, value: Uint8Array): this { return this.add(BatchOp.Put, cf, key, value) }
   del(cf: Cf, key: Uint8Array): this { return this.add(BatchOp.Delete, cf, key, emptyBytes) }
-  /** [start, end); empty end = no bound. */
+  /** Deletes [start, end). An empty end is unbounded. */
   deleteRange(cf: Cf, start: Uint8Array, end: Uint8Array): this { return this.add(BatchOp.DeleteRange, cf, start, end) }
 
-  /** Any record, also ops above 15 that belong to the state machine. Copies both. */
+  /** Adds a record with any op, including the state machine's (16 and up). It copies the key and the value. */
   add(op: number, cf: Cf, key: Uint8Array, value: Uint8Array): this {
     const at = this.#length
     const end = at + batchRecordHeaderBytes + key.length + value.length
@@ -42,7 +42,7 @@ export class BatchWriter {
     return this
   }
 
-  /** Records that are packed already. */
+  /** Adds `count` records that are already packed. */
   append(records: Uint8Array, count: number): this {
     const end = this.#length + records.length
     if (end > this.#buffer.length) this.#grow(end)
@@ -52,17 +52,17 @@ export class BatchWriter {
     return this
   }
 
-  /** Forgets what was added since the writer had so many bytes and operations. */
+  /** Rolls back to an earlier size and operation count. */
   cut(bytes: number, count: number): void {
     assert(bytes <= this.#length && count <= this.#count, 'a batch is cut where it has been')
     this.#length = bytes
     this.#count = count
   }
 
-  /** Borrowed until the next change. For who hands them on at once: nothing is allocated. */
+  /** The batch, borrowed until the next change. It avoids a copy for callers that consume it at once. */
   view(): Uint8Array { return this.#buffer.subarray(0, this.#length) }
 
-  /** Empty again, with the same memory unless it has grown beyond what is worth keeping. */
+  /** Empties the writer. It keeps its buffer unless that has grown too large. */
   clear(): void {
     if (this.#buffer.length > keptBytesMax) {
       this.#buffer = new Uint8Array(keptBytesMax)
@@ -72,7 +72,7 @@ export class BatchWriter {
     this.#count = 0
   }
 
-  /** @returns owned bytes; the writer is empty again */
+  /** Empties the writer. @returns the batch, as owned bytes */
   finish(): Uint8Array {
     const bytes = this.#buffer.subarray(0, this.#length)
     this.#buffer = new Uint8Array(Math.max(initialBytes, Math.min(this.#length, 1 << 20)))
@@ -91,8 +91,8 @@ export class BatchWriter {
 }
 
 /**
- * A page of rows as a packed batch of puts, without an object a row: a record is a row behind four more bytes.
- * @returns owned bytes; the key of the last row is a view of them
+ * Converts packed rows to a packed batch of puts without creating an object per row: a record is a row with a four-byte prefix.
+ * @returns owned bytes; `lastKey` is a view of them
  */
 export function putsOf(cf: Cf, rows: PackedRows): { readonly batch: Uint8Array; readonly lastKey: Uint8Array } {
   const prefixBytes = batchRecordHeaderBytes - rowHeaderBytes
@@ -122,7 +122,7 @@ export interface BatchRecord {
   readonly value: Uint8Array
 }
 
-/** Is it a row of whole records? Engines and the wire reject what is not. */
+/** Whether the bytes are a sequence of complete records. Engines and the wire protocol reject anything else. */
 export function isBatch(bytes: Uint8Array): boolean {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let at = 0
@@ -133,7 +133,7 @@ export function isBatch(bytes: Uint8Array): boolean {
   return at === bytes.length
 }
 
-/** Walks a packed batch; keys and values are views. Malformed ones are an assertion: check with isBatch. */
+/** Iterates over a packed batch; keys and values are views. A malformed batch fails an assertion, so check untrusted ones with isBatch. */
 export function* readBatch(bytes: Uint8Array): Generator<BatchRecord> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let at = 0

@@ -1,9 +1,9 @@
 import { compareBytes } from '../common/bytes.js'
 
 /**
- * A B+tree of bytes whose old versions stay readable: a node belongs to the version that made it, and a later version
- * copies it before it changes it. So a snapshot is one pointer. Deletion leaves nodes thin and drops empty ones; nodes
- * know the bytes below them, which makes "how much is before this key" logarithmic.
+ * A copy-on-write B+tree of bytes. A node belongs to the version that created it, and later versions copy it before a change,
+ * so a snapshot is one pointer. Deletion drops empty nodes but does not rebalance. Each node stores the size of its subtree,
+ * which makes the size of a key range logarithmic to compute.
  */
 const widthMax = 32
 
@@ -64,12 +64,12 @@ function sumBytes(children: readonly Node[]): number {
   return bytes
 }
 
-/** One version, as a reader sees it. Empty `end` means no bound everywhere. */
+/** A read-only version of the tree. In all methods, an empty `end` is unbounded. */
 export class TreeView {
-  /** @param root for CowTree alone */
+  /** @param root public only for CowTree */
   constructor(public root: Node) {}
 
-  /** Keys and values together. */
+  /** The total size of all keys and values. */
   get bytes(): number { return this.root.bytes }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -79,13 +79,13 @@ export class TreeView {
     return at < node.keys.length && compareBytes(node.keys[at]!, key) === 0 ? node.values[at] : undefined
   }
 
-  /** [start, end), upwards, or downwards from end. */
+  /** Visits the rows in [start, end), in ascending order or in reverse. */
   walk(start: Uint8Array, end: Uint8Array, reverse: boolean, visit: Visit): void {
     if (reverse) walkDown(this.root, start, end, visit)
     else walkUp(this.root, start, end, visit)
   }
 
-  /** Bytes of all rows with smaller keys; of all rows when the key is empty and `isEnd`. */
+  /** The size of all rows with smaller keys. With `isEnd`, an empty key means all rows. */
   bytesBefore(key: Uint8Array, isEnd: boolean): number {
     if (isEnd && key.length === 0) return this.root.bytes
     let bytes = 0
@@ -111,7 +111,7 @@ export class TreeView {
       }
       node = node.children[child]!
     }
-    // When the leaf ends first, its last key is near enough.
+    // If the leaf ends first, its last key is close enough.
     for (let i = 0; i < node.keys.length; i++) {
       if (left <= 0) return node.keys[i]
       left -= weigh(node.keys[i]!, node.values[i]!)
@@ -148,7 +148,7 @@ function walkDown(node: Node, start: Uint8Array, end: Uint8Array, visit: Visit):
   return true
 }
 
-/** The version that is written to. */
+/** The current, writable version of the tree. */
 export class CowTree extends TreeView {
   #owner: Owner = {}
 
@@ -156,19 +156,19 @@ export class CowTree extends TreeView {
     super({ owner: {}, kind: 'leaf', keys: [], values: [], bytes: 0 })
   }
 
-  /** Everything as it is now, for ever. */
+  /** Returns an immutable snapshot of the current contents. */
   freeze(): TreeView {
     this.#owner = {}
     return new TreeView(this.root)
   }
 
-  /** Goes back to an earlier version of this or another tree. */
+  /** Resets the contents to a snapshot of this or another tree. */
   restore(view: TreeView): void {
     this.#owner = {}
     this.root = view.root
   }
 
-  /** Keeps both: they must not change afterwards. */
+  /** Stores the key and the value without copying them, so they must not change afterwards. */
   set(key: Uint8Array, value: Uint8Array): void {
     const root = this.#own(this.root)
     const right = this.#set(root, key, value)
@@ -183,7 +183,7 @@ export class CowTree extends TreeView {
     this.root = this.#shrink(this.#delete(this.root, key))
   }
 
-  /** [start, end); empty end = no bound. Whole subtrees go at once. */
+  /** Deletes [start, end), dropping whole subtrees at once. An empty end is unbounded. */
   deleteRange(start: Uint8Array, end: Uint8Array): void {
     if (end.length > 0 && compareBytes(start, end) >= 0) return
     this.root = this.#shrink(this.#deleteRange(this.root, start, end, undefined, undefined))
@@ -195,7 +195,7 @@ export class CowTree extends TreeView {
     return { ...node, owner: this.#owner, lows: [...node.lows], children: [...node.children] }
   }
 
-  /** `node` is owned. @returns the right half when it had to be split */
+  /** `node` must belong to the current version. @returns its right half if it was split */
   #set(node: Node, key: Uint8Array, value: Uint8Array): { low: Uint8Array; node: Node } | undefined {
     if (node.kind === 'leaf') return this.#setInLeaf(node, key, value)
     const at = childAt(node, key)
@@ -235,7 +235,7 @@ export class CowTree extends TreeView {
     return { low: keys[0]!, node: { owner: this.#owner, kind: 'leaf', keys, values, bytes } }
   }
 
-  /** The key is there. @returns undefined when nothing is left */
+  /** The key must exist. @returns undefined if the node is now empty */
   #delete(shared: Node, key: Uint8Array): Node | undefined {
     const node = this.#own(shared)
     if (node.kind === 'leaf') {
@@ -258,7 +258,7 @@ export class CowTree extends TreeView {
     return node
   }
 
-  /** @param low, high  what is known of the node's keys: [low, high) */
+  /** @param low, high  the known bounds of the node's keys: [low, high) */
   #deleteRange(node: Node, start: Uint8Array, end: Uint8Array,
     low: Uint8Array | undefined, high: Uint8Array | undefined): Node | undefined {
     if (low !== undefined && compareBytes(low, start) >= 0 &&

@@ -6,17 +6,17 @@ import type { LogBatch, LogStateKind } from './api.js'
 import { encodedEntryBytes, recordBytes } from './log-records.js'
 import type { LogOp } from './log-records.js'
 
-/** The builder of both logs: keeps the operations as they are; the native log packs them when they are appended. */
+/** The LogBatch of both log implementations. It stores the operations as objects, and the native log packs them on append. */
 export class OpBatch implements LogBatch {
   readonly ops: LogOp[] = []
   #bytes = 0
   #used = false
 
   get isEmpty(): boolean { return this.ops.length === 0 }
-  /** As they will be on disk. */
+  /** The size of the batch on disk. */
   get bytes(): number { return this.#bytes }
 
-  /** The entries are kept: their data must never change. */
+  /** The entries are not copied, so their data must never change. */
   entries(regionId: RegionId, entries: readonly Entry[]): void {
     if (entries.length === 0) return
     const first = entries[0]!.index
@@ -45,7 +45,7 @@ export class OpBatch implements LogBatch {
 
   remove(regionId: RegionId): void { this.#add({ kind: 'remove', regionId }, 0) }
 
-  /** Handed to append: once. */
+  /** Hands the operations to the log. It may be called only once. */
   take(): readonly LogOp[] {
     assert(!this.#used, 'a log batch is appended once')
     this.#used = true

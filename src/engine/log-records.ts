@@ -14,7 +14,7 @@ export type LogOp =
   | { readonly kind: 'reset'; readonly regionId: RegionId; readonly index: LogIndex; readonly term: Term }
   | { readonly kind: 'remove'; readonly regionId: RegionId }
 
-/** Record layout of native/LAYOUT.md "Raft log". crc and epoch are filled in by the addon, which knows the place. */
+/** The record layout is in native/LAYOUT.md, "Raft log". The addon fills in crc and epoch, because it knows the record's position. */
 const headerBytes = 40
 const align = 8
 const twoTo32 = 0x1_0000_0000
@@ -33,7 +33,7 @@ export class RecordWriter {
   length = 0
   #view = new DataView(this.bytes.buffer)
 
-  /** @param bytesMax  of the batch. The result is in `bytes`, valid until the next call. */
+  /** Encodes the operations into `bytes`, which is valid until the next call. @param bytesMax  the batch's exact size */
   encode(ops: readonly LogOp[], bytesMax: number): void {
     if (bytesMax > this.bytes.length || this.bytes.length > scratchBytesKept) this.#resize(bytesMax)
     this.length = 0
@@ -69,12 +69,12 @@ export class RecordWriter {
     const length = payload === undefined ? 0 : payload.length
     const at = this.#header(kind, type, regionId, term, index, length)
     if (payload === undefined) return
-    // The padding, before the payload covers what is none.
+    // Zero the last word for padding first. The payload then overwrites the part that is not padding.
     if (length > 0) this.#u64(this.length - align, 0)
     this.bytes.set(payload, at)
   }
 
-  /** @returns where the payload goes */
+  /** @returns the offset of the payload */
   #header(kind: number, type: number, regionId: number, term: number, index: number, payloadBytes: number): number {
     const at = this.length
     const view = this.#view
@@ -101,7 +101,7 @@ function readU64(view: DataView, at: number): number {
   return unboxed(value)
 }
 
-/** @param bytes  owned records of kind Entry, as the addon read and checked them. @returns entries that share them */
+/** Decodes owned Entry records that the addon has read and verified. @returns entries whose data are views of `bytes` */
 export function decodeEntries(bytes: Uint8Array): Entry[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const entries: Entry[] = []

@@ -20,29 +20,28 @@ import { MemReader, readOne } from './mem-reader.js'
 import type { ReadPort } from './mem-reader.js'
 
 export interface MemEngineOptions {
-  /** Runs `run` in a later turn. Each call carries one completion; they come out in the order of submits, whatever
-   *  order the runs have. */
+  /** Runs `run` in a later event-loop iteration. Each call delivers one completion, in submit order whatever the order of the runs. */
   readonly defer: (run: () => void) => void
-  /** The same for flushes, which may take longer; default `defer`. */
+  /** Like `defer`, for flushes, which may take longer. Default: `defer`. */
   readonly deferFlush?: (run: () => void) => void
-  /** Larger batches, and all behind one, are applied only when their run comes, as on an apply thread. */
+  /** A larger batch, and all that follow it, are applied only when their deferred run comes, as on an apply thread. */
   readonly inlineBytesMax?: number
-  /** Part of what is read is on "disk": then `try…` says cold. Default: never. */
+  /** Simulates a cache miss: if it returns true, a `try…` read returns 'cold'. Default: never. */
   readonly isCold?: () => boolean
-  /** Runs a read that left the loop; default `defer`. */
+  /** Schedules an asynchronous read. Default: `defer`. */
   readonly deferRead?: (run: () => void) => void
-  /** Sees each row that is written; the bytes are kept as they are. */
+  /** Called for each row that is written. The bytes never change afterwards. */
   readonly onPut?: (cf: Cf, key: Uint8Array, value: Uint8Array) => void
-  /** Which old versions may go; absent: all stay. */
+  /** The MVCC GC rules. Without them, all versions are kept. */
   readonly versions?: VersionRules
-  /** Is this record in the files that a compaction works on? Default: all are. */
+  /** Decides per record whether it is in the files that a compaction covers. Default: all are. */
   readonly isCompacted?: () => boolean
 }
 
 const rawMode = 0x72
 const hasExpiry = 1
 
-/** When a raw row ends (docs/design/apply.md); the twin is native/engine/expiry.cc. */
+/** The expiry time of a raw row (docs/design/apply.md). It mirrors native/engine/expiry.cc. */
 function expiryMs(key: Uint8Array, value: Uint8Array): number | undefined {
   const at = value.length - 9
   if (key[0] !== rawMode || at < 0 || (value[at + 8]! & hasExpiry) === 0) return undefined
@@ -60,20 +59,20 @@ interface Flush {
   readonly covers: number
   readonly onDone: () => void
   views: readonly TreeView[] | undefined
-  /** How many batches the views have seen. */
+  /** The number of batches that `views` includes. */
   at: number
 }
 
 const families = 4
 
 /**
- * Engine in memory, for the simulator and in-memory clusters: deterministic, no time, no randomness. It also plays
- * the disk: `crash` goes back to what was flushed, which is an exact prefix of the write order, and what was ingested.
+ * A deterministic in-memory engine for the simulator and in-memory clusters. It also simulates the disk: `crash` reverts to
+ * what was flushed, which is an exact prefix of the write order, plus what was ingested.
  */
 export class MemEngine implements Engine {
   readonly #trees = Array.from({ length: families }, () => new CowTree())
   #flushed: readonly TreeView[]
-  /** Batches applied so far, and when the flushed views were taken. */
+  /** The number of batches applied so far, and that number at the last flush. */
   #applied = 0
   #flushedAt = 0
   #changes = 0
@@ -84,14 +83,14 @@ export class MemEngine implements Engine {
   /** Submits whose batch is still to be applied. */
   #unapplied = 0
   #hasExpiring = false
-  /** Runs of an earlier life do nothing. */
+  /** Incremented by a crash or close, which cancels the deferred runs from before it. */
   #life = 0
   #closed = false
   #versions: MemVersions | undefined
-  /** For compactions; released ones are forgotten there. */
+  /** The snapshots that compactions must update. A compaction also removes the released ones. */
   readonly #snapshots = new Set<MemReader>()
   readonly #staged = new Set<StagedRows>()
-  /** Reads that have left the loop. */
+  /** The asynchronous reads in progress. */
   readonly #reads = new Set<ReadDone<never>>()
   readonly #readPort: ReadPort = {
     isCold: () => this.#options.isCold?.() ?? false,
@@ -170,7 +169,7 @@ export class MemEngine implements Engine {
       const flush = this.#flushes.shift()
       if (flush === undefined) return
       this.#applyThrough(flush.covers)
-      // A memtable that filled up meanwhile may be on disk already, with more in it.
+      // An automatic flush may have persisted a newer state in the meantime.
       if (flush.views === undefined) this.persist()
       else if (flush.at > this.#flushedAt) this.#settle(flush.views, flush.at)
       flush.onDone()
@@ -191,7 +190,7 @@ export class MemEngine implements Engine {
   /** Sets of staged rows that are neither ingested nor discarded. */
   get stagedCount(): number { return this.#staged.size }
 
-  /** The worst that the contract allows: the rows are on disk at once, and nothing that was written before them is. */
+  /** Simulates the worst case that the contract allows: the rows are durable at once, but no earlier write is. */
   #ingest(rows: readonly BatchRecord[]): void {
     const withRows = (views: readonly TreeView[]): readonly TreeView[] => views.map((view, cf) => {
       const tree = new CowTree()
@@ -205,7 +204,7 @@ export class MemEngine implements Engine {
     for (const { cf, key, value } of rows) this.#put(cf, key, value)
   }
 
-  /** Everything so far survives a crash from now on, as when a memtable filled up and was flushed by itself. */
+  /** Makes everything applied so far durable, like the automatic flush of a full memtable. */
   persist(): void { this.#settle(this.#freeze(), this.#applied) }
 
   #settle(views: readonly TreeView[], at: number): void {
@@ -213,7 +212,7 @@ export class MemEngine implements Engine {
     this.#flushedAt = at
   }
 
-  /** The power goes: back to what was flushed. Nothing submitted is ever completed. Usable at once, see `reopen`. */
+  /** Simulates a power failure: reverts to the flushed state, and drops all pending callbacks. The engine stays usable; see `reopen`. */
   crash(): void {
     this.#life++
     this.#changes++
@@ -227,17 +226,17 @@ export class MemEngine implements Engine {
     this.#closed = false
   }
 
-  /** The next opener of the same disk, after crash or close. */
+  /** Simulates opening the same disk again, after a crash or close. */
   reopen(options: MemEngineOptions): void {
     this.#options = options
     this.#closed = false
     this.#versions = options.versions && new MemVersions(options.versions)
   }
 
-  /** Grows with whatever changes what is here: equal numbers, equal rows. */
+  /** A counter that grows with every change, so equal values mean equal contents. */
   get changes(): number { return this.#changes }
 
-  /** For those who look at everything, often: upwards, and the bytes are borrowed. */
+  /** A cheap ascending scan for checkers that often read everything. The bytes are borrowed. */
   walk(cf: Cf, start: Uint8Array, end: Uint8Array, visit: Visit): void { this.#trees[cf]!.walk(start, end, false, visit) }
 
   approximateBytes(cf: Cf, start: Uint8Array, end: Uint8Array): number {
@@ -262,7 +261,7 @@ export class MemEngine implements Engine {
     if (ends.length < 2 || bytes <= 0) return undefined
     tree.walk(start, end, true, key => ends.push(key) < 3)
     const half = tree.keyBehind(from + bytes / 2)!
-    // At least the second row, at most the last.
+    // Return at least the second row, and at most the last.
     let middle: Uint8Array | undefined
     tree.walk(half, end, false, key => {
       middle = key
@@ -272,7 +271,7 @@ export class MemEngine implements Engine {
     return copyBytes(tree.bytesBefore(chosen, false) > from ? chosen : ends[1]!)
   }
 
-  /** Exact: here everything is looked at, once there are such rows. */
+  /** Exact, because it scans the whole range once any row with a TTL has been written. */
   estimateExpired(start: Uint8Array, end: Uint8Array, sinceMs: number, untilMs: number): ExpiryEstimate {
     this.#assertOpen()
     const sum = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0, expiredBytes: 0, freshBytes: 0 }
@@ -303,7 +302,7 @@ export class MemEngine implements Engine {
     return true
   }
 
-  /** What a compaction leaves out is gone for everybody, now and after a crash. */
+  /** Rows that a compaction drops disappear from the current state, all snapshots and the flushed state. */
   #compactVersions(versions: MemVersions): void {
     const gone = versions.compact(this.#flushed[Cf.Write]!, this.#options.isCompacted ?? (() => true))
     for (const snapshot of this.#snapshots) if (snapshot.isReleased) this.#snapshots.delete(snapshot)
@@ -399,7 +398,7 @@ export class MemEngine implements Engine {
     }
   }
 
-  /** Keeps the bytes. */
+  /** Stores the bytes without copying them. */
   #put(cf: Cf, key: Uint8Array, value: Uint8Array): void {
     this.#trees[cf]!.set(key, value)
     this.#options.onPut?.(cf, key, value)

@@ -3,22 +3,22 @@ import type { LogSpace } from './api.js'
 import type { LogOp } from './log-records.js'
 import { encodedEntryBytes, recordBytes } from './log-records.js'
 
-/** A record that is needed: how long it is, in which segment. */
+/** The size and segment of a live record. */
 interface LiveRecord {
   readonly bytes: number
   segment: number
 }
 
 interface KeptEntry extends LiveRecord {
-  /** Over the whole log, to tell what is older. */
+  /** The position in the whole log, for comparing age. */
   place: number
 }
 
 interface RegionSpace {
-  /** Index of entries[0]. */
+  /** The index of entries[0]. */
   first: number
   entries: KeptEntry[]
-  /** The record that says where the entries begin. */
+  /** The record that holds the region's truncation point. */
   base: LiveRecord | undefined
   hardState: LiveRecord | undefined
   readonly states: Map<number, LiveRecord>
@@ -35,8 +35,8 @@ const aliveShare = 4
 const movableBytesMax = 256 << 10
 
 /**
- * The room that the records of a log would take on disk: segments, what is alive in them, and the moving of stragglers, as
- * native/raft_log/raft_log_index.cc and raft_log_gc.cc keep it. What dies is given back at once; group headers and marks weigh nothing.
+ * Models the disk usage of a Raft log as native/raft_log/raft_log_index.cc and raft_log_gc.cc manage it: segments, their live
+ * records, and the rewriting of stragglers. Dead segments are freed at once, and group headers and marks are not counted.
  */
 export class MemLogSpace {
   readonly #segmentBytes: number
@@ -152,7 +152,7 @@ export class MemLogSpace {
     return this.#born(bytes)
   }
 
-  /** Where a region's entries begin is in a record, too, but is not what anybody asked the log to keep. */
+  /** The truncation record pins its segment, but does not count toward `liveBytes`. */
   #setBase(region: RegionSpace, isKnown: boolean): void {
     const weight = recordBytes(0)
     if (region.base !== undefined) this.#liveBytes += weight
@@ -178,7 +178,7 @@ export class MemLogSpace {
     }
   }
 
-  /** What little is alive in the oldest segment is written again, a region's log as a whole. */
+  /** Rewrites the few live records of the oldest segment, so that it can be freed. A region's entries move together. */
   #moveStragglers(): boolean {
     const oldest = this.#oldest
     if (this.#segments.get(oldest)!.live * aliveShare > this.#segmentBytes) return false

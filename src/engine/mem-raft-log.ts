@@ -11,13 +11,13 @@ import { RegionIndex } from './region-index.js'
 
 export interface MemRaftLogOptions {
   /**
-   * The simulated disk. Called for each synced append with the bytes to write; `run` says that this sync, and with it
-   * everything appended before, is done. With an error the disk has failed: nothing becomes durable any more.
+   * The simulated disk, called for each synced append with its size. `run` reports that this sync and all earlier appends are
+   * durable. With an error the disk has failed, and nothing becomes durable any more.
    */
   readonly schedule: (run: (error?: StorageError) => void, bytes: number) => void
-  /** The sync failed. Production ends the process here; the simulator kills the node. Never called twice. */
+  /** Called at most once, when a sync fails. Production would exit here; the simulator kills the node. */
   readonly onError?: (error: StorageError) => void
-  /** Of the segments that its figures speak of; default as NativeRaftLog. A new opener keeps the old one's. */
+  /** The segment size for the space statistics; default as in NativeRaftLog. `reopen` does not change it. */
   readonly segmentBytes?: number
 }
 
@@ -29,8 +29,8 @@ interface Pending {
 }
 
 /**
- * RaftLog in memory with the disk's ways: batches become durable when the simulator says so, always in order, and a
- * crash keeps any prefix of those that were under way. No time, no promise but close().
+ * An in-memory RaftLog that behaves like a disk: batches become durable in order when the simulator says so, and a crash keeps
+ * any prefix of those in flight. It uses no clock, and no promise except in close().
  */
 export class MemRaftLog implements RaftLog {
   #options: MemRaftLogOptions
@@ -77,9 +77,9 @@ export class MemRaftLog implements RaftLog {
   get pendingCount(): number { return this.#pending.length }
 
   /**
-   * The power goes. The first `keep` of the batches that are not durable turn out to be on disk, the others are gone.
-   * No callback of this life runs any more. Usable at once, see `reopen`.
-   * @param found  what the disk has after all, whatever it confirmed
+   * Simulates a power failure. The first `keep` pending batches survive, the others are lost, and no pending callback runs. The
+   * log stays usable; see `reopen`.
+   * @param found  replaces the disk's contents, whatever it had confirmed as durable
    */
   crash(keep = 0, found?: RegionIndex): void {
     this.#life++
@@ -93,7 +93,7 @@ export class MemRaftLog implements RaftLog {
     this.#closed = false
   }
 
-  /** The next opener of the same disk, after crash or close. */
+  /** Simulates opening the same disk again, after a crash or close. */
   reopen(options: MemRaftLogOptions): void {
     this.#options = options
     this.#closed = false

@@ -8,11 +8,11 @@ import type { TreeView } from './cow-tree.js'
 
 export interface ReadPort {
   readonly isCold: () => boolean
-  /** Runs `read`, and `done` with what it found, in a later turn. */
+  /** Runs `read` and passes its result to `done`, in a later event-loop iteration. */
   readonly later: <T>(read: () => T, done: ReadDone<T>) => PendingRead
 }
 
-/** A borrowed page is written over as soon as the engine may do so: who keeps it too long is found out. */
+/** Overwrites a borrowed page as soon as the contract allows, to expose callers that keep it too long. */
 export class Lent {
   #bytes: Uint8Array | undefined
 
@@ -27,14 +27,14 @@ export class Lent {
   }
 }
 
-/** Reads of trees: of an engine as it is, or of views that stay as they were. */
+/** Implements the engine's reads on trees: either a MemEngine's live ones or a snapshot's frozen views. */
 export class MemReader implements EngineSnapshot {
   #views: readonly TreeView[] | undefined
   readonly #port: ReadPort
   readonly #freeze: () => readonly TreeView[]
   readonly #lent = new Lent()
 
-  /** @param freeze  what a read that leaves the loop looks at: the views as they are now */
+  /** @param freeze  returns a snapshot of the current views, for an asynchronous read */
   constructor(views: readonly TreeView[], port: ReadPort, freeze?: () => readonly TreeView[]) {
     this.#views = views
     this.#port = port
@@ -79,7 +79,7 @@ export class MemReader implements EngineSnapshot {
 
   get isReleased(): boolean { return this.#views === undefined }
 
-  /** Compactions change what a snapshot shows. */
+  /** Lets a compaction change what a snapshot shows, as RocksDB's compaction filters do. */
   replace(change: (views: readonly TreeView[]) => readonly TreeView[]): void { this.#views = change(this.#held) }
 
   #frozen(cf: Cf): TreeView {

@@ -6,13 +6,13 @@ import { isBatch, readBatch } from './batch-writer.js'
 import type { BatchRecord } from './batch-writer.js'
 
 export interface StagingPort {
-  /** Runs `run` in a later turn, unless the engine has ended. */
+  /** Runs `run` in a later event-loop iteration, unless the engine has crashed or closed. */
   readonly later: (run: () => void) => void
   readonly ingest: (rows: readonly BatchRecord[]) => void
   readonly onGone: () => void
 }
 
-/** Staged rows of a MemEngine; the twin is native/engine/stager.cc. */
+/** The staged rows of a MemEngine. It mirrors native/engine/stager.cc. */
 export class MemStagedRows implements StagedRows {
   readonly #port: StagingPort
   readonly #start: Uint8Array
@@ -56,7 +56,7 @@ export class MemStagedRows implements StagedRows {
     this.#port.onGone()
   }
 
-  /** Jobs keep their order, whatever order the runs have. @param job  answers what is wrong */
+  /** Runs jobs in call order, whatever the order of the deferred runs. @param job  returns an error message, or undefined */
   #queue(done: StageDone, job: () => string | undefined): void {
     this.#jobs.push(() => {
       const mistake = this.#mistake ?? job()

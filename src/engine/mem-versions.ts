@@ -7,19 +7,19 @@ import { BatchWriter } from './batch-writer.js'
 import { CowTree } from './cow-tree.js'
 import type { TreeView } from './cow-tree.js'
 
-/** What may go (mvcc/gc.ts): the native engine knows it by itself. */
+/** The GC rules (mvcc/gc.ts) for the in-memory engine. The native engine has them built in. */
 export interface VersionRules {
   judgeAt(horizon: Ts): (row: Row) => 'keep' | 'drop' | 'end'
-  /** Where the value of a record is in CF default, if it has one there. */
+  /** The key of a record's value in CF default, if it has one there. */
   longValueKey(row: Row): Uint8Array | undefined
 }
 
-/** Nothing is waited for here: the loop takes it in the next moment. */
+/** The limit on garbage that waits for `take`. A later compaction finds the rest again. */
 const garbageMax = 10_000
 
 /**
- * Compactions of old versions, as RocksDB's: they work on what is flushed, change it at once for readers, snapshots and crashes alike, and
- * need not meet all records of a key.
+ * Simulates RocksDB's compactions of old versions. They work on flushed data, take effect at once for readers, snapshots and
+ * crash recovery, and may see only some of a key's records.
  */
 export class MemVersions {
   readonly #rules: VersionRules
@@ -30,7 +30,7 @@ export class MemVersions {
 
   constructor(rules: VersionRules) { this.#rules = rules }
 
-  /** @param meets  which records are in the files that meet @returns keys of CF write that are left out, and their records */
+  /** @param meets  decides per record whether the compaction sees it @returns the rows of CF write to drop */
   compact(flushed: TreeView, meets: () => boolean): readonly Row[] {
     const judge = this.#rules.judgeAt(this.horizon)
     const gone: Row[] = []
@@ -57,7 +57,7 @@ export class MemVersions {
   }
 }
 
-/** Without rows that are still what they were when they were flushed. */
+/** Returns `view` without the given rows, except for those that were overwritten since the flush. */
 export function without(view: TreeView, gone: readonly Row[]): TreeView {
   const tree = new CowTree()
   tree.restore(view)

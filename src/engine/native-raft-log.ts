@@ -14,30 +14,32 @@ export { LogCorruptionError } from './native.js'
 
 export interface NativeRaftLogOptions {
   readonly dir: string
-  /** Disk is taken in steps up to this, then recycled; default 64 MiB. */
+  /** The segment size. Segment files grow in steps up to it and are then recycled. Default 64 MiB. */
   readonly segmentBytes?: number
-  /** Newest entries kept in memory over all regions; default 32 MiB. */
+  /** The size of the cache of recent entries, over all regions. Default 32 MiB. */
   readonly cacheBytesMax?: number
-  /** After this long without writes the durable end is noted in the log, which lets recovery tell damage of the last
-   *  synced group from a torn tail; 0 = never. Default 50. */
+  /**
+   * After this long without writes, the log records its durable end. Recovery can then tell damage to the last synced group
+   * from a torn tail. 0 disables it; default 50.
+   */
   readonly idleMarkMs?: number
 }
 
 /**
- * Opens or creates; reads the whole log (about a second per GiB). A write or sync error later on ends the process with
- * exit code 70 and one line on stderr.
- * @throws LogCorruptionError  something before the durable end is damaged
- * @throws StorageError        io, also when another opener holds the folder
+ * Opens or creates a Raft log, reading all of it (about a second per GiB). A later write or sync error exits the process with
+ * code 70 and one line on stderr.
+ * @throws LogCorruptionError  data before the durable end is damaged
+ * @throws StorageError        io, also if the folder is already in use
  */
 export function openNativeRaftLog(options: NativeRaftLogOptions): NativeRaftLog {
   return new NativeRaftLog(options)
 }
 
 type NativeFigures = Omit<NativeLogStats, keyof IndexSizes | 'waiting'>
-/** As logStats answers them. */
+/** The values that `addon.logStats` returns, in order. */
 type Figures = [number, number, number, number, number, number, number, number, number, number, number, number, number]
 
-/** In bytes, or a count. What grows while appends and compactions keep step is a leak. */
+/** Sizes and counts. Any that keeps growing while truncation keeps up with appends indicates a leak. */
 export interface NativeLogStats extends IndexSizes {
   readonly diskBytes: number
   readonly spareBytes: number
@@ -46,7 +48,7 @@ export interface NativeLogStats extends IndexSizes {
   readonly liveEntries: number
   readonly nativeRegions: number
   readonly segments: number
-  /** Written in this life: moved out of old segments; groups, marks and moves included; zeros ahead of them; syncs. */
+  /** Since the log was opened: bytes moved out of old segments, bytes of all written groups, zero-filled bytes, and syncs. */
   readonly rewrittenBytes: number
   readonly groupBytes: number
   readonly zeroBytes: number
@@ -57,12 +59,12 @@ export interface NativeLogStats extends IndexSizes {
   readonly waiting: number
 }
 
-/** RaftLog on the addon's segmented log. The index of regions and the newest entries are here, the rest is there. */
+/** The RaftLog on the addon's segmented log. This class holds only the region index and the cache of recent entries. */
 export class NativeRaftLog implements RaftLog {
   readonly #handle: number
   readonly #index: RegionIndex
   readonly #writer = new RecordWriter()
-  /** Not durable yet, in order of append. */
+  /** The appends that are not durable yet, in order. */
   #waiting: { readonly sequence: number; readonly onDurable: () => void }[] = []
   #closing: Promise<void> | undefined
   #appendedBytes = 0
@@ -84,7 +86,7 @@ export class NativeRaftLog implements RaftLog {
     return { diskBytes, liveBytes, pinnedBytes, appendedBytes: this.#appendedBytes }
   }
 
-  /** Everything that lives long, in numbers; after close as it was then. */
+  /** The sizes of all long-lived state. After `close`, their final values. */
   stats(): NativeLogStats {
     return this.#statsAtEnd ?? { ...this.#nativeStats(), ...this.#index.sizes(), waiting: this.#waiting.length }
   }
@@ -147,7 +149,7 @@ export class NativeRaftLog implements RaftLog {
     return addon.logOldest(this.#handle, limit) as RegionId[]
   }
 
-  /** Writes and syncs what is queued, marks the end. Blocks for that one sync. */
+  /** Writes and syncs all queued appends, and marks the end of the log. It blocks for that one sync. */
   close(): Promise<void> {
     this.#closing ??= new Promise(resolve => {
       this.#statsAtEnd = this.stats()

@@ -2,10 +2,10 @@ import { loadAddon } from '#first-use'
 import { StorageError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 
-/** Number of a read, its answer, its error, the blocks it read: flat, one behind the other. */
+/** Completed reads as a flat list, with four fields each: id, result, error and blocks read. */
 export type ReadField = number | Uint8Array | Error | undefined
 
-/** The addon's functions (native/*.cc say the rest). Handles and counts are numbers; errors carry a `code`. */
+/** The addon's functions, documented in native/. Handles and counts are numbers, and errors carry a `code`. */
 export interface Addon {
   bindArena(bytes: Uint8Array): void
   takeSpill(): Uint8Array
@@ -94,7 +94,7 @@ export interface Addon {
 /** Importing this module compiles the addon if no build exists yet, so client code must never import it. */
 export const addon = loadAddon() as Addon
 
-/** @returns a descriptor that holds the file's lock until it is closed; undefined: somebody else has it. @throws StorageError */
+/** Locks a file. @returns a descriptor that holds the lock until it is closed; undefined if it is taken @throws StorageError */
 export function lockFile(path: string): number | undefined {
   try {
     const fd = addon.lockFile(path)
@@ -104,13 +104,13 @@ export function lockFile(path: string): number | undefined {
   }
 }
 
-/** CRC-32C by the processor's own instruction. @param before  that of the bytes before these */
+/** CRC-32C using the CPU's instruction. @param before  the checksum of the preceding bytes */
 export const fastCrc32c = (bytes: Uint8Array, before: number): number => addon.crc32c(bytes, before)
 
-/** One datagram to a unix socket: `/path`, or `@name` in the abstract namespace. @returns 0, or why it was not taken (errno) */
+/** Sends one datagram to a Unix socket: `/path`, or `@name` in the abstract namespace. @returns 0, or the errno */
 export const notify = (address: string, message: string): number => addon.notify(address, message)
 
-/** The longest that a raft log of this thread has been waiting for its disk; 0: none has anything to write. */
+/** The longest time that any Raft log of this thread has been waiting for its disk; 0 if none has pending writes. */
 export const logWaitsMs = (): number => addon.logWaitsMs()
 
 /** Bytes that may still be written on the file system of `path`. @throws StorageError */
@@ -123,8 +123,8 @@ export function diskFreeBytes(path: string): number {
 }
 
 /**
- * The raft log is damaged before its durable end: something that was acknowledged is gone. The replicas of `regions`
- * (of all regions the store has, when `everyRegion`) must neither vote nor lead, and are rebuilt from their peers.
+ * The Raft log is damaged before its durable end, so acknowledged data is lost. The replicas of `regions` (with `everyRegion`,
+ * all of the store's) must neither vote nor lead, and are rebuilt from their peers.
  */
 export class LogCorruptionError extends StorageError {
   constructor(message: string, readonly regions: readonly RegionId[], readonly everyRegion: boolean,
@@ -141,7 +141,7 @@ interface NativeError extends Error {
   readonly offset?: number
 }
 
-/** What the addon threw, in the house's words. Anything else passes through. */
+/** Converts an error from the addon to a StorageError. Other errors pass through unchanged. */
 export function storageError(thrown: unknown): unknown {
   if (!(thrown instanceof Error) || thrown instanceof StorageError) return thrown
   const error = thrown as NativeError
@@ -153,13 +153,13 @@ export function storageError(thrown: unknown): unknown {
 }
 
 const arenaBytesMin = 256 << 10
-/** A larger one goes with the request that needed it. */
+/** A larger arena is released when the next small request comes. */
 const arenaBytesKept = 4 << 20
 let arena = new Uint8Array(0)
 
 /**
- * The one scratch of this thread, shared with the addon: requests are written at 0, answers are read at 0. Valid until
- * the next call into the addon. (The one piece of module state: the addon has one arena per thread, so have we.)
+ * Returns this thread's scratch buffer, which it shares with the addon. Requests are written and results read at offset 0, and
+ * are valid until the next call into the addon. It is module-level state because the addon has one arena per thread.
  */
 export function arenaFor(bytes: number): Uint8Array {
   if (bytes > arena.length || arena.length === 0 || (arena.length > arenaBytesKept && bytes <= arenaBytesMin)) {

@@ -6,7 +6,7 @@ const flagMore = 1
 const flagResume = 2
 const pageHeaderBytes = 8
 
-/** A page that was read as rows or in one piece; the other form is made when somebody asks for it. */
+/** A scan page, created from either row objects or packed rows. The other form is built on demand. */
 export class Page implements ScanPage {
   #rows: readonly Row[] | undefined
   #packed: PackedRows | undefined
@@ -33,7 +33,7 @@ export function decodePage(bytes: Uint8Array): ScanPage {
   return new Page(new PackedRows(bytes.subarray(pageHeaderBytes, at), count), more, resume)
 }
 
-/** @param bytes  an owned packed answer (native/LAYOUT.md) */
+/** @param bytes  an owned packed multi-get result (native/LAYOUT.md) */
 export function decodeValues(bytes: Uint8Array): ValuesPage {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const count = view.getUint32(0, true)

@@ -11,9 +11,9 @@ interface TermRun {
   readonly term: Term
 }
 
-/** Weight of an entry object beside its data, so that the cache's limit also bounds many empty ones. */
+/** The memory of an entry object apart from its data, so that the cache's limit also bounds many empty entries. */
 const entryOverheadBytes = 96
-/** So many appends that have nothing to evict any more are no reason to look for them. */
+/** The number of obsolete items that the eviction queue may hold before it is cleaned up. */
 const appendedSlackMax = 2048
 
 interface RegionState {
@@ -25,13 +25,15 @@ interface RegionState {
   runs: TermRun[]
   hardState: HardState | undefined
   readonly states: Map<LogStateKind, Uint8Array>
-  /** The last entries, contiguous up to lastIndex: cached[head] has index lastIndex - (cached.length - head) + 1; what is
-   *  before head is undefined. */
+  /**
+   * The most recent entries, contiguous up to lastIndex. cached[head] has index lastIndex - (cached.length - head) + 1, and the
+   * slots before `head` are undefined.
+   */
   cached: (Entry | undefined)[]
   head: number
 }
 
-/** What an index holds, for the search for leaks. */
+/** The sizes of a RegionIndex, for finding leaks. */
 export interface IndexSizes {
   readonly regions: number
   readonly cachedBytes: number
@@ -41,16 +43,16 @@ export interface IndexSizes {
   readonly termRuns: number
 }
 
-/** What both logs know of their regions: shape, terms, small records, and the newest entries themselves. */
+/** The in-memory state of both log implementations: each region's bounds, terms, state records and cached recent entries. */
 export class RegionIndex {
   #regions = new Map<RegionId, RegionState>()
-  /** Appends in order, for eviction: the oldest leave first. */
+  /** The eviction queue: appends in order, oldest first. */
   #appended: { readonly regionId: RegionId; readonly lastIndex: number }[] = []
   #appendedHead = 0
   #cachedBytes = 0
   #cachedEntries = 0
 
-  /** @param cacheBytesMax  entries beyond it must be read elsewhere; Infinity keeps all */
+  /** @param cacheBytesMax  entries beyond it are evicted, and must be read from disk. Infinity keeps all. */
   constructor(readonly cacheBytesMax: number) {}
 
   get cachedBytes(): number { return this.#cachedBytes }
@@ -70,7 +72,7 @@ export class RegionIndex {
 
   load(dumps: readonly RegionDump[]): void {
     for (const dump of dumps) {
-      // A reset to 0 stays in the native log until its segment goes, and says nothing.
+      // A reset to index 0 stays in the native log until its segment is deleted, and carries no information.
       if (dump.lastIndex === 0 && dump.hardState === undefined && dump.states.length === 0) continue
       this.#regions.set(dump.regionId, {
         regionId: dump.regionId, truncatedIndex: dump.truncatedIndex, truncatedTerm: dump.truncatedTerm,
@@ -80,7 +82,7 @@ export class RegionIndex {
     }
   }
 
-  /** A twin that shares entries but nothing that changes. */
+  /** A copy that shares only the immutable entries. */
   clone(): RegionIndex {
     const twin = new RegionIndex(this.cacheBytesMax)
     for (const [id, region] of this.#regions) {
@@ -126,7 +128,7 @@ export class RegionIndex {
     return undefined
   }
 
-  /** Index of the first entry that `cached` can give; lastIndex + 1 when there is none. */
+  /** The index of the first cached entry, or lastIndex + 1 if there is none. */
   firstCached(regionId: RegionId): number {
     const region = this.#regions.get(regionId)
     assert(region !== undefined, () => `region ${regionId} has no log`)
@@ -162,7 +164,7 @@ export class RegionIndex {
       () => `region ${regionId} has not all entries [${low}, ${high})`)
   }
 
-  /** Adds entries [low, high) to `to` while they fit; `low` >= firstCached. @param bytes of what is in `to` already */
+  /** Adds the entries [low, high) to `to` while they fit. Requires `low` >= firstCached. @param bytes the size of what `to` already has */
   takeCached(regionId: RegionId, low: number, high: number, bytesMax: number, to: Entry[], bytes: number): void {
     const region = this.#regions.get(regionId)!
     const first = this.firstCached(regionId)
@@ -274,8 +276,8 @@ export class RegionIndex {
   }
 
   /**
-   * Appends whose entries are gone, compacted or replaced, have nothing to evict. As long as the cache stays below its limit
-   * nobody would take them out otherwise.
+   * Removes the queue items whose entries were already dropped, truncated or replaced. While the cache stays below its limit,
+   * eviction would never remove them.
    */
   #shrinkAppended(): void {
     const kept: { readonly regionId: RegionId; readonly lastIndex: number }[] = []

@@ -15,11 +15,11 @@ import { RocksStaging } from './rocks-staging.js'
 
 export interface RocksEngineOptions {
   readonly path: string
-  /** All column families together; bounds what a restart replays. */
+  /** The total over all column families. It bounds how much a restart must replay. */
   readonly memtableBytes?: number
   readonly blockCacheBytes?: number
   readonly backgroundJobs?: number
-  /** A background write or flush failed: nothing submitted later is acknowledged. Default: thrown from a later turn. */
+  /** Called when a background write or flush fails. No later submit is acknowledged. Default: the error is thrown asynchronously. */
   readonly onError?: (error: StorageError) => void
 }
 
@@ -29,14 +29,14 @@ const closePatienceMs = 250
 type DamageFields = [family: string, file: string, smallest: Uint8Array, largest: Uint8Array, reason: string]
 
 interface Waiting {
-  /** Done when the addon's count has reached it; 0 = done already. */
+  /** The operation is complete when the addon's counter reaches this. 0: already complete. */
   readonly ordinal: number
   readonly onDone: () => void
 }
 
 /**
- * Opens or creates. One RocksDB per path and process, however many threads and openers: the last close closes it,
- * and only the first one's options count.
+ * Opens or creates an engine. All openers and threads of a process share one RocksDB per path: the first opener's options
+ * apply, and the last close closes it.
  * @throws StorageError
  */
 export function openRocksEngine(options: RocksEngineOptions): RocksEngine {
@@ -47,7 +47,7 @@ export function openRocksEngine(options: RocksEngineOptions): RocksEngine {
 export class RocksEngine implements Engine {
   readonly #handle: number
   readonly path: string
-  /** What this thread reads, now and at snapshots. */
+  /** This thread's reads, of the current state and of snapshots. */
   readonly reads: RocksReads
   readonly records: RecordReader
   readonly #staging: RocksStaging
@@ -78,7 +78,7 @@ export class RocksEngine implements Engine {
     this.records = this.reads.recordsAt(now)
   }
 
-  /** This thread's number for the engine in calls to the addon. */
+  /** The engine's handle for this thread's calls to the addon. */
   get handle(): number { return this.#handle }
 
   get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.reads.getAt(now, cf, key) }
@@ -104,7 +104,7 @@ export class RocksEngine implements Engine {
     return this.reads.scanLaterAt(now, options, done)
   }
 
-  /** @param snapshot a number from RocksSnapshot.id, also of another thread; 0 = now */
+  /** @param snapshot a RocksSnapshot.id, which may come from another thread; 0 for the current state */
   getAt(snapshot: number, cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.reads.getAt(snapshot, cf, key) }
   multiGetAt(snapshot: number, cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
     return this.reads.multiGetAt(snapshot, cf, keys, bytesMax)
@@ -114,7 +114,7 @@ export class RocksEngine implements Engine {
     return this.reads.scanAt(snapshot, options, cancelToken)
   }
 
-  /** By what the loop has heard, so that no answer depends on how far the apply thread is. */
+  /** Uses the progress that the event loop has been notified of, so that no result depends on the apply thread's timing. */
   get #hasQueued(): boolean { return this.#queued > this.#applied && !this.#failed }
 
   write(batch: Uint8Array): void {
@@ -261,7 +261,7 @@ export class RocksEngine implements Engine {
         resolve()
         return
       }
-      // A full disk is not waited for: the raft log has what is not flushed.
+      // Do not wait for space on a full disk. The Raft log has everything that is not flushed.
       const patience = setInterval(() => { if (this.stats().isOutOfSpace) end() }, closePatienceMs)
       const end = (): void => {
         clearInterval(patience)
@@ -315,7 +315,7 @@ export class RocksEngine implements Engine {
     })
   }
 
-  /** Runs what is done, from the front, but nothing that was submitted meanwhile: that is for a later turn. */
+  /** Runs the callbacks of completed submits, in order. Submits that these callbacks make complete in a later iteration. */
   #drain(countMax: number): void {
     if (this.#failed) return
     let done = 0
@@ -334,7 +334,7 @@ export class RocksEngine implements Engine {
   }
 }
 
-/** `id` is known process-wide: a worker that opened the same path reads at it with getAt, multiGetAt and scanAt. */
+/** A RocksDB snapshot. Its `id` is valid process-wide: a worker that opened the same path passes it to getAt, multiGetAt or scanAt. */
 export class RocksSnapshot implements EngineSnapshot {
   #released = false
 
@@ -377,7 +377,7 @@ export class RocksSnapshot implements EngineSnapshot {
   }
 }
 
-/** Views. */
+/** Splits a sequence of length-prefixed byte strings into views. */
 function lengthPrefixed(bytes: Uint8Array): Uint8Array[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const found: Uint8Array[] = []

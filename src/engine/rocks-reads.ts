@@ -18,7 +18,7 @@ const now = 0
 const bytesUnlimited = Number.MAX_SAFE_INTEGER
 const rowsUnlimited = 0x7fffffff
 const wholeValueNative = -1
-/** Where a read looks (native/engine/reads.h Tier). */
+/** The storage tiers that a read may use (Tier in native/engine/reads.h). */
 const everywhere = 0
 const persisted = 1
 const cached = 2
@@ -27,15 +27,15 @@ const readOne = 0
 const readMany = 1
 const readPage = 2
 const readRecords = 3
-/** Larger answers are copied, however short a time they are wanted. */
+/** Larger results are copied even if the caller only borrows them. */
 const borrowedBytesMax = 1 << 20
-/** Deleted keys that one page off the loop walks over: some 50 ms of a read thread. */
+/** The most deleted keys that one asynchronous page skips, which takes about 50 ms on a read thread. */
 const hiddenKeysMax = 256 << 10
 
-/** Decodes the answer of one read that waits for another thread; undefined bytes: there is no such key. */
+/** Completes an asynchronous read by decoding its result. `answer` is undefined if the key does not exist. */
 type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, blocksRead?: number) => void
 
-/** The reads of one opener of a RocksDB: each in this thread, now or at a snapshot's number, or on a read thread. */
+/** The reads of one RocksEngine, of the current state or a snapshot, on this thread or on a read thread. */
 export class RocksReads {
   readonly #slab = new ByteSlab()
   readonly #handle: number
@@ -43,10 +43,10 @@ export class RocksReads {
 
   constructor(handle: number) { this.#handle = handle }
 
-  /** Reads that have left this thread so far. */
+  /** The number of reads that have been sent to a read thread so far. */
   left = 0
 
-  /** Reads that no answer was told of yet. */
+  /** The number of asynchronous reads whose callback has not run yet. */
   get waiting(): number { return this.#pending.size }
 
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined { return hot(this.#get(now, cf, key, wholeValue, persisted)) }
@@ -185,7 +185,7 @@ export class RocksReads {
     }
   }
 
-  /** In a later turn than the reads came in. */
+  /** Delivers completed reads. The addon calls it in a later event-loop iteration than the one that started them. */
   onRead(fields: readonly ReadField[]): void {
     for (let i = 0; i < fields.length; i += 4) {
       const id = fields[i] as number
@@ -197,7 +197,7 @@ export class RocksReads {
     }
   }
 
-  /** The read threads are gone: who still waits hears of it. */
+  /** Fails all pending reads, because the read threads have stopped. */
   end(): void {
     const settles = [...this.#pending.values()]
     this.#pending.clear()
@@ -205,7 +205,7 @@ export class RocksReads {
   }
 }
 
-/** The messages with which native/mvcc_*.cc reject a record. RocksDB reports damaged blocks under the same code. */
+/** The messages with which native/mvcc rejects a record. RocksDB reports damaged blocks under the same code. */
 const badRecord = /^Corruption: ((?:not a (?:lock record|write record|key of records)|no value in CF default).*)/
 
 function recordsError<Thrown>(error: Thrown): Thrown | BadRecordError {
@@ -216,7 +216,7 @@ function recordsError<Thrown>(error: Thrown): Thrown | BadRecordError {
 const nativeTail = (tailBytes: number | undefined): number =>
   tailBytes === undefined || tailBytes >= wholeValue ? wholeValueNative : tailBytes
 
-/** Of a read that looks everywhere. */
+/** Unwraps the result of a read that may use the disk, and so is never cold. */
 function hot<T>(answer: Hot<T>): T {
   assert(answer !== 'cold', 'a read that may use the disk is never cold')
   return answer

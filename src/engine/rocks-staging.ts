@@ -3,10 +3,10 @@ import type { StorageError } from '../common/errors.js'
 import type { StagedRows, StageDone } from './api.js'
 import { addon, storageError } from './native.js'
 
-/** native/engine/stager.h, Job::Kind. */
+/** Mirrors Job::Kind in native/engine/stager.h. */
 const Job = { Begin: 0, Add: 1, Seal: 2, Ingest: 3, Discard: 4 } as const
 
-/** The staged rows of one opener of a RocksDB. One thread does their jobs, and answers in their order. */
+/** The staged rows of one RocksEngine. One native thread runs their jobs and completes them in order. */
 export class RocksStaging {
   readonly #handle: number
   readonly #waiting: (StageDone | undefined)[] = []

@@ -7,19 +7,19 @@ import { isInSharedSpace, isTxnValueKey, sharedSpace } from '../common/row-kinds
 import type { ExpiringRows } from '../store/api.js'
 
 /**
- * Three shapes of a raw key:
+ * The three forms of a raw key:
  *
  *   user key     what the application wrote
  *   wire key     `r` ‖ keyspace (3 bytes, big-endian) ‖ user key          (storage API v2)
  *   engine key   memcomparable(wire key); region boundaries are engine keys
  *
- * and one of a raw value in CF default:   value ‖ [expiry: u64 BE, seconds since 1970] ‖ flags u8
+ * A raw value is stored in CF default as:   value ‖ [expiry: u64 BE, seconds since 1970] ‖ flags u8
  */
 export const rawMode = 0x72
 export const keyspaceMax = 0xff_ffff
 /** Not a real keyspace: its prefix is `sharedSpace`. The next number has the prefix that ends that space. */
 export const sharedKeyspace = 0x1ff_fffe
-/** Mode byte and keyspace in front of the user key. */
+/** The mode byte and the keyspace, which precede the user key. */
 export const wirePrefixBytes = 4
 
 const groupBytes = 8
@@ -35,7 +35,7 @@ export function wireKey(keyspace: number, userKey: Uint8Array): Uint8Array {
   return key
 }
 
-/** Short ASCII texts, the usual keys, are written in place: a third of the time of TextEncoder and a copy. */
+/** Writes ASCII keys, the usual case, directly. That takes a third of the time of TextEncoder plus a copy. */
 export function wireKeyOfText(keyspace: number, text: string): Uint8Array {
   const key = new Uint8Array(wirePrefixBytes + text.length)
   for (let i = 0; i < text.length; i++) {
@@ -47,7 +47,7 @@ export function wireKeyOfText(keyspace: number, text: string): Uint8Array {
   return key
 }
 
-/** @returns the position behind it, where the user key goes */
+/** @returns the offset after the prefix, where the user key goes */
 export function writeWirePrefix(target: Uint8Array, at: number, keyspace: number): number {
   assert(Number.isInteger(keyspace) && keyspace >= 0 && (keyspace <= keyspaceMax || keyspace >>> 1 === sharedKeyspace >>> 1),
     () => `keyspace ${keyspace}`)
@@ -67,7 +67,7 @@ export function keyspaceOf(key: Uint8Array): number | undefined {
   return key[1]! << 16 | key[2]! << 8 | key[3]!
 }
 
-/** The first wire key behind the keyspace; behind the last keyspace it is the next mode byte, `s`. */
+/** The first wire key after the keyspace. After the last keyspace it is the next mode byte, `s`. */
 export function keyspaceEnd(keyspace: number): Uint8Array {
   if (keyspace === keyspaceMax) return Uint8Array.of(rawMode + 1)
   return wireKey(keyspace + 1, emptyBytes)
@@ -76,7 +76,7 @@ export function keyspaceEnd(keyspace: number): Uint8Array {
 export { sharedSpace }
 const sharedSpaceEnd = Uint8Array.of(0x78, 0xff, 0xff, 0xff)
 
-/** The first wire key behind the keyspace of a raw key; undefined: it is none. */
+/** The first wire key after the keyspace of a raw key; undefined if the key is not a raw key. */
 export function spaceEnd(key: Uint8Array): Uint8Array | undefined {
   const keyspace = keyspaceOf(key)
   return keyspace !== undefined ? keyspaceEnd(keyspace) : isInSharedSpace(key) ? sharedSpaceEnd : undefined
@@ -87,7 +87,7 @@ export function keyspaceBounds(keyspace: number): { readonly start: Uint8Array; 
   return { start: wireKey(keyspace, emptyBytes), end: keyspaceEnd(keyspace) }
 }
 
-/** Memcomparable encoding of key[from, end) into a buffer that is zero from `at` on. @returns the position behind it */
+/** Writes the memcomparable encoding of key[from, end) into a buffer that is zero from `at` on. @returns the offset after it */
 export function writeEngineKey(target: Uint8Array, at: number, key: Uint8Array, from = 0, end = key.length): number {
   for (; from + groupBytes <= end; from += groupBytes) {
     for (let i = 0; i < groupBytes; i++) target[at + i] = key[from + i]!
@@ -100,7 +100,7 @@ export function writeEngineKey(target: Uint8Array, at: number, key: Uint8Array, 
   return at + groupBytes + 1
 }
 
-/** @returns owned bytes; the empty key, "no bound", stays empty */
+/** @returns owned bytes. The empty key, which means unbounded, stays empty. */
 export function engineKeyOf(key: Uint8Array): Uint8Array {
   if (key.length === 0) return emptyBytes
   const encoded = new Uint8Array(encodedLength(key.length))
@@ -108,7 +108,7 @@ export function engineKeyOf(key: Uint8Array): Uint8Array {
   return encoded
 }
 
-/** All in one piece of memory. */
+/** Encodes a batch of wire keys into one buffer. */
 export function engineKeysOf({ bytes, length }: PackedKeys): PackedKeys {
   let size = 0
   for (let i = 0, at = 0; i < length; i++) {
@@ -127,7 +127,7 @@ export function engineKeysOf({ bytes, length }: PackedKeys): PackedKeys {
   return new PackedKeys(encoded, length)
 }
 
-/** Length of the wire key inside the engine key at [from, end), read off its last marker. */
+/** The length of the wire key inside the engine key at [from, end), computed from its last marker. */
 export function wireKeyLength(bytes: Uint8Array, from = 0, end = bytes.length): number {
   const groups = (end - from) / (groupBytes + 1)
   const pad = groupMarker - (bytes[end - 1] ?? 0)
@@ -137,7 +137,7 @@ export function wireKeyLength(bytes: Uint8Array, from = 0, end = bytes.length): 
   return groups * groupBytes - pad
 }
 
-/** Decodes the engine key at `from` to `at`, which may lie before it in the same memory. @returns the position behind it */
+/** Decodes the engine key at `from` to offset `at`, which may be earlier in the same buffer. @returns the offset after it */
 export function writeWireKey(target: Uint8Array, at: number, engineKey: Uint8Array, length: number, from = 0): number {
   for (let left = length; left > 0; from += groupBytes + 1, left -= groupBytes) {
     const count = left < groupBytes ? left : groupBytes
@@ -155,18 +155,18 @@ export function wireKeyOf(engineKey: Uint8Array): Uint8Array {
   return key
 }
 
-/** The smallest wire key whose engine key is not below a boundary. Regions made by older servers may meet where no key can be. */
+/** The smallest wire key whose engine key is not below a boundary. Older servers may have split regions at bytes that encode no key. */
 export const ceilWireKey = ceilDecoded
 
 // ---- values ----
 
-/** So much of a stored value's end says whether it is alive. */
+/** The number of bytes at the end of a stored value that determine whether it has expired. */
 export const storedTailBytes = expiryBytes + 1
 
 export const storedLength = (valueBytes: number, hasExpiry: boolean): number =>
   valueBytes + 1 + (hasExpiry ? expiryBytes : 0)
 
-/** Writes value ‖ flags for a value without expiry. @returns the position behind it */
+/** Writes value ‖ flags for a value without expiry. @returns the offset after it */
 export function writeStored(target: Uint8Array, at: number, value: Uint8Array): number {
   target.set(value, at)
   at += value.length
@@ -174,7 +174,7 @@ export function writeStored(target: Uint8Array, at: number, value: Uint8Array): 
   return at + 1
 }
 
-/** @param expirySeconds 0: lives for ever. @returns owned bytes */
+/** @param expirySeconds 0 for no expiry @returns owned bytes */
 export function storedValue(value: Uint8Array, expirySeconds: number): Uint8Array {
   assert(Number.isSafeInteger(expirySeconds) && expirySeconds >= 0, () => `expiry ${expirySeconds}`)
   const stored = new Uint8Array(storedLength(value.length, expirySeconds > 0))

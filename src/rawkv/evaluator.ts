@@ -6,7 +6,7 @@ import type { ApplyEvaluator } from '../store/api.js'
 import { expiryAt, isWellFormed, liveValue, storedValue } from './codec.js'
 
 /**
- * Operands (little-endian) and results of the conditional operations, as they stand in raft entries:
+ * The operands (little-endian) and results of the conditional operations, as stored in Raft entries:
  *
  *   CompareAndSwap   u8 flags (1: expected is present, 2: value is present), u32 ttlSeconds, u32 expectedBytes,
  *                    expected, value (the rest)
@@ -15,7 +15,7 @@ import { expiryAt, isWellFormed, liveValue, storedValue } from './codec.js'
  *   PutTtl           u32 ttlSeconds, value (the rest)
  *       result       empty
  *
- * An expired value counts as absent. Time is the entry's wall time, never a clock's: all replicas agree.
+ * An expired value counts as absent. Expiry uses the entry's wall time and never a local clock, so all replicas agree.
  */
 const expectedPresent = 1
 const valuePresent = 2

@@ -5,15 +5,15 @@ import { keyHeaderBytes, keyLengthAt } from '../common/packed-keys.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import { keyspaceMax, keyspaceOf, rawMode, spaceEnd, wirePrefixBytes } from './codec.js'
 
-/** Seconds; about 68 years. Expiry then fits every language's integers. */
+/** About 68 years, so that expiry times fit into every language's integers. */
 export const ttlSecondsMax = 0x7fff_ffff
 
-/** A bound may be one byte longer than a key: "just after the longest key". */
+/** A bound may be one byte longer than a key, to express "just after the longest key". */
 export const boundBytesMax = limits.keyBytesMax + 1
 
 /**
- * What one request may do in one turn of the loop, about a millisecond of it. A scan's answer ends there and says `more`;
- * a batch of more keys is read off the loop.
+ * The work that one request may do in one event-loop iteration, about a millisecond. A scan's response ends there and sets
+ * `more`. A batch with more keys is read on a read thread.
  */
 export const turnRowsMax = 1024
 export const turnBytesMax = 1 << 20
@@ -24,7 +24,7 @@ const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', re
 const exceeded = (limit: string, actual: number, max: number): RequestError =>
   ({ kind: 'LimitExceeded', limit, actual, max })
 
-/** The empty user key, which karst's own API could not tell from "no bound". The key spaces of API V1 may hold it, as in TiKV. */
+/** Whether the user key is empty, which karst's own API could not tell from "unbounded". API V1's keyspaces allow it, as in TiKV. */
 export function isUnstorableEmptyKey(key: Uint8Array): boolean {
   const keyspace = key.length === wirePrefixBytes ? keyspaceOf(key) : undefined
   return keyspace !== undefined && keyspace !== keyspaceMax - 1
@@ -38,7 +38,7 @@ export function checkKey(key: Uint8Array): RequestError | undefined {
   return userBytes > limits.keyBytesMax ? exceeded('keyBytesMax', userBytes, limits.keyBytesMax) : undefined
 }
 
-/** As checkKey of each, and no object a key. */
+/** Runs checkKey on each key, without creating an object per key. */
 export function checkKeys({ bytes, length }: PackedKeys): RequestError | undefined {
   for (let i = 0, at = 0; i < length; i++) {
     const from = at + keyHeaderBytes
@@ -67,7 +67,7 @@ export function checkTtl(ttlSeconds: number): RequestError | undefined {
   return ttlSeconds > ttlSecondsMax ? exceeded('ttlSecondsMax', ttlSeconds, ttlSecondsMax) : undefined
 }
 
-/** @param bytes packed records of one request */
+/** @param bytes the size of one request's packed records */
 export function checkEntry(bytes: number): RequestError | undefined {
   return bytes > limits.entryBytesMax ? exceeded('entryBytesMax', bytes, limits.entryBytesMax) : undefined
 }
@@ -82,6 +82,6 @@ export function checkRows(rowsMax: number): RequestError | undefined {
   return rowsMax > limits.scanRowsMax ? exceeded('scanRowsMax', rowsMax, limits.scanRowsMax) : undefined
 }
 
-/** Several values of a batch did not fit into one answer; the caller asks for fewer keys. */
+/** The error for a batch whose values do not fit into one response. The client should request fewer keys. */
 export const answerTooLarge = (bytes: number): RequestError =>
   exceeded('responseBytesMax', bytes, limits.responseBytesMax)

@@ -14,10 +14,9 @@ import { isWellFormed, liveValue, storedTailBytes, ttlLeft, wireKeyOf } from './
 import { answerTooLarge, turnKeysMax } from './limits.js'
 
 /*
- * Reads of a view, from caches at once. What is in none is read on another thread, at the state that the engine had when
- * the view was given out: the lease was valid then, and every write acknowledged before is in that state. So the answer is
- * that of a read at that moment, which lies between request and answer, whatever has become of region and leadership meanwhile.
- * Only where the replica itself went, files may have gone with it: then there is no answer.
+ * Raw reads of a region view. Cached data is read at once. The rest is read on a read thread, from the engine's state when the view was
+ * obtained: the lease was valid then, and that state has every earlier acknowledged write. The read is thus linearizable whatever happens
+ * to the region or its leadership meanwhile. It fails only if the replica is removed, because its files may be deleted with it.
  */
 type Stored = Uint8Array | undefined
 type Respond<T> = (result: Result<T, ServerError>) => void
@@ -41,7 +40,7 @@ function valueAnswer(view: RegionView, key: Uint8Array, stored: Stored): RpcResu
   return ok({ value })
 }
 
-/** A value of several MiB is not copied to learn when it expires. */
+/** Reads only the value's tail, so that a value of several MiB is not copied to learn its expiry. */
 export function readTtl(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGetTtl'>) => void): void {
   const take = (stored: Stored): void => {
     if (isMalformed(stored)) return respond(err(malformedValue(view, key)))
@@ -55,10 +54,10 @@ export function readTtl(view: RegionView, key: Uint8Array, respond: (result: Rpc
   readLater<Stored>(view, done => view.reader.getLater(Cf.Default, key, storedTailBytes, done), take, respond)
 }
 
-/** @param isPrefixWelcome  the caller asks on behind a prefix; else it gets all values or none */
+/** @param isPrefixWelcome  the client accepts the values of only the first keys, and requests the rest. Otherwise it gets all or none. */
 export function readBatch(view: RegionView, keys: PackedKeys, isPrefixWelcome: boolean,
   respond: (result: RpcResult<'RawBatchGet'>) => void): void {
-  // A stored value is a byte longer than what is answered, or more: then the prefix is a little shorter than it might be.
+  // Allow one flags byte per value. Values with an expiry take more, so the prefix may be slightly shorter than necessary.
   const bytesMax = limits.responseBytesMax + keys.length
   const take = ({ values, more }: ValuesPage): void => {
     if (more && !isPrefixWelcome) return respond(err(answerTooLarge(limits.responseBytesMax + 1)))

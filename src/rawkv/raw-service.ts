@@ -27,8 +27,8 @@ const unconfirmed: Result<never, ServerError> =
   err({ kind: 'ServerIsBusy', reason: 'the store has not yet compared its clock with that of PD or another store', backoffMs: 20 })
 
 /**
- * The raw API of one store. Every request is checked here before raft sees it; keys become engine keys here.
- * Ranges: the start key must lie in the region of the context, the end is clipped to the region (and to the keyspace).
+ * The raw API of one store. It validates every request before Raft sees it, and converts wire keys to engine keys. A range's
+ * start key must be in the request's region, and its end is clipped to the region and the keyspace.
  */
 export function createRawHandlers(store: RegionStore, env: Env, ttlClock = localTtlClock(env)): RpcHandlers {
   const service = new RawService(store, env, ttlClock)
@@ -79,7 +79,7 @@ class RawService {
     if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
     if (this.#store.isBusy) return respond(busy)
     if (ttlSeconds > 0 && !this.#ttlClock.isConfirmed) return respond(unconfirmed)
-    // Copied once more when the entry of the turn is put together; large ones are not.
+    // Small records are copied again into the turn's Raft entry. Large ones get headroom, which avoids that copy.
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
     writePut(records, 0, key, value, this.#padded(ttlSeconds))
     this.#store.write(request.context, singleKey(recordKey(records, 0, key)), records, result =>
@@ -183,7 +183,7 @@ class RawService {
     return ttlSeconds === 0 ? 0 : ttlSeconds + Math.min(this.#ttlClock.paddingSeconds(), ttlSecondsMax)
   }
 
-  /** Answers what keeps a write from starting. @returns false when it has answered */
+  /** Responds with an error if the write must not start. @returns false if it has responded */
   #mayWrite(
     refusal: RequestError | undefined, context: RequestContext,
     respond: (result: Result<never, ServerError>) => void, rpc: RpcHandlerContext,
@@ -195,7 +195,7 @@ class RawService {
     return false
   }
 
-  /** @param nowMs  where the clock has just been read */
+  /** @param nowMs  the current time, if the caller has just read the clock */
   #isLate(context: RequestContext, rpc: RpcHandlerContext, nowMs?: number): boolean {
     return context.timeoutMs > 0 && (nowMs ?? this.#env.clock.monotonicMs()) - rpc.arrivedAtMs >= context.timeoutMs
   }

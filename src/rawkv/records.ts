@@ -7,8 +7,8 @@ import { casOperandLength, putTtlOperandLength, writeCasOperand, writePutTtlOper
 import type { CasOperand } from './evaluator.js'
 
 /**
- * Packed records of raw operations (layout: engine/api BatchOp), each key encoded straight into its place.
- * One allocation a request; the engine key that routes the request is a view into it.
+ * Packed records of raw operations (layout: BatchOp in engine/api.ts). Each key is encoded directly into place, so a request
+ * needs one allocation. The engine key that routes the request is a view into it.
  */
 const header = batchRecordHeaderBytes
 
@@ -33,7 +33,7 @@ function writeHeader(target: Uint8Array, at: number, op: number, keyBytes: numbe
   return at + header
 }
 
-/** All writers: `target` is zero from `at` on; @returns the position behind the record. */
+/** For all writers here, `target` must be zero from `at` on. @returns the offset after the record */
 export function writePut(
   target: Uint8Array, at: number, key: Uint8Array, value: Uint8Array, ttlSeconds: number,
 ): number {

@@ -33,10 +33,10 @@ export class RawScanJob {
   readonly #request: RawScanRequest
   readonly #respond: (result: RpcResult<'RawScan'>) => void
   readonly #caller: ScanCaller
-  /** What is still to be read: [start, end) of engine keys. */
+  /** The remaining range: [start, end) in engine keys. */
   #start: Uint8Array
   #end: Uint8Array
-  /** Where the region is checked: stays put while `#start` moves on. */
+  /** The key that is checked against the region. It stays fixed while `#start` advances. */
   readonly #anchor: Uint8Array
   /** The size of the next page while the job skips rows; 0 while it reads rows for the response. */
   #skipping = 0

@@ -10,12 +10,12 @@ import { peerRoleNames, peerRoleNumbers } from './generated/layouts.js'
 import type { RawPair, RegionRoute } from './messages.js'
 
 /**
- * Hot lists as one [ubyte] of fixed layout: little-endian, unaligned, no vtables. Layouts: docs/PROTOCOL.md "Blocks".
- * Readers take the position of the vector and check every length against its end before they use it.
+ * Blocks: lists on hot paths, encoded as one [ubyte] with a fixed layout (little-endian, unaligned, no vtables). The layouts are in
+ * docs/PROTOCOL.md, "Blocks". Readers take the vector's position, and check every length against its end before using it.
  */
 // hot path: bench/micro/wire.ts
 
-/** Items in one block. Above the limits of every service, so that services refuse with their own limit's name. */
+/** The most items in one block. It exceeds every service's limit, so that the error names the service's own limit. */
 export const blockItemsMax = 1 << 16
 const absentLength = 0xffffffff
 export const regionHeaderBytes = 36
@@ -75,7 +75,7 @@ export function writePackedKeys(w: FrameWriter, slot: number, keys: PackedKeys):
   w.endBytes(block)
 }
 
-/** Looks at the lengths alone. */
+/** Validates the lengths, without creating an object per key. */
 export function readPackedKeys(r: BodyReader, vector: number): PackedKeys {
   const end = vector + 4 + r.u32(vector)
   const start = vector + 8
@@ -136,7 +136,7 @@ export function writeRows(w: FrameWriter, slot: number, rows: PackedRows): void 
   w.endBytes(block)
 }
 
-/** Looks at the lengths alone. */
+/** Validates the lengths, without creating an object per row. */
 export function readRows(r: BodyReader, vector: number): PackedRows {
   const end = vector + 4 + r.u32(vector)
   const start = vector + 8
@@ -199,7 +199,7 @@ export function appendPeer(w: FrameWriter, peer: PeerRef | undefined): void {
   w.setU32(at + 20, 0)
 }
 
-/** Above a byte, too, a role that is not known here is none that votes. */
+/** An unknown role, even one that does not fit into a byte, counts as non-voting. */
 const peerRole = (number: number): PeerRole => peerRoleNames[number] ?? 'learner'
 
 export function readPeer(r: BodyReader, at: number): PeerRef {

@@ -7,7 +7,7 @@ export class BodyDamage extends Error {
 }
 
 const two32 = 0x100000000
-/** Upper 32 bits of a number below 2^53. */
+/** The maximum of the upper 32 bits of a number below 2^53. */
 const highMax = 0x1fffff
 
 /**
@@ -16,7 +16,7 @@ const highMax = 0x1fffff
  */
 export class BodyReader {
   #bytes: Uint8Array = emptyBytes
-  /** Of #bytes: asking for it is a call into V8's runtime. */
+  /** The cached `#bytes.buffer`, because reading that property is a call into V8's runtime. */
   #buffer: ArrayBufferLike | undefined
   #view = new DataView(emptyBytes.buffer)
 
@@ -140,7 +140,7 @@ export class BodyReader {
     return values
   }
 
-  /** An ordinary table's struct is always there: the verifier saw to it. */
+  /** The position of a required struct, whose presence the verifier has checked. */
   struct(t: number, vt: number, slot: number): number { return this.field(t, vt, slot) }
 
   tableOrNone<T>(t: number, vt: number, slot: number, read: (r: BodyReader, t: number) => T): T | undefined {
@@ -170,7 +170,7 @@ export class BodyReader {
     return values
   }
 
-  /** A vector of name and value as a map. `__proto__` is a name like any other. */
+  /** Reads a vector of name-value pairs as an object. `__proto__` is treated like any other name. */
   record(t: number, vt: number, slot: number,
     read: (r: BodyReader, t: number) => { readonly name: string; readonly value: string }): Record<string, string> {
     return Object.fromEntries(this.tables(t, vt, slot, read).map(({ name, value }) => [name, value]))

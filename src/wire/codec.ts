@@ -16,7 +16,7 @@ import { FrameKind, responseBit } from './messages.js'
 import type { Hello, RaftEnvelope, Requests, RpcName, RpcResult } from './messages.js'
 import { Verifier } from './verifier.js'
 
-/** A request of any kind, as a server meets it. */
+/** A decoded request of any kind. */
 export type AnyRequest = { readonly [N in RpcName]: { readonly name: N; readonly request: Requests[N] } }[RpcName]
 
 const names: (RpcName | undefined)[] = []
@@ -24,10 +24,10 @@ for (const codec of Object.values(rpcCodecs)) names[codec.kind] = codec.name
 const codecs: (RpcCodec<RpcName> | undefined)[] = []
 for (const codec of Object.values(rpcCodecs)) codecs[codec.kind] = codec as unknown as RpcCodec<RpcName>
 
-/** @param kind of a request or response frame */
+/** @param kind the kind of a request or response frame */
 export const rpcNameOf = (kind: number): RpcName | undefined => names[kind & ~responseBit]
 
-// ---- encode: every function appends one frame, or nothing and says which limit is in the way
+// ---- encode: each function appends one frame, or appends nothing and returns the exceeded limit
 
 function finish(w: FrameWriter, write: () => number): LimitExceeded | undefined {
   try {
@@ -47,7 +47,7 @@ export function encodeRequest<N extends RpcName>(
   return finish(w, () => codec.writeRequest(w, request))
 }
 
-/** A result that does not fit is not sent: the caller answers with the error that comes back. */
+/** A result that exceeds a limit is not written. The caller should respond with the returned error instead. */
 export function encodeResponse<N extends RpcName>(
   name: N, requestId: number, result: RpcResult<N>, w: FrameWriter,
 ): LimitExceeded | undefined {
@@ -56,7 +56,7 @@ export function encodeResponse<N extends RpcName>(
   return finish(w, () => result.ok ? codec.writeResponse(w, result.value) : writeErrorResponse(w, result.error))
 }
 
-/** Answers a request whose kind has no codec here. */
+/** Encodes an error response to a request of an unknown kind. */
 export function encodeErrorOfKind(kind: number, requestId: number, error: ServerError, w: FrameWriter): void {
   w.beginFrame(kind | responseBit, requestId)
   finish(w, () => writeErrorResponse(w, error))
@@ -89,7 +89,7 @@ export function encodeCancel(requestId: number, w: FrameWriter): void {
 
 // ---- decode
 
-/** Verifies and reads the current frame of a FrameReader. One per connection or shared; it keeps nothing. */
+/** Verifies and decodes the current frame of a FrameReader. It keeps no state between calls, so connections may share one. */
 export class FrameDecoder {
   readonly #verifier = new Verifier()
   readonly #reader = new BodyReader()
@@ -101,7 +101,7 @@ export class FrameDecoder {
     return read.ok ? ok({ name: codec.name, request: read.value } as AnyRequest) : read
   }
 
-  /** @param name what the request of this id was; a response of another kind is UnknownKind */
+  /** @param name the request that had this id. A response of another kind fails with UnknownKind. */
   decodeResponse<N extends RpcName>(name: N, frame: FrameReader): Result<RpcResult<N>, FrameError> {
     const codec = rpcCodecs[name]
     if (frame.kind !== (codec.kind | responseBit)) return err({ kind: 'UnknownKind', frameKind: frame.kind })

@@ -2,38 +2,38 @@ import { protocolVersion } from './messages.js'
 import type { Hello } from './messages.js'
 
 /**
- * What this program understands beyond protocol version 1. Bits are never given away twice. Every Hello tells them all.
+ * The features that this version supports beyond protocol version 1. Every Hello lists them all, and bits are never reused.
  *
- * What one node writes and another has to read (a raft entry of a new kind, a new command of PD) gets a bit here and is written
- * only while the feature is *on*: PD turns it on when every store and every member of PD has said that it knows it, and for
- * ever (pd/feature-survey.ts). A store asks `supports('name')`, PD its state.
+ * Anything new that one node writes and another must read, such as a kind of Raft entry or a PD command, gets a bit here and is
+ * written only once the feature is *enabled*. PD enables it, permanently, when every store and PD member has reported support
+ * (pd/feature-survey.ts). A store checks with `supports('name')`, and PD checks its state.
  */
 export const features = {
-  /** Hellos of nodes tell which life of theirs speaks, and their proofs cover it. */
+  /** A node's Hello carries its incarnation number, and its proof covers that number. */
   incarnations: 1n << 0n,
-  /** PD's members know the command that turns features on. None of the others is on without it. */
+  /** PD members know the command that enables features. No other feature is enabled without this one. */
   clusterFeatures: 1n << 1n,
-  /** A server puts frames together that come in several messages, and takes no large ones. */
+  /** Servers reassemble frames that are split over several messages, and reject large messages. */
   pieces: 1n << 2n,
-  /** Members of a region change several at a time, by way of a joint configuration; before, only the first of a change was read. */
+  /** Several members of a region can change at once, through joint consensus. Older versions read only a change's first step. */
   jointMembers: 1n << 3n,
-  /** PD keeps a safe point and barriers; stores tell in their raft snapshots up to where versions may be gone. */
+  /** PD stores a GC safe point and barriers, and Raft snapshots carry the sender's safe point. */
   gc: 1n << 4n,
-  /** Records of transactions carry values of up to a kilobyte; before, up to 255 bytes. */
+  /** MVCC records hold inline values of up to 1 KiB instead of 255 bytes. */
   kilobyteValues: 1n << 5n,
-  /** PD keeps placement rules, and labels that people gave to stores at run time. */
+  /** PD stores placement rules, and store labels that were set at run time. */
   placement: 1n << 7n,
-  /** PD keeps which schedulers run; stores tell their load and poll for operators. */
+  /** PD stores which schedulers run. Stores report their load and poll for operators. */
   scheduling: 1n << 12n,
-  /** PD keeps settings, weights of stores and ends of pauses that were set at run time. */
+  /** PD stores the settings, store weights and pause deadlines that were set at run time. */
   tuning: 1n << 16n,
   /** PD records its leaderships, and stores remember the last one that they saw. This exposes a PD restored from an old copy. */
   pdEpochs: 1n << 17n,
-  /** Regions become part of their neighbours. */
+  /** Regions can be merged. */
   merge: 1n << 6n,
-  /** Members are added to PD and removed from it; before, one could only take the place of another. */
+  /** PD members can be added and removed. Older versions can only replace one. */
   pdMembers: 1n << 8n,
-  /** Replicas compare their rows at an entry of their log. */
+  /** Replicas can compare their rows at an entry of their log. */
   consistencyCheck: 1n << 10n,
   /** Region boundaries may lie among TiDB's unprefixed keys, which start with `m` or `t`. */
   tidbBoundaries: 1n << 18n,
@@ -46,7 +46,7 @@ export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, 
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 
-/** For people. Bits of later versions have no name here. */
+/** Formats feature bits for messages. Bits that only newer versions know are shown by number. */
 export function describeFeatures(bits: bigint): string {
   const names: string[] = []
   for (let at = 0, rest = bits; rest !== 0n; at++, rest >>= 1n) {
@@ -61,10 +61,10 @@ export const versionsOf = (hello: Hello): { readonly lowest: number; readonly hi
   return { lowest, highest: Math.max(lowest, protocolVersionMax ?? lowest) }
 }
 
-/** Versions that this program speaks. */
+/** The range of protocol versions that this program supports. */
 export const spoken = { protocolVersion, protocolVersionMax: protocolVersion } as const
 
-/** @returns the version two speak with each other, or undefined when they have none in common */
+/** @returns the highest protocol version that both sides support, or undefined if there is none */
 export function commonVersion(left: Hello, right: Hello): number | undefined {
   const one = versionsOf(left)
   const other = versionsOf(right)

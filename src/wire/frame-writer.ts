@@ -23,11 +23,11 @@ export class ListTooLong extends Error {
 }
 
 /**
- * A growing buffer that frames are appended to, front to back: FlatBuffers allows children behind their parents, so
- * nothing is built elsewhere and copied. What a turn appended for a connection leaves as one message.
+ * A growing buffer to which frames are appended front to back. FlatBuffers allows children after their parents, so nothing has
+ * to be built elsewhere and copied. All frames for a connection in one event-loop iteration are sent as one message.
  *
- * Table protocol: `t = table(layout)` reserves the zeroed inline part with all fields present; scalars are set in place,
- * children are appended and linked, `absent` takes a field out of the vtable.
+ * To write a table, `t = table(layout)` reserves its zeroed inline part with all fields present. Scalars are then set in place,
+ * children are appended and linked, and `absent` removes a field from the vtable.
  */
 export class FrameWriter {
   #bytes = new Uint8Array(initialBytes)
@@ -36,12 +36,12 @@ export class FrameWriter {
   #frame = 0
   readonly #encoder = new TextEncoder()
 
-  /** @param keptBytes  memory kept over a reset, for the next turn's frames */
+  /** @param keptBytes  the largest buffer that a reset keeps for reuse */
   constructor(readonly frameBytesMax: number = limits.frameBytesMax, readonly keptBytes: number = keptBytesMax) {}
 
   /** Bytes appended since reset. */
   get length(): number { return this.#at }
-  /** Memory that it has, whatever is in it. */
+  /** The buffer's capacity, used or not. */
   get heldBytes(): number { return this.#bytes.length }
 
   /** @returns a borrowed view of everything appended, valid until the next append or reset */
@@ -54,7 +54,7 @@ export class FrameWriter {
 
   // ---- frames
 
-  /** @param kind with response bit. Starts are multiples of 8. */
+  /** Starts a frame at a multiple of 8. @param kind includes the response bit */
   beginFrame(kind: number, requestId: number): void {
     this.#ensure(frameHeaderBytes + 8)
     const at = this.#frame = this.#at
@@ -69,14 +69,14 @@ export class FrameWriter {
   }
 
   /**
-   * Closes the frame around the table at `root`.
-   * @returns undefined, or the limit it is over: then the writer is as it was before beginFrame
+   * Finishes the frame whose root table is at `root`.
+   * @returns undefined, or the exceeded limit, in which case the writer is reset to its state before beginFrame
    */
   endFrame(root: number): LimitExceeded | undefined {
     const start = this.#frame
     while ((this.#at & 7) !== 0) this.#appendZero()
     const frameBytes = this.#at - start
-    // A part that is no bytes makes every position behind it NaN: nothing of it may stay in a buffer that others share.
+    // A field that is not a byte array makes all later positions NaN. Throw, so that no part of the frame stays in the shared buffer.
     if (Number.isNaN(frameBytes)) throw new TypeError('a part of a frame is no Uint8Array')
     if (frameBytes > this.frameBytesMax) {
       this.#at = start
@@ -88,7 +88,7 @@ export class FrameWriter {
     return undefined
   }
 
-  /** Takes back the frame under construction. */
+  /** Discards the frame under construction. */
   dropFrame(): void { this.#at = this.#frame }
 
   // ---- tables
@@ -219,7 +219,7 @@ export class FrameWriter {
 
   #grow(needed: number): void {
     const old = this.#bytes
-    // A large part is the last one, mostly: behind it comes little.
+    // A large field is usually the last one, so a little slack is enough.
     this.#allocate(Math.max(needed + initialBytes, old.length * 2))
     this.#bytes.set(old.subarray(0, this.#at))
   }

@@ -5,22 +5,21 @@ import { crc32c } from './crc32c.js'
 import { protocolVersion } from './messages.js'
 
 /**
- * A frame: 24 bytes of header, little-endian, then the body (a FlatBuffers table).
+ * A frame is a 24-byte little-endian header followed by a body, which is a FlatBuffers table.
  *
  *   0  u16 magic      2  u8 version   3  u8 kind (0x80: response)   4  u32 flags (0)
  *   8  u64 request id (< 2^53)       16  u32 body bytes            20  u32 crc32c of bytes 0..19
  *
- * A message holds one or more whole frames back to back; those to a server are cut smaller for the way, and joined again
- * (transport/frame-joiner.ts). Writers pad bodies to
- * a multiple of 8, so that every body of a message is aligned; readers do not insist.
+ * A message holds one or more whole frames. Messages to a server are split into smaller pieces and reassembled there
+ * (transport/frame-joiner.ts). Writers pad bodies to a multiple of 8 to align them, but readers do not require that.
  */
 export const frameHeaderBytes = 24
 /** The bytes 'K' 'a'. */
 export const frameMagic = 0x614b
-/** An id above this is damage: ids are numbers here. */
+/** The maximum of a request id's upper 32 bits, because ids must be below 2^53. */
 const idHighMax = 0x1fffff
 
-/** Why a frame, and with it the connection, is of no use. Each kind is counted by its name. */
+/** Why a frame is invalid, which closes its connection. Metrics count each kind by name. */
 export type FrameError =
   | { readonly kind: 'BadMagic'; readonly found: number }
   | { readonly kind: 'BadVersion'; readonly found: number }
@@ -52,19 +51,19 @@ const emptyView = new DataView(emptyBytes.buffer)
 export class FrameReader {
   bytes: Uint8Array = emptyBytes
   view = emptyView
-  /** Of the current frame; kind with the response bit. */
+  /** The header fields of the current frame. `kind` includes the response bit. */
   kind = 0
   flags = 0
   requestId = 0
   bodyStart = 0
   bodyEnd = 0
-  /** Set when next() said 'damaged'. */
+  /** Set when next() has returned 'damaged'. */
   error: FrameError | undefined = undefined
   #next = 0
 
   constructor(readonly frameBytesMax: number = limits.frameBytesMax) {}
 
-  /** @param message owned: decoded bodies keep views into it */
+  /** @param message owned bytes, because decoded bodies keep views into them */
   reset(message: Uint8Array): void {
     this.bytes = message
     this.view = message === emptyBytes ? emptyView : new DataView(message.buffer, message.byteOffset, message.byteLength)

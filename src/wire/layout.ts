@@ -1,4 +1,4 @@
-/** What the verifier knows of a FlatBuffers table. Instances are generated (generated/layouts.ts). */
+/** The field kinds of table layouts, which describe FlatBuffers tables to the verifier. generated/layouts.ts has the layouts. */
 export const FieldKind = {
   Bool: 1, U32: 2, U64: 3, U64Big: 4, F64: 5, Name: 6, Struct: 7, Bytes: 8, String: 9, Table: 10, Tables: 11,
   Structs: 12, Strings: 13, U64s: 14,
@@ -8,7 +8,7 @@ export type FieldKind = (typeof FieldKind)[keyof typeof FieldKind]
 /** Enum values by number; a hole is a number that must not occur. An open enum has a name for each byte. */
 export type NameList<T extends string = string> = readonly (T | undefined)[]
 
-/** @param others  what numbers are taken for that have no name, from which on; in descending order */
+/** @param others  fallback names for unknown numbers, each valid from `from` upward; in descending order of `from` */
 export function namesOf<T extends string>(
   numbers: Readonly<Record<T, number>>, others: readonly { readonly from: number; readonly name: T }[],
 ): NameList<T> {
@@ -28,7 +28,7 @@ export interface StructLayout {
 }
 
 export interface FieldLayout {
-  /** Name in our types; part of the path in a BadBody error. */
+  /** The field's name in the TypeScript types, used in the path of a BadBody error. */
   readonly path: string
   /** Place of its offset in the vtable: 4 + 2 * id. */
   readonly slot: number
@@ -43,9 +43,9 @@ export interface FieldLayout {
 
 export interface Layout {
   readonly name: string
-  /** Field 0 is a ServerError; when it is there nothing else is looked at. */
+  /** Field 0 is a ServerError. If it is present, the other fields are ignored. */
   readonly isResponse: boolean
-  /** The writer gives every field of a table one fixed place. Its size with the 4 bytes of the vtable offset. */
+  /** The table's size, including the 4-byte vtable offset. It is constant, because the writer gives each field a fixed position. */
   readonly tableBytes: number
   /** The complete vtable, as 16-bit words. */
   readonly vtable: readonly number[]

@@ -49,9 +49,9 @@ export interface QueryResult {
   readonly splitKeys?: readonly Uint8Array[] | undefined
 }
 
-/** In `ResultColumn.ends`. */
+/** Marks a NULL value in `ResultColumn.ends`. */
 export const nullEndBit = 2 ** 31
-/** It leaves room in a frame. */
+/** The limit on a query result, which leaves space for the rest of the frame. */
 export const resultBytesMax = 12 << 20
 
 export interface QueryRequests {

@@ -10,8 +10,8 @@ import type { RaftEnvelope } from './messages.js'
 import { checkEnvelope, checkMessageType } from './raft-rules.js'
 
 /**
- * Raft envelopes: one fixed record per message with its entries behind it, no table and no vtable per entry.
- * Layout: docs/PROTOCOL.md "Blocks". `responses` of a message never travel; decoded messages have none.
+ * The block of Raft envelopes: one fixed record per message followed by its entries, with no table or vtable per entry. The
+ * layout is in docs/PROTOCOL.md, "Blocks". A message's `responses` are never sent, so decoded messages have none.
  */
 // hot path: bench/micro/wire.ts
 
@@ -21,7 +21,7 @@ const snapshotHeaderBytes = 40
 const flagReject = 1
 const flagTombstone = 2
 const flagSnapshot = 4
-/** Highest number of raft/types EntryType. */
+/** The highest EntryType in raft/types.ts. */
 const entryTypeMax = 2
 const noEntries: readonly Entry[] = []
 const noResponses: readonly Message[] = []
@@ -31,7 +31,7 @@ const entriesMax = 1 << 20
 /** The 64-bit fields of the envelope that is being written. The last two are reserved. */
 const numbers = new Float64Array(17)
 
-/** Bytes an envelope takes: for splitting frames and counting queues. */
+/** An envelope's encoded size, for splitting frames and for queue limits. */
 export function envelopeBytes(envelope: RaftEnvelope): number {
   const { message } = envelope
   let bytes = envelopeHeaderBytes + envelope.startKey.length + envelope.endKey.length + message.context.length
@@ -147,7 +147,7 @@ function envelopeAt(r: BodyReader, at: number, end: number): RaftEnvelope {
   return envelope
 }
 
-/** @param place behind the keys: context, entries, snapshot */
+/** @param place the offset after the keys, where the context, entries and snapshot follow */
 function messageAt(r: BodyReader, at: number, place: number, end: number): Message {
   const type = r.u8(at + 4)
   const flags = r.u8(at + 5)

@@ -3,11 +3,11 @@ import { BodyDamage } from './body-reader.js'
 import type { RaftEnvelope } from './messages.js'
 
 /**
- * What a raft message from outside may be. Raft believes its own messages and ends the process over nonsense, so whatever
- * it could not have written itself is a damaged frame, before anybody steps it.
+ * Validates Raft messages as they are decoded. Raft trusts its input and stops the process on an impossible message, so one
+ * that no correct node could have sent is rejected as a damaged frame before it is stepped.
  */
 
-/** As raft/types numbers them; the checks below are the only reader. */
+/** The message types that may be sent over the network, with the numbers of raft/types.ts. */
 const types = {
   Propose: 2, Append: 3, AppendResponse: 4, Vote: 5, VoteResponse: 6, Snapshot: 7, Heartbeat: 8, HeartbeatResponse: 9,
   TimeoutNow: 14, PreVote: 17, PreVoteResponse: 18,
@@ -19,33 +19,33 @@ const between: readonly WireType[] = [
   types.PreVote, types.PreVoteResponse,
 ]
 /**
- * By whom a Raft frame is received. Stores get raft snapshots behind their rows (SnapshotBegin), never in a Raft frame, and
- * do not forward proposals; members of PD do both.
+ * The types that each kind of node accepts in a Raft frame. Stores receive snapshots only with their rows (SnapshotBegin), and
+ * do not forward proposals. PD members send both in Raft frames.
  */
 export const raftTypesOf: Readonly<Record<'store' | 'pd', ReadonlySet<number>>> = {
   store: new Set<number>(between), pd: new Set<number>([...between, types.Propose, types.Snapshot]),
 }
 const travelling: ReadonlySet<number> = new Set<number>(Object.values(types))
 
-/** Terms and indexes leave room to count on: the next ones are below 2^53 as well. */
+/** The largest accepted term or index. It leaves headroom below 2^53. */
 const numberMax = 2 ** 52
-/** Peer ids; the two highest numbers are names inside a node of an older version. */
+/** The largest peer id. Older versions use the two highest safe integers internally. */
 const peerIdMax = Number.MAX_SAFE_INTEGER - 2
 const contextBytesMax = 1_024
-/** Engine keys of the longest key, generously. */
+/** A generous bound for the engine key of the longest user key. */
 const boundaryBytesMax = 16 << 10
 const membersMax = 1_024
 
 function must(isGood: boolean, path: string): void { if (!isGood) throw new BodyDamage(path) }
 
-/** Before the record is taken apart. */
+/** Call it before the rest of the record is decoded. */
 export function checkMessageType(type: number): void { must(travelling.has(type), 'envelope.type') }
 
 /** @throws BodyDamage */
 export function checkEnvelope({ from, to, message, startKey, endKey, isTombstone }: RaftEnvelope): void {
   must(startKey.length <= boundaryBytesMax && endKey.length <= boundaryBytesMax, 'envelope.keys')
   must(from.peerId <= peerIdMax && to.peerId <= peerIdMax, 'envelope.peer')
-  // A tombstone carries the message that it answers.
+  // A tombstone notice may echo the message that it responds to, so the addresses can differ.
   if (!isTombstone) must(message.from === from.peerId && message.to === to.peerId, 'envelope.from')
   checkMessage(message)
 }
@@ -57,7 +57,7 @@ function checkMessage(message: Message): void {
   must(index <= numberMax && commit <= numberMax && rejectHint <= numberMax, 'message.index')
   must(context.length <= contextBytesMax, 'message.context')
   must((snapshot !== undefined) === (type === types.Snapshot), 'message.snapshot')
-  // Only a proposal on its way to the leader has no term.
+  // Only a forwarded proposal has no term.
   must((term === 0) === (type === types.Propose), 'message.term')
   if (entries.length > 0) checkEntries(message, entries)
   if (snapshot !== undefined) checkSnapshot(snapshot, term)
@@ -80,7 +80,7 @@ function checkSnapshot({ meta }: RaftSnapshot, term: number): void {
   checkConfState(meta.confState)
 }
 
-/** Voters, and learners beside them; who will learn is among those who leave. (etcd confchange, checkInvariants) */
+/** There must be voters, no learner may vote, and `learnersNext` must be outgoing voters (checkInvariants in etcd's confchange). */
 function checkConfState({ voters, learners, votersOutgoing, learnersNext, autoLeave }: ConfState): void {
   const all = voters.length + learners.length + votersOutgoing.length + learnersNext.length
   must(voters.length > 0 && all <= membersMax, 'snapshot.voters')

@@ -21,7 +21,7 @@ export interface StoreLoad extends Flow {
 }
 
 export const busiestMax = 64
-/** Below these no store counts as slow, however fast the others are. From them on it reports every second. */
+/** Below these latencies a store never counts as slow, however fast the others are. At or above them it reports every second. */
 export const slowMsMin = { syncMs: 25, applyMs: 250 } as const
 
 export interface SchedulerStatus {
@@ -80,7 +80,7 @@ export interface SchedulingWish {
   readonly limit: number
 }
 
-/** Name and maker of the operators that ScatterRegions causes; clients of TiKV wait for this word. */
+/** The name and creator of the operators that ScatterRegions starts. TiKV's clients wait for operators with this name. */
 export const scatterName = 'scatter-region'
 
 export interface OperatorRecord {

@@ -5,7 +5,7 @@ import type { KeyError, LockInfo } from '../common/key-error.js'
 import { tsZero } from '../common/ts-codec.js'
 import type { FlatKeyError } from './generated/codec.js'
 
-/** KeyError as one table, as variants.ts has it for other unions. */
+/** Flattens KeyError into one table and back, as variants.ts does for other unions. */
 const nothing: Omit<FlatKeyError, 'kind'> = {
   lock: undefined, key: undefined, primary: undefined, startTs: undefined, commitTs: undefined, conflictTs: undefined,
   minCommitTs: undefined, conflict: 'Optimistic', assertion: 'None', cause: 'InvalidRequest', detail: undefined, waitChain: [],
@@ -65,7 +65,7 @@ export function restoreKeyError(flat: FlatKeyError): KeyError {
 
 const tsOf = (value: bigint | undefined): Ts => (value ?? tsZero) as Ts
 
-/** Of a writer that left it out: a lock of nobody, which may be resolved at once. */
+/** The substitute if the sender omitted the lock: it belongs to no transaction and may be resolved at once. */
 const noLock: LockInfo = {
   primaryLock: emptyBytes, lockVersion: tsZero, key: emptyBytes, lockTtl: 0n, txnSize: 0n, lockType: 'Lock', lockForUpdateTs: tsZero,
   useAsyncCommit: false, minCommitTs: tsZero, secondaries: [],

@@ -7,8 +7,8 @@ import type { FlatOperator, FlatServerError } from './generated/codec.js'
 import type { ReceivedOperator } from './messages.js'
 
 /**
- * Unions travel as one table with `kind` and the fields of that kind. Absent fields read as zero or empty, so that
- * a sparse writer is understood; what a kind cannot do without is BadBody.
+ * A union is sent as one table with `kind` and the fields of that kind. Absent fields read as zero or empty, so senders may
+ * omit them. A missing field that the kind requires is a BadBody error.
  */
 const noError: Omit<FlatServerError, 'kind'> = {
   regionId: undefined, leader: undefined, key: undefined, startKey: undefined, endKey: undefined, currentRegions: undefined,

@@ -2,15 +2,14 @@ import { FieldKind } from './layout.js'
 import type { FieldLayout, Layout, StructLayout } from './layout.js'
 
 /**
- * Bounds verifier for FlatBuffers bodies, driven by generated layouts. Nothing of a body is read before it passed.
+ * A bounds verifier for FlatBuffers bodies, driven by generated layouts. No body is decoded before it has passed.
  *
- * Every offset is checked to stay inside the body. Depth is limited. The work is limited to the size of the body:
- * everything visited is charged against a budget of its bytes, so that a small body whose references
- * share or repeat their targets cannot cost more to read than a large honest one. Trailing bytes and unaligned
- * fields are allowed; unknown fields are ignored.
+ * Every offset must stay inside the body, and nesting depth is limited. Everything visited is charged against a budget
+ * proportional to the body's size, so a small body with shared or repeated references cannot be expensive to read. Trailing
+ * bytes and unaligned fields are allowed, and unknown fields are ignored.
  */
 export const depthMax = 8
-/** How often a byte of the body may be visited on average: room for writers that share vtables and strings. */
+/** The average number of visits allowed per byte of the body. It leaves a margin for writers that share vtables and strings. */
 const visitsMax = 4
 const highMax = 0x1fffff
 
@@ -20,7 +19,7 @@ export class Verifier {
   #end = 0
   #budget = 0
 
-  /** @returns the root table's position, or the path of what is wrong */
+  /** @returns the root table's position, or the path of the invalid field */
   verify(view: DataView, start: number, end: number, layout: Layout): number | string {
     this.#view = view
     this.#start = start
@@ -32,7 +31,7 @@ export class Verifier {
     return damage === '' ? root : `${layout.name}${damage}`
   }
 
-  /** '' when good, else the path from here down to what is wrong. */
+  /** @returns '' if the table is valid, otherwise the path from it to the invalid field */
   #table(t: number, layout: Layout, depth: number): string {
     if (depth > depthMax) return ': nested too deeply'
     if (t < this.#start + 4 || t + 4 > this.#end) return ': table out of bounds'
@@ -63,7 +62,7 @@ export class Verifier {
 
   #mayBeAbsent(field: FieldLayout): boolean {
     if (field.required) return false
-    // Zero must be a name for an absent enum to mean something.
+    // An absent enum reads as 0, so 0 must be a valid value.
     return field.kind !== FieldKind.Name || field.names?.[0] !== undefined
   }
 
@@ -150,13 +149,13 @@ export class Verifier {
     return end < this.#end && this.#view.getUint8(end) === 0 ? '' : ': string without its zero'
   }
 
-  /** @returns where the offset at `at` leads, or -1 when there is no room for a length there */
+  /** @returns the position that the offset at `at` points to, or -1 if a 4-byte length would not fit there */
   #target(at: number): number {
     const target = at + this.#view.getUint32(at, true)
     return target > at && target + 4 <= this.#end ? target : -1
   }
 
-  /** @returns the position of a whole vector, or -1 */
+  /** @returns the position of the vector, or -1 if it is out of bounds or over budget */
   #vector(at: number, itemBytes: number): number {
     const list = this.#target(at)
     if (list < 0) return -1

@@ -3,7 +3,7 @@ import type { Latencies } from '../common/histogram.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { Waterfall } from '../common/request-trace.js'
 
-/** Slow requests in one answer, and how long they are kept. */
+/** The most slow requests in one response, and how long they are kept. */
 export const slowRequestsMax = 32
 export const slowKeptMs = 3_600_000
 
@@ -57,7 +57,7 @@ export interface StoreVitals {
   readonly coprocessor?: CoprocessorLoad | undefined
 }
 
-/** Reads and writes of clients. A watch is none: it waits on purpose. */
+/** Whether a request is a client's read or write. A watch is excluded, because it waits on purpose. */
 export const isDataRequest = (kind: string): boolean => /^(Raw|Kv)/.test(kind) && kind !== 'KvWatch' && kind !== 'KvReadIndex'
 
 export const worstOf = <T extends SlowRequest>(requests: readonly T[], count: number): T[] =>

@@ -54,7 +54,7 @@ export class Input {
     return found
   }
 
-  /** The entry of a table that it names. */
+  /** The entry of `table` whose key is this value. */
   pick<T>(table: Readonly<Record<string, T>>): T { return table[this.choice(Object.keys(table))]! }
 
   list(lengthMax: number): readonly Input[] {
