@@ -5,6 +5,9 @@
 #include <new>
 #include <vector>
 
+// Weak, because a libnghttp2 without the limit lacks the function, and distributions added both without a new version number.
+extern "C" __attribute__((weak)) void nghttp2_option_set_stream_reset_rate_limit(nghttp2_option*, uint64_t burst, uint64_t rate);
+
 namespace karst {
 namespace {
 
@@ -12,6 +15,8 @@ namespace {
 constexpr size_t kFieldBytesMax = size_t{64} << 10;
 /** A client that provokes this many control frames without reading them is disconnected. */
 constexpr size_t kQueuedFramesMax = 16384;
+/** Cancellations on one connection, in a burst and per second. A client whose calls time out cancels them as fast as it sends them. */
+constexpr uint64_t kResetsMax = 1000000;
 
 std::vector<nghttp2_nv> PairsOf(std::string_view fields) {
   const auto next = [&fields] {
@@ -46,6 +51,7 @@ Http2Session::Http2Session(int32_t id, std::string& events, uint32_t windowBytes
     SetCallbacks(callbacks);
     nghttp2_option_set_no_auto_window_update(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
+    if (nghttp2_option_set_stream_reset_rate_limit != nullptr) nghttp2_option_set_stream_reset_rate_limit(option, kResetsMax, kResetsMax);
     if (nghttp2_session_server_new2(&session_, callbacks, this, option) != 0) session_ = nullptr;
   }
   nghttp2_option_del(option);

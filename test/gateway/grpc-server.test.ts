@@ -119,6 +119,8 @@ t.test('compressed messages are accepted, and broken framing gets a status', asy
     [Buffer.concat([framed(get(key)), framed(get(key))]), {}, Status.INVALID_ARGUMENT, /several/],
   ] as const
   for (const [body, headers, code, details] of cases) t.match(await client.call(getPath, body, headers), { code, details })
+  const refused = client.open(getPath, { 'grpc-encoding': 'zstd' }).end(framed(key, 1)).resume()
+  t.match(await new Promise(resolve => { refused.on('response', resolve) }), { 'grpc-accept-encoding': 'identity,deflate,gzip' })
   t.equal(server.requests.usual.heldBytes, 0)
 })
 

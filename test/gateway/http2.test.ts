@@ -124,6 +124,15 @@ for (const isRelayed of [false, true]) {
       t.same(await echo(client, Buffer.of(7)), Buffer.of(7))
     })
 
+    t.test('a connection outlives 5,000 quick cancellations', async t => {
+      const { seen, raw } = await start(t, isRelayed)
+      const request = (stream: number): Buffer => frame(1, 4, stream, Buffer.of(0x83, 0x86, 0x84, 0x01, 1, 0x61))
+      const cancelled = Array.from({ length: 5_000 }, (_, at) => [request(2 * at + 1), frame(3, 0, 2 * at + 1, Buffer.of(0, 0, 0, 8))])
+      raw().resume().write(Buffer.concat([preface, ...cancelled.flat(), request(10_001)]))
+      await until(() => seen.streams.length === 5_001 || seen.closed > 0)
+      t.same([seen.streams.length, seen.closedStreams, seen.closed], [5_001, 5_000, 0])
+    })
+
     t.test('destroying the socket closes the connection and its streams', async t => {
       const { seen, client: open } = await start(t, isRelayed)
       const client = open()

@@ -29,6 +29,8 @@ const timerMsMax = 2 ** 31 - 1
 
 const trailersOf = ({ code, message }: CallError): string => packFields({
   'grpc-status': code, 'grpc-message': encodeURI(Buffer.from(message).toString('utf8', 0, statusMessageBytesMax)).replaceAll('%20', ' '),
+  // This status also refuses a compression, and gRPC then requires the list of those that the server accepts.
+  ...code === Status.UNIMPLEMENTED && { 'grpc-accept-encoding': 'identity,deflate,gzip' },
 })
 
 function timeoutMsOf(header: string | undefined): number {
