@@ -14,11 +14,13 @@ export interface WatchEvent {
 export const batchBytes = 256 << 10
 export const eventBytes = ({ kv, prevKv }: WatchEvent): number => sizeOf(kv) + sizeOf(prevKv)
 
-/** A watcher's position in the history. Watchers have no queues: a slow one falls behind, until its next revision is compacted. */
+/** A watcher's position in the history. Watchers have no queues: a slow one falls behind, until its next revision is dropped. */
 export class EventCursor {
   readonly #etcd: EtcdMember
   readonly #span: Span
   readonly #withPrevious: boolean
+  /** The revision at the watcher's creation. Later ones can also be read from the member's recent events. */
+  readonly #createdAt: bigint
   #next: bigint
 
   /** @param startRevision  0: the next revision */
@@ -26,11 +28,13 @@ export class EventCursor {
     this.#etcd = etcd
     this.#span = span
     this.#withPrevious = withPrevious
-    this.#next = startRevision === 0n ? etcd.state.history.revision + 1n : startRevision
+    this.#createdAt = etcd.state.history.revision
+    this.#next = startRevision === 0n ? this.#createdAt + 1n : startRevision
   }
 
   get isCurrent(): boolean { return this.#next > this.#etcd.state.history.revision }
-  get isCompacted(): boolean { return this.#next < this.#etcd.state.history.compactRevision }
+  get isCompacted(): boolean { return this.#next < this.#etcd.state.history.compactRevision && !this.#isRecent }
+  get #isRecent(): boolean { return this.#next > this.#createdAt && this.#etcd.recent.has(this.#next) }
 
   /** @returns the next events, in whole revisions; none only if the cursor is current */
   take(): WatchEvent[] {
@@ -38,7 +42,7 @@ export class EventCursor {
     const { history } = this.#etcd.state
     const events: WatchEvent[] = []
     let bytes = 0
-    for (const { name, kv, previous } of history.eventsFrom(this.#next)) {
+    for (const { name, kv, previous } of (this.#isRecent ? this.#etcd.recent : history).eventsFrom(this.#next)) {
       if (bytes >= batchBytes && kv.modRevision > events.at(-1)!.kv.modRevision) {
         this.#next = kv.modRevision
         return events

@@ -11,6 +11,7 @@ import type { RaftGroup } from '../group/raft-group.js'
 import { EtcdError } from './etcd-error.js'
 import { LeaseTimers } from './lease-timers.js'
 import { Proposals } from './proposals.js'
+import { RecentEvents } from './recent-events.js'
 
 export interface EtcdPorts {
   readonly env: Env
@@ -33,6 +34,7 @@ export class EtcdReplica {
   readonly #ports: EtcdPorts
   readonly #proposals: Proposals
   readonly #timers: LeaseTimers
+  readonly #recent = new RecentEvents()
   readonly #listeners = new Set<() => void>()
   readonly #expiring = new Set<bigint>()
   /** The barrier that reads of this event-loop iteration share. */
@@ -56,6 +58,8 @@ export class EtcdReplica {
   get isEnabled(): boolean { return hasFeature(this.#ports.state().features, 'etcd') }
   /** As applied on this member. Do not keep it: a Raft snapshot replaces it. */
   get state(): Pick<EtcdState, 'history' | 'leases' | 'isImported'> { return this.#ports.state().etcd }
+  /** Kept only while there is a subscriber. */
+  get recent(): Pick<RecentEvents, 'has' | 'eventsFrom'> { return this.#recent }
   get isClosed(): boolean { return this.#isClosed }
 
   get status(): { readonly clusterId: bigint } & Readonly<Record<'memberId' | 'leaderId' | 'term' | 'applied', number>> {
@@ -94,7 +98,7 @@ export class EtcdReplica {
   leaseLeftMs(lease: Readonly<Lease>): number { return Math.max(0, this.#timers.leftMs(lease)) }
 
   /**
-   * `listener` runs after each write, before the next one can compact its events, and on each tick. It must not throw.
+   * `listener` runs after each write and on each tick. It must not throw.
    * @returns a function that ends the subscription
    */
   subscribe(listener: () => void): () => void {
@@ -111,7 +115,11 @@ export class EtcdReplica {
     const before = etcd.history.revision
     const result = etcd.apply(command)
     if (result.ok && (command.kind === 'grant' || command.kind === 'renew')) this.#timers.renewed(etcd.leases.get(command.id))
-    if (etcd.history.revision !== before) this.#notify()
+    if (etcd.history.revision !== before) {
+      if (this.#listeners.size > 0) this.#recent.add(etcd.history, this.#ports.env.clock.monotonicMs())
+      else this.#recent.clear()
+      this.#notify()
+    }
     if (sequence !== undefined) this.#applied(sequence, result)
   }
 
@@ -124,6 +132,7 @@ export class EtcdReplica {
   }
 
   onRestore(): void {
+    this.#recent.clear()
     this.#timers.restartAll()
     this.#proposals.failSent(etcdFailures.timeout)
   }
@@ -135,6 +144,7 @@ export class EtcdReplica {
     this.#proposals.onTick(appliedTerm)
     this.#notify()
     const nowMs = this.#ports.env.clock.monotonicMs()
+    this.#recent.trim(nowMs)
     if (!hasLease || nowMs < this.#expiryCheckAtMs) return
     this.#expiryCheckAtMs = nowMs + expiryCheckMs
     for (const [id, lease] of this.state.leases) {

@@ -93,6 +93,22 @@ await t.test('a slow watcher gets every event in order, and a large revision in 
   await t.rejects(follower.watch({ key: Buffer.alloc(17 << 10) }), /the limit is 16384/)
 })
 
+await t.test('writes that compact the history at once do not cancel a prompt watcher', async t => {
+  for (const at of [1, 2, 3, 4]) await follower.put(`bulk/${at}`, 'x'.repeat(1 << 20))
+  const watch = await follower.watch({ ...prefixed('bulk'), prevKv: true, fragment: true })
+  const first = await follower.put('bulk-first', '')
+  const puts = (): Promise<bigint>[] => Array.from({ length: 4 }, () => follower.put('bulk-small', ''))
+  await Promise.all([...puts(), follower.kv.call('DeleteRange', prefixed('bulk/')), ...puts()])
+  const last = await follower.put('bulk-last', '')
+  await follower.kv.call('Compact', { revision: last })
+  const events = await watch.until(last) as Event[]
+  t.same([...new Set(events.map(({ kv }) => Number(kv!.modRevision - first)))], Array.from({ length: 11 }, (_, at) => at))
+  t.same(events.filter(({ type }) => type !== 0).map(({ prevKv }) => prevKv?.value.length), [1, 2, 3, 4].map(() => 1 << 20))
+  const late = await follower.watch({ ...prefixed('bulk'), startRevision: first })
+  t.match(await late.until(last), { canceled: true, compactRevision: last }, 'a new watcher cannot start below the compacted revision')
+  for (const one of [watch, late]) one.close()
+})
+
 await t.test('a lease, a watcher and an election survive the PD leader', async t => {
   const stoppedAt = await leaderAt()
   const [left, right] = clients.filter((_, at) => at !== stoppedAt) as [EtcdClient, EtcdClient]

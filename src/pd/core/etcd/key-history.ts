@@ -28,7 +28,8 @@ export const isInSpan = ({ start, end }: Span, name: string): boolean => name >=
 export const liveOf = (version: Version | undefined): KeyValue | undefined => version?.kv.version === 0n ? undefined : version?.kv
 export const sizeOf = (kv: Pick<KeyValue, 'key' | 'value'> | undefined): number =>
   kv === undefined ? 0 : kv.key.length + kv.value.length + etcdLimits.versionOverheadBytes
-const eventSize = ({ kv, previous }: Version): number => Math.max(sizeOf(liveOf(previous)), kv.key.length + etcdLimits.versionOverheadBytes)
+export const eventSize = ({ kv, previous }: Version): number =>
+  Math.max(sizeOf(liveOf(previous)), kv.key.length + etcdLimits.versionOverheadBytes)
 
 /** The first index in [0, length) at which `isBefore` is false. */
 function partition(length: number, isBefore: (index: number) => boolean): number {
