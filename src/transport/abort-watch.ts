@@ -4,13 +4,13 @@ interface Watched {
 }
 
 /**
- * One listener on each AbortSignal, however many calls it may end: a signal that is shared by thousands of calls is
- * normal, and Node takes more than ten listeners on it for a leak. One for a client and all its channels.
+ * Registers one listener per AbortSignal, however many calls use it. Thousands of calls may share a signal, and Node reports
+ * more than ten listeners as a leak. A client and all its channels share one instance.
  */
 export class AbortWatch {
   readonly #watched = new Map<AbortSignal, Watched>()
 
-  /** Signals that calls under way hang on. */
+  /** The number of signals that calls in progress use. */
   get size(): number { return this.#watched.size }
 
   add(signal: AbortSignal, listener: () => void): void {
@@ -28,7 +28,7 @@ export class AbortWatch {
     watched.listeners.add(listener)
   }
 
-  /** Does nothing for what is not there any more. */
+  /** Does nothing if the listener is not registered. */
   remove(signal: AbortSignal, listener: () => void): void {
     const watched = this.#watched.get(signal)
     if (watched === undefined || !watched.listeners.delete(listener) || watched.listeners.size > 0) return

@@ -3,21 +3,21 @@ import type { Identity } from '../common/roles.js'
 import type { Admission, Standing } from './admission.js'
 import { transportLimits } from './limits.js'
 
-/** A close reason on the wire holds 123 bytes. */
+/** A WebSocket close reason holds at most 123 bytes. */
 const reasonCharsMax = 120
-/** Pongs to a connection that has not read the earlier ones. */
+/** The limit on pongs queued for a connection that has not read the earlier ones. */
 const unreadPongBytesMax = 64 << 10
 
-/** What is below a connection that was made to us: uWebSockets' socket, or one of `ws`. Gone once it has said so. */
+/** The library's socket under an accepted connection: uWebSockets.js or `ws`. It must not be used after it has reported its close. */
 export interface LowerSocket {
   send(bytes: Uint8Array): void
   bufferedBytes(): number
-  /** Says why, if the other side reads. */
+  /** Closes the socket, and sends the reason if the other side is still reading. */
   end(code: number, reason: string): void
   pause?(isPaused: boolean): void
 }
 
-/** A connection made to us, whoever speaks WebSocket for it. Its end reaches the handler once. */
+/** An accepted connection, independent of the WebSocket library. Its handler gets exactly one `onClose`. */
 export class AcceptedSocket implements Connection {
   handler: ConnectionHandler | undefined
   isLocal = false
@@ -31,7 +31,7 @@ export class AcceptedSocket implements Connection {
   #socket: LowerSocket | undefined
   #isEnded = false
   #unreadPongBytes = 0
-  /** Only where the socket below can. */
+  /** Defined only if the underlying socket can pause. */
   readonly pause?: (isPaused: boolean) => void
 
   constructor(env: Env, socket: LowerSocket, admission: Admission, address: string, readonly remote: string) {
@@ -67,9 +67,9 @@ export class AcceptedSocket implements Connection {
     this.#env.defer(() => this.handler?.onClose(reason))
   }
 
-  // ---- what happens below
+  // ---- events from the underlying socket
 
-  /** @param message lent */
+  /** @param message borrowed */
   onMessage(message: Uint8Array, isBinary: boolean): void {
     if (this.#isEnded) return
     if (!isBinary) return this.#end(1003, 'binary messages only')
@@ -80,7 +80,7 @@ export class AcceptedSocket implements Connection {
     if (!this.#isEnded) this.handler?.onMessage(message.subarray(pieceBytesMax))
   }
 
-  /** It was answered with a pong. Nobody else counts those that are not read. */
+  /** Called after a pong was queued. Nothing else limits unread pongs, so count them here. */
   onPing(bytes: number): void {
     this.#unreadPongBytes = this.bufferedBytes() === 0 ? 0 : this.#unreadPongBytes + bytes + 2
     if (this.#unreadPongBytes > unreadPongBytesMax) this.#end(1008, 'pongs are not being read')

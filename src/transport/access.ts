@@ -15,7 +15,7 @@ interface Rule<N extends RpcName> {
   readonly roles: readonly NodeRole[]
   /** A client must be on this machine, or under TLS have the role admin; the other roles have proved the cluster secret. */
   readonly isAdmin?: true
-  /** A store may speak for itself alone. @returns why not; asked of connections that name a store */
+  /** Checks that a store sends the request only on its own behalf. @returns the reason to reject it */
   readonly refuses?: (request: Requests[N], nodeId: number, role: NodeRole) => string | undefined
 }
 
@@ -25,11 +25,11 @@ const admins = { roles: ['store', 'pd', 'client'], isAdmin: true } as const
 const stores = { roles: ['store'] } as const
 const isOther = (what: string, storeId: number, nodeId: number): string | undefined =>
   storeId === nodeId ? undefined : `${what} of store ${storeId} came from store ${nodeId}`
-/** A store that has no id yet is nobody's namesake: PD finds out whether the id was given to it. */
+/** A store without an id cannot be checked here. PD verifies that it allocated the id to that store. */
 const isOtherButNew = (what: string, storeId: number, nodeId: number): string | undefined =>
   nodeId === 0 ? undefined : isOther(what, storeId, nodeId)
 const hasNoId = (nodeId: number): string | undefined => nodeId === 0 ? 'a store that has no id yet may only join' : undefined
-/** SnapshotSender names them so: what one store began, no other goes on with. */
+/** SnapshotSender prefixes a snapshot's id with its store id, so no store can continue another's snapshot. */
 const isOthersSnapshot = (snapshotId: string, nodeId: number): string | undefined =>
   snapshotId.startsWith(`${nodeId}-`) ? undefined : `a snapshot of another store came from store ${nodeId}`
 
@@ -68,7 +68,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   GetScheduling: anybody, ChangeScheduling: admins, GetOperators: anybody, Explain: anybody, ScatterRegions: anybody,
   GetHotRegions: anybody,
   PutStore: {
-    // An operator says what shall become of a store, and says nothing else of it.
+    // An administrator may only change a store's state, and cannot register one.
     ...admins, refuses: ({ store, force }, nodeId, role) => {
       if (role === 'store') return isOtherButNew('PutStore', store.storeId, nodeId)
       return store.state === 'up' && !force ? 'only a store can register itself as up' : undefined
@@ -85,13 +85,13 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   ReportSplit: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
 }
 
-/** Whose requests of a kind are carried out, for docs/PROTOCOL.md. */
+/** The roles that may send a request, for docs/PROTOCOL.md. */
 export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anybody | 'admins' {
   const rule = rules[name]
   return rule === anybody ? rule : rule.isAdmin ? 'admins' : rule.roles
 }
 
-/** @returns why this request is not carried out for whoever sent it */
+/** @returns the error if the sender may not make this request */
 export function accessRefusal<N extends RpcName>(
   name: N, request: Requests[N], from: Hello, connection: Pick<Connection, 'isLocal' | 'identity'>,
 ): RequestError | undefined {
@@ -113,13 +113,13 @@ export function accessRefusal<N extends RpcName>(
   return reason === undefined ? undefined : { kind: 'PermissionDenied', reason }
 }
 
-/** Under TLS the cluster secret alone does not make a node. */
+/** Under TLS, a node needs an admin certificate as well as the cluster secret. */
 export function nodeRefusal({ role }: Hello, { identity }: Pick<Connection, 'identity'>): Refusal | undefined {
   const reason = role === 'client' ? undefined : identity?.denial('a TLS connection with the cluster secret')
   return reason === undefined ? undefined : { reason, isForged: false }
 }
 
-/** @returns what is wrong with raft that came from a node: it speaks for itself alone, in the types that its role may send */
+/** Checks that a node sends Raft messages only on its own behalf, and only of the types that its role allows. @returns the violation */
 export function raftMistake(envelopes: readonly RaftEnvelope[], role: 'store' | 'pd', nodeId: number): string | undefined {
   const mayCome = raftTypesOf[role]
   for (const { from, message } of envelopes) {

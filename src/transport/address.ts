@@ -3,7 +3,7 @@ export interface HostAndPort {
   readonly port: number
 }
 
-/** `host:port`, IPv6 in brackets: `[::1]:2379`. @returns undefined when malformed */
+/** Parses `host:port`, with IPv6 in brackets: `[::1]:2379`. @returns undefined if it is malformed */
 export function parseAddress(address: string): HostAndPort | undefined {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:[\]/?#@]+)):(\d{1,5})$/.exec(address)
   if (match === null) return undefined

@@ -1,12 +1,12 @@
-/** Who answers those who connect, and how many may. */
+/** A listener's WebSocket library and connection limits. */
 export interface ListenerLimits {
-  /** uWebSockets.js, or the `ws` package on node:http. auto: the first, where it can be loaded. */
+  /** uWebSockets.js, or the `ws` package on node:http. `auto` uses uWebSockets.js if it can be loaded. */
   readonly sockets: 'auto' | 'uwebsockets' | 'ws'
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
   /** Connections that may send WebSocket messages above 16 KiB (large-messages.ts). */
   readonly largeMessageConnectionsMax: number
-  /** With so many files open nobody is let in any more: the log and the engine need theirs. Infinity: it is not looked at. */
+  /** With this many open files no connection is accepted, because the log and the engine need descriptors. Infinity disables the check. */
   readonly filesMax: number
 }
 
@@ -14,26 +14,26 @@ export const defaultListenerLimits: ListenerLimits = {
   sockets: 'auto', connectionsMax: 10_000, connectionsPerAddressMax: 4_096, largeMessageConnectionsMax: 32, filesMax: Infinity,
 }
 
-/** Of all connections, a tenth is kept for peers, but no more than this. */
+/** A tenth of all connections, but at most 256, is reserved for other nodes. */
 const reservedFor = ({ connectionsMax }: ListenerLimits): number => Math.min(256, Math.floor(connectionsMax / 10))
 
 /**
- * Who a connection is: before its Hello (and, of a peer, its proof) was understood, a stranger. One that was refused is gone for
- * its address, and holds a place among all until its socket has ended.
+ * A connection's admission state. It is a `stranger` until its Hello, and for a node its proof, is accepted. A `refused` one no
+ * longer counts for its address, but counts toward the total until its socket closes.
  */
 export type Standing = 'stranger' | 'client' | 'peer' | 'refused'
 
-/** Above the share of clients so many may still come, to prove that they are peers, in the time that a Hello has. */
+/** This many unauthenticated connections are accepted beyond the clients' share, so that nodes can still complete their handshake. */
 export const provingMax = 64
 
 /**
- * Who may connect: so many in all, of which a share is kept for stores and PD, and so many from one address, peers apart.
- * Those who are too many are refused before anything is kept for them.
+ * Limits a listener's connections: in total, with a share reserved for stores and PD, and per address, except for nodes. Excess
+ * connections are refused before any state is allocated for them.
  */
 export class Admission {
   readonly #limits: ListenerLimits
   readonly #counts = { stranger: 0, client: 0, peer: 0, refused: 0 }
-  /** Strangers and clients, by address. */
+  /** The number of unauthenticated and client connections, by address. */
   readonly #ofAddress = new Map<string, number>()
   #refused = 0
 
@@ -46,7 +46,7 @@ export class Admission {
     }
   }
 
-  /** @returns false: there is no room for it */
+  /** Counts a new connection. @returns false if it exceeds a limit and must be refused */
   comes(address: string): boolean {
     const { stranger, client, peer, refused } = this.#counts
     const isFull = stranger + client + peer + refused >= this.#limits.connectionsMax
@@ -60,7 +60,7 @@ export class Admission {
     return true
   }
 
-  /** A stranger has said who it is. @returns refused: of its kind there are too many */
+  /** Classifies a connection after its handshake. @returns `refused` if there are too many clients */
   admit(address: string, who: 'client' | 'peer'): Standing {
     const standing = who === 'client' && this.#isOver(address, 0) ? 'refused' : who
     if (standing === 'refused') this.#refused++

@@ -1,7 +1,7 @@
 import type { Env } from '../common/env.js'
 import { transportLimits } from './limits.js'
 
-/** When to dial again: at once after a connection that had lasted, then 50 ms, 100 ms … 2 s, minus up to half by dice. */
+/** The delay before redialling: none after a stable connection, then 50 ms doubling up to 2 s, less a random jitter of up to half. */
 export class Backoff {
   #failures = 0
   #notBeforeMs = 0
@@ -9,10 +9,10 @@ export class Backoff {
 
   constructor(env: Env) { this.#env = env }
 
-  /** Ms to wait before the next dial; 0: now. */
+  /** The time to wait before the next dial; 0 to dial now. */
   waitMs(): number { return Math.max(0, this.#notBeforeMs - this.#env.clock.monotonicMs()) }
 
-  /** @param aliveMs how long both sides were connected; 0 when they never were */
+  /** @param aliveMs how long the connection was established; 0 if it never was */
   onDown(aliveMs: number): void {
     const { backoffMsMin, backoffMsMax, stableMs } = transportLimits
     if (aliveMs >= stableMs) {

@@ -1,12 +1,12 @@
 import type { RpcHandlerContext } from './api.js'
 
-/** More are forgotten: then answers go out unneeded. */
+/** Further cancellations are not recorded, which only causes unneeded responses. */
 const cancelledMax = 4_096
 
-/** Of one connection: ids of requests that were cancelled before they were answered. */
+/** Tracks the requests of one connection that were cancelled before their response. */
 export class CancelledRequests {
   readonly #ids = new Set<number>()
-  /** Of the running requests that can be stopped. */
+  /** The stop callbacks of the running requests that can be stopped. */
   #stops: Map<number, () => void> | undefined
 
   /** The context for a request whose work stops when it is cancelled. */
@@ -14,10 +14,10 @@ export class CancelledRequests {
     return { ...context, onAbandoned: stop => { (this.#stops ??= new Map()).set(id, stop) } }
   }
 
-  /** The connection has closed. */
+  /** Stops all such requests, because the connection has closed. */
   stopAll(): void { for (const stop of this.#stops?.values() ?? []) stop() }
 
-  /** @returns false: it is answered all the same */
+  /** Records a cancellation. @returns false if the set is full, and the response will be sent anyway */
   add(id: number): boolean {
     const isKept = this.#ids.size < cancelledMax
     if (isKept) this.#ids.add(id)
@@ -25,7 +25,7 @@ export class CancelledRequests {
     return isKept
   }
 
-  /** @param isLast nothing else is in flight: ids that were answered before their Cancel came are left over, and go */
+  /** Whether a completed request was cancelled. @param isLast no other request is in flight, so any remaining ids are stale and dropped */
   take(id: number, isLast: boolean): boolean {
     this.#stops?.delete(id)
     if (this.#ids.size === 0) return false

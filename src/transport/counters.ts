@@ -1,4 +1,4 @@
-/** Figures by metric name, as server/metrics wants them: `_total` names are counters, labels are part of the name. */
+/** Counters by metric name, in the form that server/metrics expects: counter names end in `_total`, and labels are part of the name. */
 // hot path: bench put
 export class Counters {
   readonly #cells = new Map<string, { value: number }>()

@@ -3,8 +3,8 @@ import type { Env, Timer } from '../common/env.js'
 const steps = 4
 
 /**
- * A time-out for somebody else. A pause of our own, however long it was, counts as one step of it: what has come meanwhile is read
- * before the next one. A process that gets little time would else end its connections for being slow itself, and never have one.
+ * Sets a timeout for a remote party, in several steps. A local pause, however long, counts as one step, and input that arrived meanwhile is
+ * read before the next. Otherwise a starved process would close its connections because of its own slowness, and never keep one.
  */
 export function setDeadline(env: Env, ms: number, run: () => void): Timer {
   let left = steps

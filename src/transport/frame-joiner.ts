@@ -6,7 +6,7 @@ import type { Hello } from '../wire/messages.js'
 import { transportLimits } from './limits.js'
 import type { Unfinished, UnfinishedFrames } from './unfinished.js'
 
-/** Where whole frames go. */
+/** The receiver of complete frames. */
 export interface FrameSink {
   /** @param frames owned */
   push(frames: Uint8Array, arrivedAtMs: number): void
@@ -15,19 +15,19 @@ export interface FrameSink {
 interface JoinerParts {
   readonly unfinished: UnfinishedFrames
   readonly slab: ByteSlab
-  /** This node's own. */
+  /** This node's own Hello. */
   readonly hello: () => Hello
 }
 
 const frameKindAt = 3
-/** What is kept for a frame at first, whatever its header announces. One message of it. */
+/** The initial buffer for an incomplete frame, whatever size its header claims: one message. */
 const roomBytesMin: number = transportLimits.pieceBytesMax
-/** Then what has come says how much more is believed: a value of a few messages is copied once. */
+/** The buffer then grows to this multiple of the bytes received, so a value of a few messages is copied only once. */
 const roomPerByte = 4
 
 /**
- * The messages of one connection are pieces of one stream of frames. What lies whole in a message is copied once and handed
- * on as one; a frame that does not is put together here, and its memory is handed on.
+ * Reassembles a connection's stream of frames from its messages. The complete frames of a message are copied once and delivered
+ * together. A frame that spans messages is assembled here, and its buffer is handed over.
  */
 // hot path: bench/micro/transport.ts
 export class FrameJoiner {
@@ -37,7 +37,7 @@ export class FrameJoiner {
   readonly #owner: Unfinished
   readonly #sink: FrameSink
   readonly #reader = new FrameReader()
-  /** Of the frame under way: the first #length bytes are there, and it is looked at again when there are #dueBytes. */
+  /** The incomplete frame: the first #length bytes have arrived, and it is parsed again at #dueBytes. */
   #room = emptyBytes
   #length = 0
   #dueBytes = 0
@@ -52,7 +52,7 @@ export class FrameJoiner {
     this.#sink = sink
   }
 
-  /** What is here of a frame whose end has not come. */
+  /** The bytes received of the incomplete frame. */
   get bytes(): number { return this.#length }
 
   /** @param message borrowed */
@@ -62,7 +62,7 @@ export class FrameJoiner {
     const end = endOfFrames(message, from)
     const missingBytes = end === message.length ? 0 : this.#missingBytes(message.subarray(end))
     if (missingBytes === 0) {
-      // Whole, or damaged: nonsense has no end to wait for, and its reader says what it is.
+      // The frames are complete or damaged. A damaged one has no end to wait for, and the reader will report it.
       this.#sink.push(this.#copy(from === 0 ? message : message.subarray(from)), nowMs)
       return
     }
@@ -77,7 +77,7 @@ export class FrameJoiner {
     this.#length = this.#dueBytes = 0
   }
 
-  /** A client's request is over soon, and a store drops Raft entries when it has applied them. PD keeps views into its messages. */
+  /** Uses the slab for short-lived frames: client requests, and Raft entries on a store. PD keeps views into its messages. */
   #copy(frames: Uint8Array): Uint8Array {
     if (!this.#owner.isPeer) return this.#slab.copy(frames)
     this.#isStore ??= this.#hello().role === 'store'
@@ -91,7 +91,7 @@ export class FrameJoiner {
     this.#append(start)
   }
 
-  /** @returns how much of the message belonged to the frame under way */
+  /** Continues the incomplete frame. @returns how many bytes of the message belonged to it */
   #goOn(message: Uint8Array, nowMs: number): number {
     for (let at = 0; at < message.length;) {
       const part = message.subarray(at, at + this.#dueBytes - this.#length)
@@ -124,7 +124,7 @@ export class FrameJoiner {
     this.#room = room
   }
 
-  /** @returns 0 when the frame is whole, or none */
+  /** @returns 0 if the frame is complete or invalid */
   #missingBytes(start: Uint8Array): number {
     const reader = this.#reader
     reader.reset(start)
@@ -134,7 +134,7 @@ export class FrameJoiner {
   }
 }
 
-/** By their lengths alone, which whoever reads them checks: this is done for every message. */
+/** The end of a message's complete frames, by their length fields alone. This runs for every message; the reader validates them later. */
 export function endOfFrames(message: Uint8Array, from: number): number {
   for (let at = from; ;) {
     const bytes = frameBytesAt(message, at)
@@ -143,7 +143,7 @@ export function endOfFrames(message: Uint8Array, from: number): number {
   }
 }
 
-/** As its header says. @returns 0 when that is not all there */
+/** A frame's size according to its header. @returns 0 if the header is incomplete */
 export function frameBytesAt(message: Uint8Array, at: number): number {
   if (at + frameHeaderBytes > message.length) return 0
   const bodyBytes = (message[at + 16]! | (message[at + 17]! << 8) | (message[at + 18]! << 16) | (message[at + 19]! << 24)) >>> 0

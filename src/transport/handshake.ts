@@ -5,19 +5,19 @@ import type { Hello } from '../wire/messages.js'
 import type { Incarnations } from './incarnations.js'
 
 /**
- * The beginning of a connection. A client says who it is and is believed. A store or a member of PD proves that it knows the
- * cluster secret, and hears the same proof from whoever it dialled:
+ * The connection handshake. A client only identifies itself. A store or PD member proves that it knows the cluster secret, and
+ * requires the same proof from the node that it dialled:
  *
  *   dialler  ── Hello(nonce) ──────────────▶ acceptor
  *            ◀── Hello(nonce, its proof) ───
- *            ── Proof, requests, raft … ───▶
+ *            ── Proof, requests, Raft … ───▶
  *
- * A proof is a MAC over both Hellos, who of the two makes it included: it cannot be played again, since both nonces are fresh,
- * nor be shown to another node or by another node, since both identities are in it. Which life of a node speaks is in it as
- * well, where both sides know of lives: what a server says of a newer one is as good as its proof.
+ * A proof is a MAC over both Hellos and the side that makes it. It cannot be replayed, because both nonces are fresh, nor be
+ * used by or for another node, because it covers both identities. If both sides support incarnations it covers those too, so a
+ * server's report of a newer incarnation is authenticated.
  */
 
-/** Known to all nodes of a cluster, and to nobody else. It does not leave whoever holds it. */
+/** The secret that only the nodes of a cluster know. It is never sent over the network. */
 export interface ClusterSecret {
   /** @returns HMAC-SHA-256 of the message under the secret, 32 bytes */
   sign(message: Uint8Array): Uint8Array
@@ -29,7 +29,7 @@ const sideBytes = 4 + 4 + 8 + 1 + 8 + 8 + nonceBytes
 const lifeBytes = 8 + 8 + 8
 const tellsLife = (hello: Hello): boolean => ((hello.features ?? 0n) & features.incarnations) !== 0n
 
-/** docs/PROTOCOL.md, "Proof". */
+/** The bytes that a proof signs (docs/PROTOCOL.md, "Proof"). */
 function statement(by: 'dialler' | 'acceptor', dialler: Hello, acceptor: Hello): Uint8Array {
   const label = utf8(`karst proof 1 ${by}`.padEnd(32, '\0'))
   const lives = tellsLife(dialler) && tellsLife(acceptor) ? [dialler, acceptor] : []
@@ -58,7 +58,7 @@ function writeSide(message: Uint8Array, at: number, hello: Hello): void {
   message.set(hello.nonce ?? new Uint8Array(nonceBytes), at + 33)
 }
 
-/** Takes as long whatever the bytes are. */
+/** Compares in constant time. */
 function isSame(left: Uint8Array, right: Uint8Array): boolean {
   let difference = left.length ^ right.length
   for (let i = 0; i < right.length; i++) difference |= (left[i] ?? 0) ^ right[i]!
@@ -68,7 +68,7 @@ function isSame(left: Uint8Array, right: Uint8Array): boolean {
 const hasNonce = (hello: Hello): boolean => hello.nonce?.length === nonceBytes
 const nameOf = ({ role, nodeId }: Hello): string =>
   role === 'client' ? 'a client' : nodeId === 0 ? `a ${role} without an id yet` : `${role} ${nodeId}`
-/** Does the reason of a failed call say that the two sides have different cluster secrets? */
+/** Whether the reason of a failed call indicates that the two sides have different cluster secrets. */
 export const isSecretMismatch = (reason: string): boolean => reason.includes('another cluster secret')
 export const wrongSecretHint = 'the cluster secret is wrong: pass the file that PD uses to --cluster-secret-file '
   + '(a playground keeps it in DATA-DIR/cluster-secret)'
@@ -80,7 +80,7 @@ const noProof = (theirs: Hello): string =>
 export const olderLife = (theirs: Hello): string => `${nameOf(theirs)} has since been started from another copy of its folder: `
   + 'the newer process now owns the id'
 
-/** @returns why these two must not talk, or undefined. 0n is a cluster that is not known yet and fits any. */
+/** @returns why the two sides are incompatible, or undefined. A cluster id of 0n is not known yet, and matches any. */
 export function helloMismatch(ours: Hello, theirs: Hello): string | undefined {
   if (commonVersion(ours, theirs) === undefined) {
     return `protocol version ${textOf(theirs)} is not spoken here, ${textOf(ours)} is`
@@ -99,14 +99,14 @@ function textOf(hello: Hello): string {
   return lowest === highest ? String(lowest) : `${lowest} to ${highest}`
 }
 
-/** Why a connection does not come about. `isForged`: a proof was wrong. */
+/** Why a handshake failed. `isForged`: a proof was wrong. */
 export interface Refusal {
   readonly reason: string
   readonly isForged: boolean
 }
 const refuse = (reason: string, isForged = false): Refusal => ({ reason, isForged })
 
-/** The side that was dialled. */
+/** The accepting side of the handshake. */
 export class AcceptorHandshake {
   readonly #random: Random
   readonly #hello: () => Hello
@@ -123,15 +123,15 @@ export class AcceptorHandshake {
     this.#bearers = bearers
   }
 
-  /** Who is at the other end, once it is believed. */
+  /** The remote side's Hello, once the handshake is complete. */
   get peer(): Hello | undefined { return this.#isDone ? this.#theirs : undefined }
-  /** What we are to the other end, since its Hello. */
+  /** The role that this node announced on the connection. */
   get ownRole(): Hello['role'] | undefined { return this.#ours?.role }
   get awaits(): 'hello' | 'proof' | 'nothing' {
     return this.#isDone ? 'nothing' : this.#theirs === undefined ? 'hello' : 'proof'
   }
 
-  /** @returns our Hello, or why there is none */
+  /** @returns the Hello to respond with, or the reason to refuse */
   onHello(theirs: Hello): { readonly answer: Hello } | Refusal {
     const ours = this.#hello()
     const mismatch = helloMismatch(ours, theirs)
@@ -161,7 +161,7 @@ export class AcceptorHandshake {
     return theirs.role === this.#ours?.role ? this.#bearers?.newerThan(theirs) : undefined
   }
 
-  /** Both sides were of no known cluster, or one was. @returns why it is over, now that more is known */
+  /** Compares the cluster ids again if this node's was unknown at the handshake. @returns the reason to close the connection */
   recheck(): string | undefined {
     if (this.#ours?.clusterId !== 0n || this.#theirs?.clusterId === 0n) return undefined
     const { clusterId } = this.#hello()
@@ -171,16 +171,16 @@ export class AcceptorHandshake {
   }
 }
 
-/** The side that dials. */
+/** The dialling side of the handshake. */
 export class DiallerHandshake {
   readonly #hello: () => Hello
   readonly #secret: ClusterSecret | undefined
-  /** What we say. */
+  /** The Hello to send. */
   readonly greeting: Hello
   #clusterId: bigint
   #theirs: Hello | undefined
 
-  /** @param secret  nodes must have it; clients need none */
+  /** @param secret  required for nodes; clients need none */
   constructor(random: Random, hello: () => Hello, secret: ClusterSecret | undefined) {
     this.#hello = hello
     this.#secret = secret
@@ -189,7 +189,7 @@ export class DiallerHandshake {
     this.greeting = ours.role === 'client' || secret === undefined ? ours : { ...ours, nonce: random.bytes(nonceBytes) }
   }
 
-  /** @returns the proof that we owe, or why we hang up */
+  /** @returns the proof to send, or the reason to close the connection */
   onHello(theirs: Hello): { readonly proof: Uint8Array | undefined } | Refusal {
     const ours = this.greeting
     const mismatch = helloMismatch(ours, theirs)
@@ -201,7 +201,7 @@ export class DiallerHandshake {
     return isGenuine ? { proof: this.#secret.sign(statement('dialler', ours, theirs)) } : refuse(otherSecret(theirs), true)
   }
 
-  /** @returns why it is over, now that our cluster is known */
+  /** Compares the cluster ids again if this side's was unknown at the handshake. @returns the reason to close the connection */
   recheck(): string | undefined {
     if (this.#clusterId !== 0n || this.#theirs === undefined || this.#theirs.clusterId === 0n) return undefined
     this.#clusterId = this.#hello().clusterId

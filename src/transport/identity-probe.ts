@@ -3,7 +3,7 @@ import { LinkLog } from './link-log.js'
 import { Link } from './link.js'
 import type { LinkParts } from './link.js'
 
-/** Who lives at an address, as far as it proves that; undefined: nobody of ours, or nobody in time. */
+/** Returns the authenticated Hello of the node at an address; undefined if no node of this cluster responds in time. */
 export function probeIdentity(parts: Omit<LinkParts, 'log'>): Promise<Hello | undefined> {
   return new Promise(resolve => {
     const link = new Link({ ...parts, log: new LinkLog(parts.env, parts.address) }, {

@@ -1,33 +1,33 @@
 import type { Hello } from '../wire/messages.js'
 
-/** Of one node: the newest life that has proved itself here, and how its connections are ended. */
+/** A node's newest authenticated incarnation, and the callbacks that close its connections. */
 interface Bearer {
   incarnation: number
   readonly ends: Set<() => void>
 }
 
 /**
- * Who bears an id: one life of a node at a time. Each start of a node has a higher incarnation than all before it, so the
- * highest that was proved to us is the newest, and older ones are not listened to any more, nor spoken to. Lives of nodes of our
- * own role: stores among stores, members of PD among members.
+ * Ensures that only one process at a time owns a node id. Each start of a node has a higher incarnation than all earlier ones,
+ * so connections to and from older incarnations are closed and refused. It tracks only nodes of this node's role: stores on a
+ * store, PD members on a PD member.
  */
 export class Incarnations {
-  /** As many as there are nodes: only what was proved with the cluster's secret comes in here. */
+  /** Bounded by the number of nodes, because only connections that proved the cluster secret are recorded. */
   readonly #nodes = new Map<number, Bearer>()
 
-  /** @returns the life that bears the id now, when `theirs` is an older one */
+  /** @returns the id's current incarnation if `theirs` is older */
   newerThan({ nodeId, incarnation }: Hello): number | undefined {
     const newest = this.#nodes.get(nodeId)?.incarnation ?? 0
     return incarnation !== undefined && newest > incarnation ? newest : undefined
   }
 
   /**
-   * A connection with a node that has proved itself, and is not older than what we know. It ends those of older lives.
-   * @param end  runs once at most, when a newer life shows up; perhaps within the `enter` of that one
-   * @returns to be called when the connection is over
+   * Registers an authenticated connection whose incarnation is not outdated, and closes those of older incarnations.
+   * @param end  runs at most once, when a newer incarnation connects; possibly inside that one's `enter`
+   * @returns a function to call when the connection closes
    */
   enter({ nodeId, incarnation }: Hello, end: () => void): () => void {
-    // Who does not tell its life is of an older version of karst.
+    // Older versions of karst send no incarnation.
     if (incarnation === undefined) return () => {}
     const known = this.#nodes.get(nodeId)
     const bearer = known?.incarnation === incarnation ? known : { incarnation, ends: new Set<() => void>() }

@@ -1,8 +1,8 @@
 import { limits } from '../common/limits.js'
 
-/** Bounds of this room. Times in ms, sizes in bytes. */
+/** The transport's fixed limits. Times are in ms and sizes in bytes. */
 export const transportLimits = {
-  /** Frames of one turn are joined until a message has this size; then it leaves before the turn ends. */
+  /** Frames of one event-loop iteration share a message. At this size it is sent at once. */
   messageBytesSoft: 1 << 20,
   /** Largest message from a server or from a connection with a large-message slot: the soft size plus one frame of the largest size. */
   messageBytesMax: limits.frameBytesMax + (1 << 20),
@@ -12,69 +12,69 @@ export const transportLimits = {
    */
   pieceBytesMax: 16 << 10,
 
-  /** From the start of a dial to the other side's Hello. */
+  /** The time from the start of a dial until the other side's Hello must arrive. */
   handshakeMsMax: 3_000,
-  /** Between two looks at a connection that should be heard from. */
+  /** The interval of liveness checks on a connection. */
   beatMs: 1_000,
-  /** So many beats without a byte, pings unanswered, and the connection is taken for dead. */
+  /** After this many intervals without any input, despite pings, the connection is considered dead. */
   silentBeatsMax: 3,
 
   backoffMsMin: 50,
   backoffMsMax: 2_000,
-  /** A connection that lived shorter than this counts as a failed dial, so that flapping ones do not spin. */
+  /** A connection that closes sooner counts as a failed dial, so that a flapping one backs off. */
   stableMs: 1_000,
 
-  /** Requests a server works on at a time, per connection; above it ServerIsBusy. Also the calls of one channel. */
+  /** Concurrent requests per connection; above it the server responds with ServerIsBusy. It also limits a channel's calls. */
   requestsInFlightMax: 16_384,
-  /** Encoded calls waiting for a dial, or bytes a channel's connection could not pass on yet. */
+  /** A channel's limit on encoded calls that wait for a dial, plus bytes that its connection has not sent yet. */
   channelBytesMax: 32 << 20,
-  /** A client that leaves so many bytes of answers unread gets ServerIsBusy for whatever it asks now. */
+  /** A client with this many bytes of unread responses gets ServerIsBusy for new requests. */
   unreadBytesBusy: 16 << 20,
-  /** At this many nothing of it is served any more, not even with refusals, until it has read some. */
+  /** At this many unread bytes, its requests are not processed at all, not even to reject them, until it reads some. */
   unreadBytesHeld: 24 << 20,
-  /** At this many it is disconnected. Answers have a reserved place before they are made, so this is not reached. */
+  /** At this many unread bytes it is disconnected. Large responses reserve their memory in advance, so this should not be reached. */
   unreadBytesMax: 64 << 20,
-  /** While the room for answers is taken, a connection that leaves this many unread is told ServerIsBusy. */
+  /** While the response memory is exhausted, a connection with this many unread bytes gets ServerIsBusy. */
   unreadBytesBusyWhenFull: 256 << 10,
-  /** Large reads of one connection that wait for room, and what their requests hold. */
+  /** The large reads of one connection that may wait for response memory, and the total size of their requests. */
   largeWaitingMax: 4_096,
   largeWaitingBytesMax: 16 << 20,
-  /** While large reads wait for room: a connection that has read nothing of its answers for so long is ended. */
+  /** While large reads wait for memory, a connection that has read none of its responses for this long is closed. */
   stalledMsMax: 10_000,
-  /** The same when nobody else waits, for one that is not read from either. */
+  /** The same limit if no other connection is waiting, for a connection that the server has stopped reading from. */
   pausedMsMax: 60_000,
-  /** Received and not yet begun, of one connection; more ends it. A channel of ours may have 32 MiB on the way. */
+  /** Bytes of one connection's queued requests; more closes it. karst's own channels may have 32 MiB in flight. */
   inboxBytesMax: (32 << 20) + limits.frameBytesMax + (1 << 20),
-  /** Where the network can wait, a connection is not read from while so much of it waits here. */
+  /** If the socket can pause, the server stops reading from a connection with this many queued bytes. */
   inboxPauseBytes: 1 << 20,
-  /** Without a sign of life, pongs included. */
+  /** A connection that sends nothing for this long, not even a pong, is closed. */
   silentMsMax: 120_000,
 
-  /** Raft bytes queued for one store, those in its socket included. Bulk (entries, snapshots) may use half of it. */
+  /** Raft bytes queued for one store, including those in its socket. Entries and snapshots may use half of it. */
   raftQueueBytesMax: 64 << 20,
-  /** Raft frames are cut at this size, so that the receiver can begin before all has arrived. */
+  /** Raft batches are split into frames of this size, so that the receiver can start before all has arrived. */
   raftFrameBytesSoft: 512 << 10,
   raftFrameEnvelopesMax: 4_096,
-  /** Kept while a store is being dialled, newest first. */
+  /** The newest Raft messages that are kept while a store is being dialled. */
   raftKeptMax: 64,
   raftKeptBytesMax: 1 << 20,
-  /** A store that nobody has sent to for so long is not dialled in the background any more. */
+  /** A store that has been sent nothing for this long is no longer redialled in the background. */
   raftWantedMs: 30_000,
 } as const
 
-/** What all clients and strangers of one server may hold of its memory and patience. Configuration: `server.…`, or PD's own keys. */
+/** Memory and time limits for all clients of one server together. They are configured under `server.…`, or by PD's own keys. */
 export interface ServerBudgets {
-  /** Answers, reserved and unread. Large reads wait for room in it. */
+  /** Reserved and unread responses. Large reads wait until their response fits. */
   readonly answerBytesMax: number
-  /** Requests that were begun and are not answered; above it ServerIsBusy. */
+  /** Requests that are being processed. Above it, new ones get ServerIsBusy. */
   readonly requestBytesMax: number
-  /** Requests that wait for their turn; while there are more, a connection with more than 1 MiB of them that brings yet more is ended. */
+  /** Queued requests. Above it, a connection that has more than 1 MiB queued and sends more is closed. */
   readonly inboxBytesMax: number
-  /** Frames whose end has not come. More ends the connection of the oldest. */
+  /** Incomplete frames. Above it, the connection with the oldest one is closed. */
   readonly unfinishedBytesMax: number
-  /** From the beginning of a frame to its end. */
+  /** The time allowed between the start and the end of a frame. */
   readonly unfinishedMsMax: number
-  /** From the beginning of a connection to its Hello, and what it may bring until then. */
+  /** The time allowed for a connection's handshake, and the bytes that it may send until then. */
   readonly helloMsMax: number
   readonly helloBytesMax: number
 }

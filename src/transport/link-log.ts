@@ -1,11 +1,11 @@
 import type { Env } from '../common/env.js'
 
-/** What goes on happening is said again after so long. */
+/** A persistent failure is logged again after this time. */
 const againMs = 60_000
 
 /**
- * Connections to one address are dialled again and again. People hear of what changes, not of each attempt: a failure when it
- * is new, now and then that it goes on, and that it is over. All the rest is for debugging.
+ * Logs the connection state of one address, which may be redialled many times. A failure is logged when it is new, periodically
+ * while it lasts, and when it ends. All other attempts are logged at debug level.
  */
 export class LinkLog {
   readonly #env: Env

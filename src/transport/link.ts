@@ -14,37 +14,36 @@ import type { LinkLog } from './link-log.js'
 import { transportLimits } from './limits.js'
 
 export interface LinkOwner {
-  /** Is this whom we meant? @returns why not */
+  /** Checks that the remote node is the intended one. @returns the reason if it is not */
   refuses(theirs: Hello): string | undefined
-  /** Both have said Hello. */
+  /** Called when the handshake is complete. */
   onReady(theirs: Hello): void
-  /** A frame that is not the link's own business; its bytes are owned. @returns the damage found in it */
+  /** Handles a frame that the link does not handle itself; its bytes are owned. @returns the error if it is damaged */
   onFrame(frame: FrameReader): FrameError | undefined
-  /** Exactly once unless the owner closed the link; nothing comes after it. `aliveMs` counts from onReady, 0: never. */
+  /** Called last, and exactly once unless the owner closed the link. `aliveMs` counts from onReady; 0 if it was never ready. */
   onDown(reason: string, aliveMs: number): void
-  /** Something is owed by the other side: silence means death, so ask with pings. */
+  /** Whether the owner is waiting for responses. If so, the link sends pings and treats silence as a failure. */
   expectsAnswers(): boolean
-  /** A ping has not been answered for half a beat; told again at each beat. */
+  /** Called when a ping has had no response for half an interval, and again at each interval. */
   onSilent?: (() => void) | undefined
 }
 
 export interface LinkParts {
   readonly env: Env
   readonly address: string
-  /** Asked when it is dialled, and until our cluster is known. */
+  /** Called at the dial, and again until the cluster id is known. */
   readonly hello: () => Hello
-  /** Of nodes; a client has none. */
+  /** Set for nodes. A client has none. */
   readonly secret: ClusterSecret | undefined
-  /** Of all connections that the owner makes to this address. */
+  /** Shared by all of the owner's connections to this address. */
   readonly log: LinkLog
 }
 
-/** Id of the link's own pings; those of callers begin at 1. */
+/** The request id of the link's own pings. Callers' ids start at 1. */
 const pingId = 0
 
 /**
- * One dialled connection from the dial to its end: Hello both ways, keep-alive, damage. It is not dialled again; its
- * owner makes a new one.
+ * One outgoing connection: its handshake, keep-alive pings and protocol errors. A link never redials; its owner creates a new one.
  *
  *   dialling → (open) → greeting → (their Hello) → ready → down
  */
@@ -80,7 +79,7 @@ export class Link implements ConnectionHandler {
   get isReady(): boolean { return this.#state === 'ready' }
   get isSilent(): boolean { return (this.#silentBeats > 0 || this.#isPingLate) && !this.#wasHeard }
 
-  /** @returns false when the connection is gone: onDown follows */
+  /** @returns false if the connection is lost, in which case onDown follows */
   send(bytes: Uint8Array): boolean {
     this.#sentBytes += bytes.length
     return this.#connection.send(bytes)
@@ -88,7 +87,7 @@ export class Link implements ConnectionHandler {
 
   bufferedBytes(): number { return this.#connection.bufferedBytes() }
 
-  /** The owner's way out: no onDown comes. */
+  /** Closes the link on behalf of its owner, without calling onDown. */
   close(reason: string): void {
     if (this.#state === 'down') return
     this.#end()
@@ -176,7 +175,7 @@ export class Link implements ConnectionHandler {
     this.#fail(reason)
   }
 
-  /** Counts beats, not ms: our own pause of a minute is one silent beat, not sixty. */
+  /** Counts intervals instead of elapsed time, so that a local pause of a minute is one silent interval and not sixty. */
   readonly #beat = (): void => {
     if (this.#state !== 'ready') return
     const isDraining = this.#isDraining()
@@ -191,18 +190,18 @@ export class Link implements ConnectionHandler {
       : this.#env.setTimer(transportLimits.beatMs, this.#beat, true)
   }
 
-  /** Who could turn to another store hears of silence about when that has been elected. */
+  /** Reports silence early, at about the time when another store has been elected and the owner could use that instead. */
   readonly #halfBeat = (): void => {
     this.#timer = this.#env.setTimer(transportLimits.beatMs / 2, this.#beat)
     this.#isPingLate = !this.#wasHeard
     if (this.#isPingLate && this.#silentBeats === 0) this.#owner.onSilent?.()
   }
 
-  /** A backlog that moves is a sign of life: our pings wait behind it. */
+  /** A draining send buffer shows that the other side is alive, even though pings are queued behind it. */
   #isDraining(): boolean {
     const backlogBytes = this.#connection.bufferedBytes()
     const drainedBytes = this.#sentBytes - backlogBytes
-    // Without a backlog before, the bytes may have gone no further than our own kernel.
+    // Without an earlier backlog, the bytes may have reached only the local kernel.
     const isDraining = this.#backlogBytes > 0 && drainedBytes > this.#drainedBytes
     this.#backlogBytes = backlogBytes
     this.#drainedBytes = drainedBytes

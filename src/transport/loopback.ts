@@ -4,7 +4,7 @@ const proxyHeaders = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 
 type HasHeader = (name: string) => boolean
 
-/** Does an HTTP request come from this machine, and not from a proxy on it that says so? */
+/** Whether an HTTP request comes from this machine, and not through a local proxy that identifies itself. */
 export const isFromLoopback = (remoteAddress: string, hasHeader: HasHeader): boolean =>
   loopbackAddress.test(remoteAddress) && !proxyHeaders.some(hasHeader)
 

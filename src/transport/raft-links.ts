@@ -15,11 +15,11 @@ export interface RaftLinksOptions {
   readonly hello: () => Hello
   readonly secret: ClusterSecret
   readonly bearers?: Incarnations | undefined
-  /** Another node has proved that it heard of a newer life of ours: this one must end. */
+  /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
   readonly onSuperseded?: (() => void) | undefined
-  /** Asked at every dial; undefined: not known now. */
+  /** Called at every dial. undefined if the address is not known now. */
   readonly addressOf: (to: StoreId) => string | undefined
-  /** Both in later turns, and in pairs: up, down, up … */
+  /** onUp and onDown are called in later event-loop iterations, and alternate: up, down, up … */
   readonly onUp?: ((to: StoreId, theirs: Hello) => void) | undefined
   /** An established connection has broken. */
   readonly onDown?: ((to: StoreId) => void) | undefined
@@ -31,7 +31,7 @@ export type RaftLinksHandle = RaftLinks & { metrics(): Record<string, number>; c
 
 export function createRaftLinks(options: RaftLinksOptions): RaftLinksHandle { return new Links(options) }
 
-/** One connection and one queue per store we have something to say to. */
+/** Keeps one connection and one queue for each store that this node sends Raft messages to. */
 class Links implements RaftLinksHandle {
   readonly #parts: RaftTargetParts
   readonly #counters = new Counters(...raftCounterNames)
@@ -44,7 +44,7 @@ class Links implements RaftLinksHandle {
     const later = (tell: () => void): void => { env.defer(() => { if (!this.#isClosed) tell() }) }
     this.#parts = {
       env, hello: options.hello, secret: options.secret, bearers: options.bearers, addressOf: options.addressOf, counters: this.#counters,
-      // One for all targets: what a turn sends to one of them fits, and nothing is allocated for it.
+      // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),
       onUp: (to, theirs) => { later(() => options.onUp?.(to, theirs)) },
       onDown: to => { later(() => options.onDown?.(to)) },

@@ -23,7 +23,7 @@ export interface RaftTargetParts {
   readonly bearers: Incarnations | undefined
   readonly addressOf: (to: StoreId) => string | undefined
   readonly counters: Counters
-  /** Shared by all targets: it is empty between two frames. */
+  /** Shared by all targets. It is empty between frames. */
   readonly writer: FrameWriter
   readonly onUp: (to: StoreId, theirs: Hello) => void
   readonly onDown: (to: StoreId) => void
@@ -43,16 +43,16 @@ export const raftCounterNames = [
   droppedDown, droppedFull, droppedOversize, sentEnvelopes, sentFrames, sentBytes, linkUps, linkDowns,
 ]
 
-/** Frame header, table and list around one envelope, generously. */
+/** A generous bound for the frame header, table and list around one envelope. */
 const frameOverheadBytes = 256
 const envelopeBytesMax = limits.frameBytesMax - frameOverheadBytes
 
 /**
- * The way to one store. What is sent leaves in the order it was sent, or not at all: priority is a matter of admission.
- * Entries and snapshots are refused when half of the limit is used, everything else when all of it is.
+ * The connection and queue for Raft messages to one store. Messages are sent in order or dropped, so priority applies only at
+ * admission: entries and snapshots are dropped when the queue is half full, and other messages when it is full.
  */
 export class RaftTarget implements LinkOwner {
-  /** In the list of targets to flush; kept by RaftLinks. */
+  /** Whether it is in RaftLinks' list of targets to flush. */
   isDirty = false
   readonly #parts: RaftTargetParts
   readonly #env: Env
@@ -64,7 +64,7 @@ export class RaftTarget implements LinkOwner {
   #queue: RaftEnvelope[] = []
   #sizes: number[] = []
   #queueBytes = 0
-  /** As of the last flush: an upper bound while nothing is sent. */
+  /** The socket's buffered bytes at the last flush, which is an upper bound until more is sent. */
   #bufferedBytes = 0
   #wantedUntilMs = 0
   #isClosed = false
@@ -79,7 +79,7 @@ export class RaftTarget implements LinkOwner {
 
   queuedBytes(): number { return this.#queueBytes + (this.#link?.bufferedBytes() ?? 0) }
 
-  /** @returns false when it was dropped */
+  /** @returns false if the message was dropped */
   send(envelope: RaftEnvelope): boolean {
     const bytes = envelopeBytes(envelope)
     if (bytes > envelopeBytesMax) return this.#drop(droppedOversize)
@@ -120,7 +120,7 @@ export class RaftTarget implements LinkOwner {
 
   // ---- LinkOwner
 
-  /** Its address may have passed to another store, and it or we may live on elsewhere. */
+  /** The address may now belong to another store, and either side may have been superseded by a newer incarnation. */
   refuses(theirs: Hello): string | undefined {
     const { bearers, hello, onSuperseded } = this.#parts
     const ours = hello()
@@ -141,7 +141,7 @@ export class RaftTarget implements LinkOwner {
     this.flush()
   }
 
-  /** Nobody answers raft frames: what comes here has no business to. */
+  /** Raft frames have no responses, so any incoming frame is an error. */
   onFrame(frame: FrameReader): FrameError | undefined { return { kind: 'UnknownKind', frameKind: frame.kind } }
 
   #dropLink(reason: string): void {
@@ -167,7 +167,7 @@ export class RaftTarget implements LinkOwner {
 
   expectsAnswers(): boolean { return true }
 
-  // ---- the dial
+  // ---- dialling
 
   #dialWhenDue(): void {
     if (this.#isClosed || this.#link !== undefined || this.#dialTimer !== undefined) return
@@ -190,7 +190,7 @@ export class RaftTarget implements LinkOwner {
     this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address) }, this)
   }
 
-  /** The other may have moved. */
+  /** The store's address may have changed. */
   #logOf(address: string): LinkLog {
     if (this.#log?.address !== address) this.#log = new LinkLog(this.#env, address)
     return this.#log
@@ -228,7 +228,7 @@ export class RaftTarget implements LinkOwner {
     this.#queueBytes = 0
   }
 
-  /** @returns the end of the frame that begins with envelope `from`: at least one, and no more than a frame should hold */
+  /** @returns the end index of the frame that starts at envelope `from`. It has at least one envelope, and more within the limits. */
   #frameEnd(from: number): number {
     const { raftFrameBytesSoft, raftFrameEnvelopesMax } = transportLimits
     const last = Math.min(this.#queue.length, from + raftFrameEnvelopesMax)

@@ -17,15 +17,15 @@ import { LinkLog } from './link-log.js'
 export interface ChannelOptions {
   readonly env: Env
   readonly address: string
-  /** Asked at every dial. */
+  /** Called at every dial. */
   readonly hello: () => Hello
-  /** Of a store or member of PD: it proves who it is, and whom it speaks to. */
+  /** Set for a store or PD member, which authenticates both itself and the server. */
   readonly secret?: ClusterSecret | undefined
-  /** Shared with whoever listens to the same signals; default: one of its own. */
+  /** Share one among the channels that use the same signals. Default: a new one. */
   readonly aborts?: AbortWatch | undefined
 }
 
-/** Does nothing until the first call. */
+/** Creates a channel. It connects on the first call. */
 export function openChannel(options: ChannelOptions): RpcChannel { return new Channel(options) }
 
 interface Call {
@@ -33,21 +33,21 @@ interface Call {
   readonly name: RpcName
   readonly deadlineMs: number
   done: (result: CallResult<RpcName>) => void
-  /** Its frame, while there is no connection to write it to. */
+  /** The encoded request, while it waits for a connection. */
   frame: Uint8Array | undefined
   signal: AbortSignal | undefined
   onAbort: (() => void) | undefined
 }
 
-/** Deadlines are looked at no more often than this. */
+/** The minimum interval between deadline checks. */
 const sweepMsMin = 5
 const timerMsMax = 2 ** 30
 const answered = (): void => {}
 
 /**
- * Calls to one address. A call is encoded when it is made: into the writer when there is a connection, which flushes it at
- * the end of the turn, else into bytes of its own that wait for one. So its request may be changed by the caller afterwards,
- * and a call that ends while it waits is certainly not carried out.
+ * Makes calls to one address. Each is encoded immediately: into the writer if there is a connection, to be flushed at the end
+ * of the event-loop iteration, or else into its own buffer until there is one. The caller may therefore change the request
+ * afterwards, and a call that fails while it waits for a connection was certainly not executed.
  */
 // hot path: bench/micro/transport.ts
 class Channel implements RpcChannel, LinkOwner {
@@ -63,7 +63,7 @@ class Channel implements RpcChannel, LinkOwner {
   readonly #log: LinkLog
   #link: Link | undefined
   #dialTimer: Timer | undefined
-  /** In order of their making: those without a frame are on the wire or in the writer. */
+  /** The pending calls, in order. Those without a `frame` are sent or in the writer. */
   #calls = new Map<number, Call>()
   #waitingBytes = 0
   #nextId = 1
@@ -139,7 +139,7 @@ class Channel implements RpcChannel, LinkOwner {
 
   // ---- LinkOwner
 
-  /** Who answers at the address will do: requests name their region, and a wrong store says so. */
+  /** Any server at the address is acceptable, because requests name their region and a wrong store rejects them. */
   refuses(_theirs: Hello): undefined { return undefined }
 
   onReady(): void {
@@ -155,13 +155,13 @@ class Channel implements RpcChannel, LinkOwner {
 
   onFrame(frame: FrameReader): FrameError | undefined {
     const call = this.#calls.get(frame.requestId)
-    // Its caller has given up, and said so: the answer was on its way already.
+    // The call was cancelled while its response was in flight.
     if (call === undefined) return undefined
     const result = this.#decoder.decodeResponse(call.name, frame)
     if (!result.ok) return result.error
     this.#calls.delete(call.id)
     if (call.signal !== undefined) this.#forget(call)
-    // The tables that a long-lived Map has outgrown keep their entries until a full collection, and with `done` all of its caller.
+    // Clear `done`: a long-lived Map's outgrown tables keep their entries, and so the caller's closure, until a full GC.
     const { done } = call
     call.done = answered
     done({ answered: true, result: result.value })
@@ -184,7 +184,7 @@ class Channel implements RpcChannel, LinkOwner {
 
   expectsAnswers(): boolean { return this.#calls.size > 0 }
 
-  // ---- out
+  // ---- sending
 
   #obstacle(options: CallOptions): CallFailure | undefined {
     if (this.#isClosed) return { kind: 'Closed', sent: false, reason: 'the channel is closed' }
@@ -202,7 +202,7 @@ class Channel implements RpcChannel, LinkOwner {
     return undefined
   }
 
-  /** The writer holds this call's frame alone. */
+  /** Parks a call until there is a connection. The writer holds only this call's frame. */
   #wait(call: Call): void {
     call.frame = copyBytes(this.#writer.view())
     this.#writer.reset()
@@ -238,17 +238,17 @@ class Channel implements RpcChannel, LinkOwner {
   #flush(): void {
     const link = this.#link
     if (link === undefined || this.#writer.length === 0) return
-    // A lost connection keeps flushedId: what did not leave was not sent. onDown follows.
+    // If the connection is lost, flushedId stays, so these calls count as not sent. onDown follows.
     if (link.send(this.#writer.view())) this.#flushedId = this.#nextId - 1
     this.#writer.reset()
     this.#bufferedBytes = link.bufferedBytes()
   }
 
-  // ---- ends of calls
+  // ---- ending calls
 
   #isSent(call: Call): boolean { return call.frame === undefined && call.id <= this.#flushedId }
 
-  /** Ends a call whose answer nobody waits for any more, and tells the server. */
+  /** Ends a call that timed out or was aborted, and sends the server a Cancel. */
   #giveUp(call: Call, kind: 'Timeout' | 'Aborted', reason: string): CallResult<RpcName> {
     this.#calls.delete(call.id)
     this.#forget(call)
@@ -256,7 +256,7 @@ class Channel implements RpcChannel, LinkOwner {
       this.#waitingBytes -= call.frame.length
       return failed(kind, false, reason)
     }
-    // In the writer or beyond: it will be or was sent.
+    // The request is in the writer or already sent.
     if (this.isConnected) {
       encodeCancel(call.id, this.#writer)
       this.#scheduleFlush()
@@ -301,7 +301,7 @@ class Channel implements RpcChannel, LinkOwner {
     this.#sweepAtMs = Infinity
     if (nextMs < Infinity) this.#armSweep(nextMs, nextMs - nowMs)
     for (const call of expired) {
-      // One that ended before may have ended this one.
+      // An earlier call's callback may have ended this one.
       if (this.#calls.get(call.id) !== call) continue
       call.done(this.#giveUp(call, 'Timeout', 'no response in time'))
     }

@@ -1,11 +1,11 @@
 import { transportLimits } from './limits.js'
 
-/** How long a connection has read nothing of what it was sent. Counted in beats: our own pause is nobody's fault. */
+/** Measures how long a connection has read none of its responses. It counts checks, so a local pause is not held against the client. */
 export class Stall {
   #readBytes = 0
   #beats = 0
 
-  /** Once a beat. @returns ms */
+  /** Call it once per check interval. @returns the length of the stall in ms */
   look(sentBytes: number, unreadBytes: number): number {
     const readBytes = sentBytes - unreadBytes
     this.#beats = unreadBytes > 0 && readBytes === this.#readBytes ? this.#beats + 1 : 0

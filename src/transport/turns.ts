@@ -1,36 +1,36 @@
 import type { Env } from '../common/env.js'
 
-/** What takes part: a connection with requests that have arrived. */
+/** A connection whose queued requests `Turns` schedules. */
 export interface TurnTaker {
-  /** Peers do not wait: raft and heartbeats are what everybody else's requests depend on. */
+  /** Other nodes are served at once, because all clients' requests depend on Raft messages and heartbeats. */
   readonly isPeer: boolean
-  /** Serves what has arrived until it is all, or `limit` is spent. @returns what it cost, in units */
+  /** Serves queued requests until none is left or `limit` is spent. @returns the cost in units */
   serve(limit: number): number
   readonly hasMore: boolean
-  /** Begins one of the large reads that wait. */
+  /** Starts one of its waiting large reads. */
   beginLarge(): 'begun' | 'noRoom' | 'none'
-  /** Carried from turn to turn while there is a backlog. */
+  /** The deficit of the round robin, carried over while the connection has a backlog. */
   deficit: number
 }
 
-/** Units are microseconds of our time; bytes and frames are priced so that no clock is needed to bound a turn. */
+/** A unit is a microsecond of work. Frames and bytes have fixed prices, so a turn can be bounded without reading a clock. */
 export const frameUnits = 2
 export const unitsOfBytes = (bytes: number): number => bytes >> 8
 
-/** Requests of one turn. Then sockets, timers and raft have their go. */
+/** The budget for requests in one event-loop iteration. After that, sockets, timers and Raft get to run. */
 export const turnUnits = 2_000
-/** One connection's share of it while others wait. */
+/** One connection's share of the budget while others are waiting. */
 const quantumUnits = 500
-/** Large reads begin at least in every so many turns, whatever else there is to do. */
+/** Large reads get to start at least once in this many turns, whatever else is queued. */
 const largeTurnsMax = 4
-/** Most reads that may be large are not: they go on for half a turn, each counted as so much at least. */
+/** Most reads that could be large are small, so they keep starting for half a turn, each charged at least this much. */
 const largeUnitsMin = 50
 
 /**
- * Who is served when. Requests that arrive at a server with nothing else to do are served at once, in the turn that brought
- * them. Beyond a turn's budget they wait in their connection's inbox, and connections take turns by deficit round robin
- * (Shreedhar and Varghese 1995); one that had nothing waiting comes first (as in fq_codel), so that a ping or a put never
- * stands behind a stranger's flood. Large reads wait apart until their answers have room, and begin one after the other.
+ * Schedules requests fairly across connections. An idle server serves a request in the event-loop iteration (turn) in which it
+ * arrives. Beyond a turn's budget, requests wait in their connection's inbox, and connections are served by deficit round robin
+ * (Shreedhar and Varghese 1995). A connection without a backlog goes first, as in fq_codel, so a ping or a put never waits
+ * behind another client's flood. Large reads wait separately for response memory, and start one at a time.
  */
 // hot path: bench/micro/transport.ts
 export class Turns {
@@ -38,17 +38,17 @@ export class Turns {
   readonly #onBlocked: () => void
   readonly #fresh = new Set<TurnTaker>()
   readonly #rest = new Set<TurnTaker>()
-  /** Have large reads waiting, in the order in which they are asked to begin one; those that were not asked yet go first. */
+  /** The connections with waiting large reads, in round-robin order. Those that have not been tried yet go first. */
   readonly #freshLarge = new Set<TurnTaker>()
   readonly #large = new Set<TurnTaker>()
   #spent = 0
   #isDue = false
   #turnsWithoutLarge = 0
-  /** What large reads have cost beyond their turns. */
+  /** The cost of large reads that has not been paid off by later turns. */
   #debt = 0
   #isLargeBlocked = false
 
-  /** @param onBlocked large reads wait for room that somebody else holds */
+  /** @param onBlocked called when large reads are waiting for memory that other connections hold */
   constructor(env: Env, onBlocked: () => void) {
     this.#env = env
     this.#onBlocked = onBlocked
@@ -56,10 +56,10 @@ export class Turns {
 
   get waiting(): number { return this.#fresh.size + this.#rest.size }
   get isLargeBlocked(): boolean { return this.#isLargeBlocked }
-  /** May a large read begin in the middle of a turn? */
+  /** Whether a large read may start at once, without queueing. */
   get mayBeginLarge(): boolean { return this.#large.size + this.#freshLarge.size === 0 && this.#spent < turnUnits && this.#debt <= 0 }
 
-  /** Something came for this connection. */
+  /** Serves or queues a connection that has received input. */
   arrived(taker: TurnTaker): void {
     if (taker.isPeer) {
       taker.serve(Infinity)
@@ -75,18 +75,18 @@ export class Turns {
     const isAlone = this.#fresh.size === 0 && this.#rest.size === 0
     this.#spent += taker.serve(isAlone ? left : Math.min(left, quantumUnits))
     if (taker.hasMore) this.#rest.add(taker)
-    // Somebody has to begin the next turn, also when nothing is left.
+    // Also schedule a turn if only the budget is spent, so that it is reset.
     if (taker.hasMore || this.#spent >= turnUnits) this.#schedule()
   }
 
-  /** A large read waits for its turn. */
+  /** Queues a connection that has a waiting large read. */
   addLarge(taker: TurnTaker): void {
     if (this.#large.has(taker)) return
     this.#freshLarge.add(taker)
     this.#schedule()
   }
 
-  /** Answers were read, or given up: what waits for room may try again. */
+  /** Called when response memory is freed, so that blocked large reads try again. */
   roomFreed(): void {
     if (!this.#isLargeBlocked) return
     this.#isLargeBlocked = false
@@ -100,7 +100,7 @@ export class Turns {
     this.#large.delete(taker)
   }
 
-  /** A turn ends: what was spent in it is forgotten. */
+  /** Resets the budget at the end of a turn. */
   ended(): void { if (!this.#isDue) this.#spent = 0 }
 
   #schedule(): void {

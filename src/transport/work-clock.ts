@@ -1,12 +1,12 @@
 import type { Clock } from '../common/env.js'
 
-/** Less than this is not worth a question to the system. */
+/** Shorter gaps are not worth a system call to read the CPU time. */
 const gapMsMin = 0.25
 
 /**
- * Time that we worked, for budgets of a turn. Where others have the core meanwhile, the time that passes is not ours: a turn that
- * ended for it would put half of what came into an entry of its own, with its own messages and its own sync, and so make the
- * machine busier still. Only where much time has passed at once is the system asked how much of it we had.
+ * Measures this thread's working time, for turn budgets. Time in which another process had the core must not count: a turn that
+ * ended early would split its writes over two Raft entries, each with its own messages and sync, and make the machine busier
+ * still. The CPU time is read only after a long gap.
  */
 // hot path: bench put
 export class WorkClock {
@@ -18,7 +18,7 @@ export class WorkClock {
 
   constructor(clock: Clock) { this.#clock = clock }
 
-  /** Milliseconds; only differences mean anything. */
+  /** The working time in ms. Only differences are meaningful. */
   now(): number {
     const clock = this.#clock
     const atMs = clock.monotonicMs()

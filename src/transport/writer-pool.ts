@@ -1,21 +1,21 @@
 import { limits } from '../common/limits.js'
 import { FrameWriter } from '../wire/frame-writer.js'
 
-/** Kept for the next turns, of all buffers together: some that had a page of rows in them, and many small ones. */
+/** The total size of idle buffers: enough for a few that held a page of rows, and many small ones. */
 const idleBytesMax = 8 << 20
-/** Of one: a message that is nearly full, and a page of rows behind it. */
+/** The largest buffer that is kept: a nearly full message plus a page of rows. */
 const keptBytesMax = 3 << 20
 
 /**
- * Buffers for answers, of all connections of a server. A connection has one from its first answer of a turn until the turn's
- * answers have left: ten thousand that are silent have none.
+ * The response buffers that all connections of a server share. A connection holds one only from its first response in an
+ * event-loop iteration until the flush, so idle connections hold none.
  */
 // hot path: bench put, bench get
 export class WriterPool {
   readonly #idle: FrameWriter[] = []
   #idleBytes = 0
 
-  /** @returns an empty one */
+  /** @returns an empty writer */
   take(): FrameWriter {
     const writer = this.#idle.pop()
     if (writer === undefined) return new FrameWriter(limits.frameBytesMax, keptBytesMax)
@@ -23,7 +23,7 @@ export class WriterPool {
     return writer
   }
 
-  /** What was written in it has left, or is not wanted any more. */
+  /** Returns a writer whose contents have been sent or are no longer needed. */
   give(writer: FrameWriter): void {
     writer.reset()
     if (this.#idleBytes + writer.heldBytes > idleBytesMax) return

@@ -3,13 +3,13 @@ import { transportLimits } from './limits.js'
 
 /** FIN and "binary" (RFC 6455 §5.2). */
 const binaryMessage = 0x82
-/** Of what a client sends: a mask of zeroes, which leaves the payload as it is. Masks guard proxies against browsers; we are neither. */
+/** Clients use a mask of zeros, which leaves the payload unchanged. Masking protects proxies from browsers, and this is not a browser. */
 const masked = 0x80
 const maskBytes = 4
 
 /**
- * One WebSocket message to a client, header and payload in one piece of memory: one write where `ws` needs two and a gather,
- * which costs as much again as the system call.
+ * Builds a WebSocket message for a client, with header and payload in one buffer. `ws` would use two writes and a gather, which
+ * costs as much again as the system call.
  */
 export function messageToClient(payload: Uint8Array): Uint8Array {
   const message = Buffer.allocUnsafe(headerBytes(payload.length) + payload.length)
@@ -17,7 +17,7 @@ export function messageToClient(payload: Uint8Array): Uint8Array {
   return message
 }
 
-/** What is to be sent to a server, as messages of the size that it takes, in one piece of memory. */
+/** Splits bytes for a server into messages of the size that it accepts, all in one buffer. */
 export function messagesToServer(bytes: Uint8Array, pieceBytesMax: number = transportLimits.pieceBytesMax): Uint8Array {
   const { length } = bytes
   const fullCount = Math.floor(length / pieceBytesMax)
@@ -38,14 +38,14 @@ export const putMessageToServer = (out: Buffer, payload: Uint8Array): number => 
 
 const controls = { close: 0x88, pong: 0x8a }
 
-/** @param payload  125 bytes at the most */
+/** @param payload  at most 125 bytes */
 export function controlToServer(kind: keyof typeof controls, payload: Uint8Array): Uint8Array {
   return Buffer.concat([Uint8Array.of(controls[kind], masked | payload.length, 0, 0, 0, 0), payload])
 }
 
 const headerBytes = (payloadBytes: number): number => payloadBytes < 126 ? 2 : payloadBytes < 1 << 16 ? 4 : 10
 
-/** @returns where it ends */
+/** @returns the offset after the message */
 function putMessage(out: Buffer, at: number, payload: Uint8Array, mask: typeof masked | 0): number {
   const { length } = payload
   let start = at + headerBytes(length)

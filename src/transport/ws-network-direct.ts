@@ -12,7 +12,9 @@ export const descriptorOf = (socket: Socket): number =>
   'encrypted' in socket ? -1 : (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
 
 /**
- * @param fd  of a socket that has nothing queued @param payload  of one message, at most `pieceBytesMax`
+ * Writes one message directly to a socket.
+ * @param fd  a socket that has nothing queued
+ * @param payload  at most `pieceBytesMax`
  * @returns a copy of what the kernel has not taken, for the socket to write. That write also reports any error.
  */
 // hot path: bench put

@@ -12,18 +12,18 @@ const reasons: Readonly<Record<string, string>> = {
 }
 
 /**
- * Where port 0 is looked for first: below the range that systems give to outgoing connections (Linux: 32768 on), so that a
- * node which is stopped and started again on "its" port does not find a client of somebody else on it.
+ * Port 0 first tries this range, below the one for outgoing connections (Linux: from 32768). A node that restarts on the same
+ * port then does not find it taken by another program's client socket.
  */
 const portMin = 10_240
 const portMax = 32_767
 const triesMax = 50
 
 /**
- * Asks for the address with an ordinary listening socket, and lets go of it. uWebSockets can either share a port with
- * others (SO_REUSEPORT) or, when told not to, also loses SO_REUSEADDR: then a restarted node would wait a minute for the
- * connections of its last life. So it shares, and this tells before that nobody else is there.
- * @returns the port, a free one for port 0; rejects with the reason
+ * Checks that an address is free by briefly binding an ordinary socket. uWebSockets.js either shares its port (SO_REUSEPORT) or
+ * also loses SO_REUSEADDR, and then a restarted node would wait a minute for its old connections to expire. So it shares the
+ * port, and this probe first makes sure that no other process has it.
+ * @returns the port, or a free one for port 0; rejects with the reason
  */
 export async function probe(place: HostAndPort, random: Random): Promise<number> {
   if (place.port !== 0) return await tryPort(place)
@@ -31,7 +31,7 @@ export async function probe(place: HostAndPort, random: Random): Promise<number>
     const port = portMin + random.below(portMax - portMin + 1)
     const found = await tryPort({ host: place.host, port }).catch((error: Error) => error)
     if (typeof found === 'number') return found
-    // It is not the port: port 0 will fail the same way, and say so in the words of the caller.
+    // The port is not the problem. Port 0 will fail in the same way, with the caller's own address in the message.
     if ((found.cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') break
   }
   return await tryPort(place)

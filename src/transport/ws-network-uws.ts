@@ -12,16 +12,16 @@ import { isLocalUpgrade } from './loopback.js'
 import { openFiles } from './ws-network-files.js'
 import type { Uws } from './ws-network-library.js'
 
-/** What the package's types leave out. */
+/** Methods that the package's type declarations omit. */
 type App = TemplatedApp & {
   listen(host: string, port: number, done: (socket: us_listen_socket | false) => void): App
-  /** Ends the listening socket and all connections at once. */
+  /** Closes the listening socket and all connections at once. */
   close(): App
 }
 
-/** How often the open files are counted: before a loop could have taken in as many as there is room for, which is fewer than this a ms. */
+/** The interval for counting open files: short enough that, at `files` new connections per ms, the limit cannot be passed unnoticed. */
 const filesLookMs = { min: 50, max: 1_000, files: 50 } as const
-/** How many must be free again before the door opens. */
+/** Listening resumes when the open files fall below this share of the limit. */
 const filesFreeShare = 0.95
 
 interface UserData {
@@ -31,10 +31,10 @@ interface UserData {
   readonly freeSlot: (() => void) | undefined
 }
 
-/** Closed with answers unread: a close frame would only queue behind them. */
+/** With more unread bytes, a socket is closed without a close frame, which would only queue behind them. */
 const politeCloseBytesMax = 1 << 20
 
-/** One uWebSockets App per address. */
+/** A listener that uses uWebSockets.js, with one App per address. */
 export class UwsListener implements Listener {
   readonly #place: HostAndPort
   readonly #uws: Uws
@@ -70,7 +70,7 @@ export class UwsListener implements Listener {
 
   get address(): string { return formatAddress(this.#place) }
 
-  /** @returns false when the address cannot be had */
+  /** @returns false if the address cannot be bound */
   listen(): boolean {
     this.#open()
     const isListening = this.#listening !== undefined
@@ -78,12 +78,12 @@ export class UwsListener implements Listener {
     return isListening
   }
 
-  /** It answers before it returns. */
+  /** The library calls the callback before `listen` returns. */
   #open(): void {
     this.#app.listen(this.#place.host, this.#place.port, socket => { this.#listening = socket === false ? undefined : socket })
   }
 
-  /** uWebSockets takes in whoever knocks, before we hear of it, and keeps those that say nothing for 10 s. */
+  /** Stops listening while too many files are open. uWebSockets.js accepts connections without asking, and keeps silent ones for 10 s. */
   #watchFiles(): void {
     const count = openFiles()
     if (this.#listening !== undefined && count > this.#limits.filesMax) {
@@ -109,7 +109,7 @@ export class UwsListener implements Listener {
     return {
       compression: this.#uws.DISABLED,
       maxPayloadLength: isLarge ? transportLimits.messageBytesMax : transportLimits.pieceBytesMax,
-      // The limit is ours: a dropped message would tear a hole into the stream. 0: none here.
+      // Disable the library's limit, which drops messages and would corrupt the stream. karst enforces its own.
       maxBackpressure: 0,
       idleTimeout: transportLimits.silentMsMax / 1_000,
       sendPingsAutomatically: true,

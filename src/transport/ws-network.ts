@@ -21,10 +21,9 @@ export interface WsNetworkHandle extends Network {
 }
 
 /**
- * The real network: uWebSockets.js answers, or `ws` on node:http; plain sockets dial. No text, no compression. What is sent to a server
- * goes in messages of the size that it takes.
- * Received bytes are lent: uWebSockets takes its buffer back when the callback returns, so whoever keeps them copies
- * once (the RPC classes do). After close() nothing of it keeps the process alive.
+ * The production network. uWebSockets.js or `ws` accepts connections, and plain sockets dial. Messages are binary and
+ * uncompressed, and those to a server are split to the size that it accepts. Received bytes are borrowed: uWebSockets.js reuses
+ * its buffer when the callback returns, so the RPC classes copy them once. After close(), nothing keeps the process alive.
  */
 export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits, tls?: NetworkTls): WsNetworkHandle {
   return new WsNetwork(env, limits, tls)
@@ -38,7 +37,7 @@ class WsNetwork implements WsNetworkHandle {
   readonly #acceptor: TlsAcceptor | undefined
   #isClosed = false
 
-  /** The Env may still be under construction: it is only kept here. */
+  /** The Env may still be under construction, so it is only stored here. */
   constructor(env: Env, limits: ListenerLimits, tls: NetworkTls | undefined) {
     this.#env = env
     this.#limits = limits
@@ -57,7 +56,7 @@ class WsNetwork implements WsNetworkHandle {
         this.#listeners.add(listener)
         return listener
       }
-      // Somebody took it between the probe and us.
+      // Another process took the port after the probe.
       if (attempt === listenAttemptsMax) throw new Error(`cannot listen on ${address}: the port is taken`)
     }
   }

@@ -2,59 +2,59 @@ import { copyBytes, fromUtf8 } from '../common/bytes.js'
 import { endOfFrames, frameBytesAt } from './frame-joiner.js'
 import { transportLimits } from './limits.js'
 
-/** Whoever keeps a part of a large answer keeps this much. */
+/** The size of a read buffer. Retaining part of a large response keeps this much alive. */
 const slabBytes = 128 << 10
-/** Less is copied, so that one small answer that is kept does not keep a slab. */
+/** Smaller frames are copied, so that one retained small response does not keep a slab alive. */
 const givenBytesMin = 16 << 10
-/** What is done with one part is garbage before the next one comes: more at a time is slower. */
+/** Larger reads are slower: at this size, the objects made from one read are garbage before the next. */
 const readBytesMax = 64 << 10
 const readBytesMin = 16 << 10
-/** How much more memory a frame gets than what is there of it, whatever its header says. */
+/** A frame's buffer is at most this multiple of the bytes received of it, whatever its header claims. */
 const roomPerByte = 4
 const controlBytesMax = 125
 const Opcode = { Continuation: 0, Binary: 2, Close: 8, Ping: 9, Pong: 10 } as const
 
 export interface MessageSink {
-  /** @param bytes  whole frames of ours, and what remains at the end of a message; the sink's for good */
+  /** @param bytes  complete karst frames, plus any remainder at the end of a message. The sink owns them. */
   onFrames(bytes: Uint8Array): void
   onPing(payload: Uint8Array): void
   onCloseFrame(code: number, reason: string): void
-  /** No more is wanted. */
+  /** Whether the sink wants no more input. */
   readonly isDeaf: boolean
 }
 
 /**
- * A server's WebSocket messages (RFC 6455 §5). The kernel writes into a slab, and what is large is given away where it lies: no copy,
- * and no memory of its own for each read, message and answer.
+ * Parses a server's WebSocket messages (RFC 6455 §5). The kernel reads into a slab, and large frames are handed over in place,
+ * with no copy and no allocation per read, message or response.
  *
- *   slab   …given away…| pending | payload to come … or the next header | free …
- *                      start     at                                     to
+ *   slab   …handed over…| pending | payload to come … or the next header | free …
+ *                       start     at                                     to
  */
 export class MessageReader {
   readonly #sink: MessageSink
   #slab = new Uint8Array(slabBytes)
   #view = new DataView(this.#slab.buffer)
-  /** Up to here the slab is somebody else's. */
+  /** The sink owns the slab up to this offset. */
   #given = 0
-  /** The start of a frame of ours whose end has not come. */
+  /** The start of the incomplete karst frame. */
   #start = 0
   #at = 0
   #to = 0
-  /** Of the WebSocket frame under way. */
+  /** The remaining payload bytes and the FIN flag of the current WebSocket frame. */
   #leftBytes = 0
   #isLast = true
 
   constructor(sink: MessageSink) { this.#sink = sink }
 
-  /** Where the next bytes go. */
+  /** The buffer for the next read. */
   get free(): Uint8Array { return this.#slab.subarray(this.#to, this.#to + readBytesMax) }
 
-  /** What came and was not read: of the answer to the handshake. */
+  /** The bytes that are not parsed yet, for reading the handshake response. */
   get unread(): Uint8Array { return this.#slab.subarray(this.#at, this.#to) }
   skip(bytes: number): void { this.#start = this.#at += bytes }
   take(bytes: number): void { this.#to += bytes }
 
-  /** @returns the rule that the other side breaks */
+  /** Parses the received bytes. @returns a description of the server's protocol violation, if any */
   read(): string | undefined {
     while (this.#at < this.#to && !this.#sink.isDeaf) {
       const at = this.#at
@@ -81,7 +81,7 @@ export class MessageReader {
     this.#sink.onFrames(end >= givenBytesMin ? frames : copyBytes(frames))
   }
 
-  /** Nothing moves when it is not all there. */
+  /** Consumes nothing if the header is incomplete. */
   #readHeader(): string | undefined {
     const at = this.#at
     const here = this.#to - at
@@ -118,7 +118,7 @@ export class MessageReader {
     return undefined
   }
 
-  /** Behind a header: what is pending goes on there. */
+  /** Continues after a header. The pending bytes are moved up to it, so that they stay contiguous with the payload. */
   #goOnAt(at: number): void {
     const pendingBytes = this.#at - this.#start
     if (pendingBytes > 0) this.#slab.copyWithin(at - pendingBytes, this.#start, this.#at)
@@ -126,7 +126,7 @@ export class MessageReader {
     this.#at = at
   }
 
-  /** For a read, and for all of a frame that has begun: it is moved once, not with every read. */
+  /** Makes space for the next read and for the rest of an incomplete frame, so that the frame is moved once and not at every read. */
   #makeRoom(): void {
     const hereBytes = this.#to - this.#start
     if (hereBytes === 0) this.#start = this.#at = this.#to = this.#given
