@@ -18,7 +18,7 @@ interface RegionLog {
     readonly regionId: RegionId;
     readonly truncatedIndex: LogIndex;
     readonly truncatedTerm: Term;
-    /** = truncatedIndex when there are no entries. */
+    /** Equal to truncatedIndex if there are no entries. */
     readonly lastIndex: LogIndex;
     readonly hardState: HardState | undefined;
 }

@@ -357,7 +357,7 @@ type Result<T, E> = {
     readonly error: E;
 };
 
-/** Raft speaks of nodes; our node ids are peer ids. 0 is "none". */
+/** A Raft node id is a peer id. 0 means none. */
 type NodeId = PeerId;
 declare const EntryType: {
     readonly Normal: 0;
@@ -372,7 +372,7 @@ interface Entry {
     readonly type: EntryType;
     readonly data: Uint8Array;
 }
-/** Must be durable before any message that depends on it leaves. (Raft fig. 2, "persistent state") */
+/** Must be durable before any message that depends on it is sent (Raft paper, figure 2, "persistent state"). */
 interface HardState {
     readonly term: Term;
     readonly vote: NodeId;
@@ -390,12 +390,12 @@ interface RaftSnapshotMeta {
     readonly term: Term;
     readonly confState: ConfState;
 }
-/** `data` is the store's: raft only carries it. In `store/` it names a stream, not the rows themselves. */
+/** `data` is opaque to Raft. A store uses it to identify a snapshot stream; it does not hold the rows. */
 interface RaftSnapshot {
     readonly meta: RaftSnapshotMeta;
     readonly data: Uint8Array;
 }
-/** Numbers are etcd's raftpb MessageType, so that the data-driven cases print alike. */
+/** The numbers are those of etcd's raftpb.MessageType, so that etcd's data-driven tests print the same output. */
 declare const MessageType: {
     readonly Hup: 0;
     readonly Beat: 1;
@@ -440,7 +440,7 @@ interface Message {
     /** ReadIndex and Heartbeat context; campaign kind for votes. */
     readonly context: Uint8Array;
     readonly snapshot: RaftSnapshot | undefined;
-    /** StorageAppend / StorageApply only: what to deliver when the work is durable / done. Never on the wire. */
+    /** StorageAppend and StorageApply only: the messages to deliver when the work completes. Never sent over the network. */
     readonly responses: readonly Message[];
 }
 
@@ -775,38 +775,38 @@ type KeyError = {
 };
 
 /**
- * Reads as plain data: what the reference reader (reader.ts) and the native one are asked and answer. Both must agree
- * to the byte; read-text.ts has the text in which they are compared.
+ * The requests and results of MVCC reads. The reference reader (reader.ts) and the native one must return identical results,
+ * which tests compare in the text form of read-text.ts.
  */
 type Isolation = 
-/** A snapshot: locks that might commit at or below ts are in the way. */
+/** Snapshot isolation: locks that might commit at or below ts block the read. */
 'SI'
-/** What is committed; locks are ignored. */
+/** Read committed: locks are ignored. */
  | 'RC'
-/** What is committed, provided that nothing newer is: else WriteConflict, and the statement reads again. */
+/** Read committed, but a newer version or lock causes WriteConflict, and the statement reads again. */
  | 'RcCheckTs';
 interface ReadAt$1 {
-    /** tsMax: the latest. */
+    /** The read timestamp. tsMax reads the latest version. */
     readonly ts: Ts;
     readonly isolation: Isolation;
-    /** Start timestamps of transactions that are rolled back, or commit above ts: their locks are passed. */
+    /** Start timestamps of transactions that are rolled back or commit above ts. Their locks are ignored. */
     readonly resolvedLocks: readonly Ts[];
     /**
-     * Of such as are committed at or below ts: their locks are read as if they were commit records. A large transaction, which reads at
-     * its start ts, names itself to see what it has flushed.
+     * Start timestamps of transactions that are committed at or below ts. Their locks are read like commit records. A large
+     * transaction, which reads at its start timestamp, lists itself to see its flushed writes.
      */
     readonly committedLocks: readonly Ts[];
-    /** On another replica than the leader "the latest" may not pass a lock by being its primary key. */
+    /** On a follower, a read of the latest version must not ignore a primary lock, because the replica may lag behind its commit. */
     readonly isReplicaRead: boolean;
-    /** Answer commit timestamps; locks of committed transactions have none, and are in the way then. */
+    /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
     readonly needCommitTs: boolean;
 }
 /** TiKV's ScanDetailV2. */
 interface ReadStatistics {
-    /** Rows answered without an error, and the bytes of their keys and values. */
+    /** The number of rows returned without an error, and the bytes of their keys and values. */
     readonly processedVersions: number;
     readonly processedVersionsSize: number;
-    /** Write records whose content was looked at. Newer ones than ts are passed by a seek and do not count. */
+    /** The number of commit records examined. A seek skips those newer than ts, so they do not count. */
     readonly totalVersions: number;
 }
 
@@ -2227,15 +2227,15 @@ interface PdClient {
 }
 
 /**
- * One listener on each AbortSignal, however many calls it may end: a signal that is shared by thousands of calls is
- * normal, and Node takes more than ten listeners on it for a leak. One for a client and all its channels.
+ * Registers one listener per AbortSignal, however many calls use it. Thousands of calls may share a signal, and Node reports
+ * more than ten listeners as a leak. A client and all its channels share one instance.
  */
 declare class AbortWatch {
     #private;
-    /** Signals that calls under way hang on. */
+    /** The number of signals that calls in progress use. */
     get size(): number;
     add(signal: AbortSignal, listener: () => void): void;
-    /** Does nothing for what is not there any more. */
+    /** Does nothing if the listener is not registered. */
     remove(signal: AbortSignal, listener: () => void): void;
 }
 
