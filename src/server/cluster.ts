@@ -100,6 +100,8 @@ export interface Cluster {
 
 const startMsMax = 60_000
 const portAttemptsMax = 5
+/** Longer timers would overflow. */
+const timerMsMax = 2 ** 31 - 1
 
 const preferred = (ports: readonly number[] | undefined, count: number): number[] =>
   Array.from({ length: count }, (_, at) => ports?.[at] ?? 0)
@@ -142,9 +144,32 @@ class LocalCluster implements Cluster {
   }
 
   async start(): Promise<void> {
-    const { stores = 3, timeoutMs = startMsMax, ports = {} } = this.#options
-    await this.#startMembers()
+    const { stores = 3, timeoutMs = startMsMax } = this.#options
+    let timer: NodeJS.Timeout | undefined
+    let step = 'PD has not started'
+    const late = new Promise<never>((_resolve, reject) => {
+      timer = setTimeout(() => {
+        reject(new StartupError('notSettled', `${step} after ${timeoutMs} ms: raise timeoutMs, or pass a log to see the cause`))
+      }, Math.min(timeoutMs, timerMsMax))
+    })
+    const run = async (): Promise<void> => {
+      await this.#startMembers()
+      step = 'the stores have not joined the cluster'
+      await this.#startStores(stores)
+      step = 'a region has no leader or too few replicas'
+      this.#checkOpen()
+      if (stores > 0) await this.settled(timeoutMs)
+    }
+    await Promise.race([run(), late]).finally(() => { clearTimeout(timer) })
+  }
+
+  /** A start that has timed out must open nothing more. */
+  #checkOpen(): void { if (this.#closing !== undefined) throw new StartupError('stopped', 'the cluster was closed while it started') }
+
+  async #startStores(stores: number): Promise<void> {
+    const { ports = {} } = this.#options
     const storePorts = await loopbackPorts([...preferred(ports.stores, stores), ...preferred(undefined, stores)])
+    this.#checkOpen()
     for (let at = 0; at < stores; at++) {
       this.#stores.push(new StoreSlot(`store-${at + 1}`, {
         'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,
@@ -154,7 +179,6 @@ class LocalCluster implements Cluster {
       }, this.#folder(`store-${at + 1}`), this.#secret, this.#options.playground?.faults[at]))
     }
     await Promise.all(this.#stores.map(slot => slot.start(this.#log, this.#onFatal)))
-    if (stores > 0) await this.settled(timeoutMs)
   }
 
   /** Members must know each other's ports before they listen; meanwhile somebody else may have taken one. */
@@ -162,6 +186,7 @@ class LocalCluster implements Cluster {
     const { pd = 1, ports = {} } = this.#options
     for (let attempt = 1; ; attempt++) {
       const found = await loopbackPorts([...preferred(ports.pd, pd), ...preferred(undefined, pd), ...preferred(ports.status, pd)])
+      this.#checkOpen()
       const [clients, peers, pages] = [found.slice(0, pd), found.slice(pd, 2 * pd), found.slice(2 * pd)]
       const initialCluster = peers.map((port, at) => `pd-${at + 1}=http://127.0.0.1:${port}`).join(',')
       this.#pd = clients.map((port, at) => new PdSlot(`pd-${at + 1}`, {

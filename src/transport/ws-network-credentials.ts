@@ -33,8 +33,8 @@ export interface LoadedTls {
 }
 
 export interface CredentialHooks {
-  /** @throws TlsConfigError to reject the files */
-  readonly check?: (loaded: LoadedTls) => void
+  /** Replaced files are used only when this has resolved. */
+  readonly check?: (loaded: LoadedTls) => Promise<void>
   readonly onReloaded?: (loaded: LoadedTls) => void
   /** Called once for each new reason. The earlier files stay in use. */
   readonly onReloadFailed?: (reason: string) => void
@@ -70,6 +70,7 @@ export class TlsCredentials {
   readonly #hooks: CredentialHooks
   #loaded: LoadedTls
   #readAtMs = performance.now()
+  #isChecking = false
   /** Why the latest files are not in use. */
   reloadFailure: string | undefined
 
@@ -81,7 +82,7 @@ export class TlsCredentials {
   }
 
   get current(): LoadedTls {
-    if (performance.now() - this.#readAtMs >= reloadMs) this.#reload()
+    if (performance.now() - this.#readAtMs >= reloadMs) void this.reload()
     return this.#loaded
   }
 
@@ -91,19 +92,26 @@ export class TlsCredentials {
     return { host, secureContext: this.current.context, rejectUnauthorized: true, ...(isIP(host) === 0 && { servername: host }) }
   }
 
-  #reload(): void {
+  /** Never rejects. Without a `check` hook, new files are in use when this returns. */
+  async reload(): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
     this.#readAtMs = performance.now()
     try {
       const [pem, old] = [this.#readAll(), this.#loaded.pem]
       if (pem.ca !== old.ca || pem.cert !== old.cert || pem.key !== old.key) {
-        this.#loaded = this.#load(pem)
-        this.#hooks.onReloaded?.(this.#loaded)
+        const loaded = this.#load(pem)
+        if (this.#hooks.check !== undefined) await this.#hooks.check(loaded)
+        this.#loaded = loaded
+        this.#hooks.onReloaded?.(loaded)
       }
       this.reloadFailure = undefined
     } catch (error) {
       const { message } = error as Error
       if (message !== this.reloadFailure) this.#hooks.onReloadFailed?.(message)
       this.reloadFailure = message
+    } finally {
+      this.#isChecking = false
     }
   }
 
@@ -153,8 +161,17 @@ export class TlsCredentials {
     if (new Date(own.validFrom) > new Date()) {
       throw new TlsConfigError(`${this.#describe('cert')} is not valid before ${own.validFrom}: check the clock`)
     }
-    const loaded = { pem, chain, authorities, context: this.#attempt('cert', 'cannot be used', () => createSecureContext(pem)) }
-    this.#hooks.check?.(loaded)
-    return loaded
+    this.#checkRoots(authorities)
+    return { pem, chain, authorities, context: this.#attempt('cert', 'cannot be used', () => createSecureContext(pem)) }
+  }
+
+  /** OpenSSL accepts a certificate only if it leads to a self-signed one that is valid now. */
+  #checkRoots(authorities: readonly X509Certificate[]): void {
+    const roots = authorities.filter(({ issuer, subject }) => issuer === subject)
+    const problems = roots.map(root => expiryMsOf(root) < Date.now() ? `expired on ${root.validTo}: renew it`
+      : new Date(root.validFrom) > new Date() ? `is not valid before ${root.validFrom}: check the clock` : undefined)
+    if (problems.includes(undefined)) return
+    const noRoot = `has only an intermediate CA: append the root certificate, ${authorities[0]?.issuer.replace(/\n/g, ', ')}`
+    throw new TlsConfigError(`${this.#describe('ca')} ${problems[0] ?? noRoot}`)
   }
 }

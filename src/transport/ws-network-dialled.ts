@@ -3,13 +3,14 @@ import { createHash } from 'node:crypto'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
+import type { TLSSocket } from 'node:tls'
 import type { Connection, ConnectionHandler, Env } from '../common/env.js'
 import { formatAddress } from './address.js'
 import type { HostAndPort } from './address.js'
 import { maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import type { TlsCredentials } from './ws-network-credentials.js'
-import { dialProblem, refusalHeader } from './tls-errors.js'
+import { dialProblem, refusalHeader, serverProblem } from './tls-errors.js'
 import { descriptorOf, sendAtOnce } from './ws-network-direct.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
@@ -50,20 +51,27 @@ export class DialledSocket implements Connection, MessageSink {
   dial(place: HostAndPort, tls?: TlsCredentials): void {
     const key = Buffer.from(Array.from({ length: 16 }, () => this.#env.random.below(256))).toString('base64')
     const accept = createHash('sha1').update(key + websocketGuid).digest('base64')
+    let isVerified = tls === undefined
     const options = {
       ...place, noDelay: true,
       onread: {
         buffer: () => this.#reader.free,
         callback: (bytes: number) => {
+          if (!isVerified) return true
           this.#reader.take(bytes)
           if (this.#isOpen || this.#hasAgreed(accept)) this.#read()
           return true
         },
       },
     }
-    const socket = tls === undefined ? connect(options) : connectTls({ ...options, ...tls.dialOptions(place.host) }).setNoDelay(true)
+    // Node.js would drop a server that fails verification without an alert, and the server could not log the cause.
+    const socket = tls === undefined ? connect(options)
+      : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
     this.#tcp = socket
     socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
+      const problem = isVerified ? undefined : serverProblem(socket as TLSSocket, place.host)
+      if (problem !== undefined) return this.#rejectServer(socket, problem)
+      isVerified = true
       socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
         + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
     })
@@ -73,6 +81,12 @@ export class DialledSocket implements Connection, MessageSink {
       this.#onGone()
       this.#end(this.#lastError || 'closed with code 1006')
     })
+  }
+
+  /** The server gets nothing but the reason. */
+  #rejectServer(socket: Socket, problem: string): void {
+    this.#lastError ||= problem
+    socket.end(`${refusalHeader}: ${problem}\r\n`, () => socket.destroy())
   }
 
   /** @returns is the other side a WebSocket from now on? */

@@ -6,11 +6,16 @@ import type { TLSSocket } from 'node:tls'
 import { identityOf } from '../common/roles.js'
 import type { Identity } from '../common/roles.js'
 import type { LoadedTls, TlsCredentials } from './ws-network-credentials.js'
-import { certificateProblem, refusalHeader } from './tls-errors.js'
+import { certificateProblem, handshakeFailure, refusalHeader } from './tls-errors.js'
 
 /** From the first moment of a connection until it is admitted. A refused one is closed by then too. */
 const handshakeMsMax = 10_000
+/** Beyond this many connections that are not admitted yet, the oldest is closed: silent ones must not use up a listener's slots. */
+const pendingMax = 1_024
 const tlsHandshakeRecord = 0x16
+const rejectionPattern = new RegExp(`^${refusalHeader}: ([ -~]{1,512})`)
+const abandoned = 'the client closed the connection during the TLS handshake: it probably rejects this node\'s certificate '
+  + '(wrong CA, wrong host name or expired)'
 /** Without tickets no session is resumed, so each connection's certificate is verified against the current CA and time. */
 const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
 const plaintext = 'plaintext connection to a TLS port: connect with TLS and a client certificate '
@@ -37,6 +42,8 @@ export class TlsAcceptor {
     requestCert: true, rejectUnauthorized: false, ALPNProtocols: ['http/1.1', 'h2'], handshakeTimeout: handshakeMsMax,
   }, socket => { this.#onSecure(socket) })
   readonly #pending = new Map<string, { readonly tcp: Socket; readonly admit: Serve }>()
+  /** The address of each client that has begun a handshake, until this side drops it. */
+  readonly #handshaking = new WeakMap<Socket, string>()
   #loaded: LoadedTls | undefined
 
   constructor(credentials: TlsCredentials, hooks: AcceptorHooks) {
@@ -44,7 +51,10 @@ export class TlsAcceptor {
     this.#hooks = hooks
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       const { code = '' } = error
-      if (code.startsWith('ERR_SSL')) hooks.onRefused(remoteOf(socket), `the TLS handshake failed: ${code}`)
+      // A closed socket has no address, and only this private field leads to the TCP socket.
+      const remote = this.#handshaking.get((socket as { _parent?: Socket })._parent ?? socket)
+      const reason = code.startsWith('ERR_SSL') ? handshakeFailure(code) : code === 'ECONNRESET' ? abandoned : undefined
+      if (reason !== undefined && remote !== undefined) hooks.onRefused(remote, reason)
       socket.destroy()
     })
   }
@@ -52,7 +62,12 @@ export class TlsAcceptor {
   /** @param serve  gets the TLS socket, whose `identityOf` is set */
   accept(tcp: Socket, serve: Serve): void {
     const ends = endsOf(tcp)
-    const deadline = setTimeout(() => tcp.destroy(), handshakeMsMax).unref()
+    const deadline = setTimeout(() => { this.#drop(tcp, `the TLS handshake took more than ${handshakeMsMax} ms`) }, handshakeMsMax).unref()
+    for (const [oldestEnds, oldest] of this.#pending) {
+      if (this.#pending.size < pendingMax) break
+      this.#pending.delete(oldestEnds)
+      this.#drop(oldest.tcp, `more than ${pendingMax} TLS handshakes are in progress`)
+    }
     const forget = (): void => {
       clearTimeout(deadline)
       if (this.#pending.get(ends)?.tcp === tcp) this.#pending.delete(ends)
@@ -71,6 +86,7 @@ export class TlsAcceptor {
       }
       const { current } = this.#credentials
       if (current !== this.#loaded) this.#server.setSecureContext({ ...(this.#loaded = current).pem, secureOptions })
+      this.#handshaking.set(tcp, remoteOf(tcp))
       tcp.unshift(first)
       this.#server.emit('connection', tcp)
     })
@@ -90,22 +106,37 @@ export class TlsAcceptor {
     socket.on('error', () => socket.destroy())
     const pending = this.#pending.get(endsOf(socket))
     if (pending === undefined) return void socket.destroy()
-    const identity = this.#identify(socket)
-    if (typeof identity !== 'string') return pending.admit(Object.assign(socket, { identity }))
-    this.#hooks.onRefused(remoteOf(socket), identity)
-    onFirstBytes(socket, first => { refuse(socket, first, '401 Unauthorized', identity) })
+    this.#handshaking.delete(pending.tcp)
+    const [identity, remote] = [this.#identify(socket), remoteOf(socket)]
+    if (typeof identity === 'string') this.#hooks.onRefused(remote, identity)
+    onFirstBytes(socket, first => {
+      if (typeof identity === 'string') return refuse(socket, first, '401 Unauthorized', identity)
+      const rejection = rejectionPattern.exec(first.toString('latin1', 0, 1_024))?.[1]
+      if (rejection !== undefined) {
+        this.#hooks.onRefused(remote, `the client "${identity.commonName}" rejected this node: ${rejection}`)
+        return void socket.destroy()
+      }
+      socket.unshift(first)
+      pending.admit(Object.assign(socket, { identity }))
+    })
+  }
+
+  #drop(tcp: Socket, reason?: string): void {
+    const remote = this.#handshaking.get(tcp)
+    if (remote !== undefined && reason !== undefined) this.#hooks.onRefused(remote, reason)
+    this.#handshaking.delete(tcp)
+    tcp.destroy()
   }
 
   #identify(socket: TLSSocket): Identity | string {
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) return 'the client sent no TLS certificate: use one that the cluster\'s CA has signed'
     if (socket.authorized) return this.#hooks.identify(certificate, remoteOf(socket))
-    const code = String(socket.authorizationError)
-    return certificateProblem('client', code) ?? `the client's TLS certificate is not valid: ${code}`
+    return certificateProblem('client', String(socket.authorizationError))
   }
 
   /** Closes the connections that are not admitted yet. */
-  close(): void { for (const { tcp } of this.#pending.values()) tcp.destroy() }
+  close(): void { for (const { tcp } of this.#pending.values()) this.#drop(tcp) }
 }
 
 function onFirstBytes(socket: Socket, run: (first: Buffer) => void): void {

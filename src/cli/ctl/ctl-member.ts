@@ -3,6 +3,7 @@ import { addressOf } from '../../client/pd-leader.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { Connection } from '../../server/connection.js'
+import { tlsCause } from '../../transport/tls-errors.js'
 import type { Member } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { CommandError, printJson, printLine, printTable } from '../output.js'
@@ -71,9 +72,11 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
 /** What the members say that answer, with or without a leader. @throws PdUnavailableError when none does */
 async function look(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
   const asked = new Map<string, readonly Member[] | undefined>()
+  const failures: string[] = []
   for (let left = addresses.map(addressOf); left.length > 0;) {
     const answers = await Promise.all(left.map(async address => {
       const answer = await connection.channel(address).call('GetMembers', {}, { timeoutMs: askMsMax })
+      if (!answer.answered) failures.push(answer.failure.reason)
       return answer.answered && answer.result.ok ? answer.result.value.members : undefined
     }))
     left.forEach((address, at) => asked.set(address, answers[at]))
@@ -81,7 +84,7 @@ async function look(connection: Connection, addresses: readonly string[]): Promi
     left = [...new Set(named)].filter(address => !asked.has(address))
   }
   const views = [...asked.values()].filter(members => members !== undefined)
-  if (views.length === 0) throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}`)
+  if (views.length === 0) throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}${tlsCause(failures)}`)
   // The leader knows most, and after it who names one.
   const ofLeader = [...asked].find(([at, members]) => members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)))
   const best = ofLeader?.[1] ?? views.find(members => members.some(member => member.isLeader)) ?? views[0]!

@@ -7,6 +7,7 @@ import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { laggingReplicas } from './lagging-replicas.js'
 import { isSecretMismatch } from '../../transport/handshake.js'
+import { tlsCause } from '../../transport/tls-errors.js'
 import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const askMsMax = 1_500
@@ -31,9 +32,11 @@ export function addStatus(ctl: Command): void {
         const members = await askMembers(connection, options.pd)
         const known = await fromPd(connection)
         const stores = known === undefined ? [] : known.stores.filter(store => store.state !== 'tombstone')
-        const silent = await silentStores(connection, stores)
+        const failures = new Map<number, string>()
+        const silent = await silentStores(connection, stores, failures)
         const problems = [
-          ...memberProblems(members, known !== undefined), ...storeProblems(silent), ...known?.scheduling?.isPaused ? [pausedProblem] : [],
+          ...memberProblems(members, known !== undefined), ...storeProblems(silent, failures),
+          ...known?.scheduling?.isPaused ? [pausedProblem] : [],
           ...await laggingReplicas(connection, stores.filter(store => !silent.includes(store))), ...known?.health.problems ?? [],
         ]
         const view = {
@@ -53,16 +56,20 @@ export function addStatus(ctl: Command): void {
 /** Each member for itself: one that leads says nothing about the others. @throws PdUnavailableError when none answers */
 async function askMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
   const asked = new Map<string, Promise<readonly Member[] | undefined>>()
+  const failures: string[] = []
   const ask = (address: string): Promise<readonly Member[] | undefined> => {
     const known = asked.get(address) ?? connection.channel(address).call('GetMembers', {}, { timeoutMs: askMsMax })
-      .then(answer => answer.answered && answer.result.ok ? answer.result.value.members : undefined)
+      .then(answer => {
+        if (!answer.answered) failures.push(answer.failure.reason)
+        return answer.answered && answer.result.ok ? answer.result.value.members : undefined
+      })
     asked.set(address, known)
     return known
   }
   const lists = (await Promise.all(addresses.map(ask))).filter(list => list !== undefined)
   // Who named no leader may know less than one who does.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
-  if (members === undefined) throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}`)
+  if (members === undefined) throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}${tlsCause(failures)}`)
   return await Promise.all(members.map(async member => {
     // A sole member may not know its own address: it is where we asked.
     const urls = member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
@@ -97,11 +104,14 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
   }
 }
 
-/** Stores that do not answer us now; PD forgets nobody before half an hour of silence. */
-export async function silentStores(connection: Connection, stores: readonly StoreMeta[]): Promise<readonly StoreMeta[]> {
+/** Stores that do not answer us now; PD forgets nobody before half an hour of silence. @param failures  gets the reasons, by store id */
+export async function silentStores(
+  connection: Connection, stores: readonly StoreMeta[], failures?: Map<number, string>,
+): Promise<readonly StoreMeta[]> {
   const asked = stores.filter(store => store.state !== 'tombstone')
   const answers = await Promise.all(asked.map(store =>
     connection.channel(store.address).call('Ping', { sentAtMs: 0 }, { timeoutMs: askMsMax })))
+  for (const [at, answer] of answers.entries()) if (!answer.answered) failures?.set(asked[at]!.storeId, answer.failure.reason)
   return asked.filter((_store, at) => answers[at]?.answered !== true)
 }
 
@@ -122,8 +132,11 @@ function memberProblems(members: readonly MemberView[], hasLeader: boolean): rea
   return problems
 }
 
-const storeProblems = (silent: readonly StoreMeta[]): readonly Problem[] => silent.map(({ storeId, address }) =>
-  ({ kind: 'store-no-answer', subject: storeId, text: `store ${storeId} does not respond at ${address}` }))
+const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<number, string>): readonly Problem[] =>
+  silent.map(({ storeId, address }) => ({
+    kind: 'store-no-answer', subject: storeId,
+    text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId) ?? ''])}`,
+  }))
 
 const pausedProblem: Problem = {
   kind: 'scheduling-paused', subject: 0,

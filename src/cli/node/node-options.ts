@@ -6,6 +6,7 @@ import type { Field, Schema, Value } from '../../server/config/fields.js'
 import { LiveConfig } from '../../server/config/live.js'
 import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../server/config/load.js'
 import type { ConfigInput, ConfigMistake, ConfigValues } from '../../server/config/load.js'
+import { tlsSettings } from '../../server/config/security-fields.js'
 import { readLines, TextFileError } from '../../server/data/text-file.js'
 import { CommandError, exitCodes, printJson, printLine, printNote } from '../output.js'
 
@@ -92,13 +93,23 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
   if (options.configCheck === undefined) return loaded.values
-  const { warnings } = loaded.values
+  const warnings = [...loaded.values.warnings, ...await checkTls(loaded.values)]
   if (options.json) printJson({ ok: true, mistakes: [], warnings, config: loaded.values.all() })
   else {
     for (const warning of warnings) printNote(`warning: ${warning}`)
     printLine(`${options.config ?? 'flags'}: no errors`)
   }
   return undefined
+}
+
+/** @returns warnings @throws CommandError */
+async function checkTls(values: ConfigValues): Promise<readonly string[]> {
+  const tls = tlsSettings(values)
+  if (tls === undefined) return []
+  const { checkTlsFiles } = await import('../../server/network/node-certificate.js')
+  const { mistake, warnings } = await checkTlsFiles(tls)
+  if (mistake !== undefined) throw mistakesError([{ where: 'security', text: mistake }])
+  return warnings
 }
 
 /** The same, and what HUP makes of it. */

@@ -1,7 +1,10 @@
 import { roles } from '../../common/roles.js'
 import type { Role } from '../../common/roles.js'
 import { StartupError } from '../process/startup-error.js'
+import { hostsOf } from './advertised-addresses.js'
+import type { NodeHosts } from './advertised-addresses.js'
 import type { Field, Rule, Values } from './fields.js'
+import type { ConfigValues } from './load.js'
 
 export const tlsFields: readonly Field[] = [
   {
@@ -35,11 +38,13 @@ export interface TlsSettings {
   /** Empty: any name. */
   readonly allowedNames: readonly string[]
   readonly names: Readonly<Record<Role, readonly string[]>>
+  /** The certificate must name them. */
+  readonly hosts: NodeHosts
 }
 
 export const hasTls = (values: Values): boolean => values.text('security.cert-path') !== ''
 
-function read(values: Values): TlsSettings {
+function read(values: Values): Omit<TlsSettings, 'hosts'> {
   const list = (name: string): readonly string[] => values.list(`security.${name}-cn`)
   return {
     caPath: values.text('security.ca-path') || values.text('security.cacert-path'), certPath: values.text('security.cert-path'),
@@ -74,8 +79,8 @@ export const tlsRules = (socketsKey: string): readonly Rule[] => [
 ]
 
 /** undefined: no TLS. @throws StartupError('config') */
-export function tlsSettings(values: Values): TlsSettings | undefined {
+export function tlsSettings(values: ConfigValues): TlsSettings | undefined {
   const mistake = mistakeOf(values)
   if (mistake !== undefined) throw new StartupError('config', mistake)
-  return hasTls(values) ? read(values) : undefined
+  return hasTls(values) ? { ...read(values), hosts: hostsOf(values) } : undefined
 }

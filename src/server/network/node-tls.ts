@@ -1,13 +1,13 @@
-import type { X509Certificate } from 'node:crypto'
 import type { Env, LogFields } from '../../common/env.js'
 import { Identity, roles } from '../../common/roles.js'
 import type { Role } from '../../common/roles.js'
 import { TlsAcceptor } from '../../transport/ws-network-tls.js'
-import { commonNameOf, expiryMsOf, TlsConfigError, TlsCredentials } from '../../transport/ws-network-credentials.js'
+import { commonNameOf, expiryMsOf, reloadMs, TlsConfigError, TlsCredentials } from '../../transport/ws-network-credentials.js'
 import type { LoadedTls } from '../../transport/ws-network-credentials.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { StartupError } from '../process/startup-error.js'
 import { isLoopback } from './advertise.js'
+import { caExpiryMs, certificateWarnings, checkNodeCertificate } from './node-certificate.js'
 
 /** Refusals and denials are each logged this many times a second at most. The counters include all of them. */
 const linesPerSecond = 10
@@ -20,6 +20,7 @@ export class NodeTls {
   readonly #log: Env['log']
   readonly #refusals: CountedLog
   readonly #denials: CountedLog
+  #reloadTimer: NodeJS.Timeout | undefined
 
   /** @throws StartupError('config') */
   constructor(settings: TlsSettings, log: Env['log']) {
@@ -37,27 +38,27 @@ export class NodeTls {
   #open(): TlsCredentials {
     try {
       return new TlsCredentials(this.#settings, {
-        check: loaded => { this.#check(loaded) },
+        check: loaded => this.#check(loaded),
         onReloaded: ({ chain: [own] }) => { this.#log('info', 'security.reloaded', { name: commonNameOf(own), expires: own.validTo }) },
         onReloadFailed: reason => { this.#log('warn', 'security.reload-failed', { reason }) },
       })
     } catch (error) {
-      throw error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error
+      throw startupErrorOf(error)
     }
   }
 
-  /** A node is also a client of nodes that have its settings. */
-  #check(loaded: LoadedTls): void {
-    const { certPath, caPath, names } = this.#settings
-    const [own] = loaded.chain
-    const problem = (text: string): TlsConfigError => new TlsConfigError(`the TLS certificate ${certPath} ${text}`)
-    if (issuersOf(loaded).length === 0) throw problem(`is not signed by a CA in ${caPath} (wrong CA): add its CA to that file first`)
-    const usages = own.keyUsage as readonly string[] | undefined
-    if (usages !== undefined && !['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'].every(usage => usages.includes(usage))) {
-      throw problem('needs the extended key usages serverAuth and clientAuth: issue it again with both')
-    }
-    const lower = roles.find(role => role !== 'admin' && names[role].includes(commonNameOf(own)))
-    if (lower !== undefined) throw problem(`has a name that security.${lower}-cn lists, but a node needs the role admin`)
+  /** Checks the files, and from then on watches them. Await it before the node listens. @throws StartupError('config') */
+  async start(): Promise<void> {
+    // A check takes a handshake, so it cannot wait until a connection needs the files.
+    this.#reloadTimer = setInterval(() => { void this.credentials.reload() }, reloadMs).unref()
+    await this.#check(this.credentials.current).catch((error: unknown) => { throw startupErrorOf(error) })
+  }
+
+  close(): void { clearInterval(this.#reloadTimer) }
+
+  async #check(loaded: LoadedTls): Promise<void> {
+    await checkNodeCertificate(loaded, this.#settings)
+    for (const text of certificateWarnings(loaded, this.#settings)) this.#log('warn', 'config.warning', { text })
   }
 
   #identify(name: string, remote: string): Identity | string {
@@ -82,15 +83,15 @@ export class NodeTls {
     const secondsLeft = (expiryMs: number): number => Math.round((expiryMs - Date.now()) / 1_000)
     return {
       'tls_certificate_expiry_seconds{certificate="node"}': secondsLeft(Math.min(...loaded.chain.map(expiryMsOf))),
-      'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(Math.max(...issuersOf(loaded).map(expiryMsOf))),
+      'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(caExpiryMs(loaded)),
       tls_reload_failing: this.credentials.reloadFailure === undefined ? 0 : 1,
       tls_refused_connections_total: this.#refusals.count, tls_denied_requests_total: this.#denials.count,
     }
   }
 }
 
-const issuersOf = ({ chain, authorities }: LoadedTls): readonly X509Certificate[] =>
-  authorities.filter(authority => chain.some(one => one.issuer === authority.subject && one.verify(authority.publicKey)))
+const startupErrorOf = (error: unknown): unknown =>
+  error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error
 
 /** A client can cause these events as fast as it likes. */
 class CountedLog {

@@ -161,6 +161,7 @@ export class PdProcess implements PdFace {
     const { env } = this
     const { settings, onFatal } = this.#options
     checkOpenFiles(env, settings.connections, openFilesMax())
+    await this.#tls?.start()
     const isJoining = settings.join.length > 0
     const configured = isJoining ? [] : membersOf(settings)
     const storage = await this.#options.openStorage(env)

@@ -45,6 +45,7 @@ export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
     env, tls,
     metrics: () => ({ ...network?.metrics(), ...tls?.metrics() }),
     close: () => {
+      tls?.close()
       network?.close()
       network = undefined
       env.close()

@@ -158,6 +158,7 @@ export class StoreNode implements StoreFace {
   async #assemble(): Promise<void> {
     const { env } = this
     checkOpenFiles(env, this.settings.connections, openFilesMax())
+    await this.#tls?.start()
     const storage = await this.#options.openStorage(env, this.#options.onFatal)
     this.#closers.add(() => storage.close())
     this.#storage = storage
