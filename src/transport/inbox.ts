@@ -4,7 +4,6 @@ import type { FrameReader } from '../wire/frame.js'
 /** What all connections of a server hold of others' bytes. */
 export interface Held {
   inboxBytes: number
-  requestBytes: number
 }
 
 interface Message { readonly bytes: Uint8Array; readonly arrivedAtMs: number }

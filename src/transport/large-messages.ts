@@ -1,4 +1,6 @@
 import type { Env } from '../common/env.js'
+import { isLimited, Quota } from '../common/quota.js'
+import type { Identity } from '../common/roles.js'
 import { transportLimits } from './limits.js'
 
 /** Upgrade request header in which a client states the size, in bytes, of the largest WebSocket message that it will send. */
@@ -19,6 +21,8 @@ const announcesSmall = (announced: string): boolean => /^\d+$/.test(announced) &
 export class LargeMessageSlots {
   readonly #env: Env
   readonly #max: number
+  /** For certificates below admin. */
+  readonly #quota: Quota
   #used = 0
   #denied = 0
   #warnedAtMs = -Infinity
@@ -26,6 +30,7 @@ export class LargeMessageSlots {
   constructor(env: Env, max: number) {
     this.#env = env
     this.#max = max
+    this.#quota = new Quota(max)
   }
 
   metrics(): Record<string, number> {
@@ -36,8 +41,9 @@ export class LargeMessageSlots {
   wouldGrant(announced: string): boolean { return !announcesSmall(announced) && this.#used < this.#max }
 
   /** @returns a function that frees the slot and may be called more than once; undefined: the connection has the 16 KiB limit */
-  take(announced: string, address: string): (() => void) | undefined {
-    if (!this.wouldGrant(announced)) {
+  take(announced: string, address: string, identity?: Identity): (() => void) | undefined {
+    const client = { remote: address, identity }
+    if (!this.wouldGrant(announced) || (isLimited(client) && this.#quota.take(client) === undefined)) {
       if (!announcesSmall(announced)) this.#deny(address)
       return undefined
     }
@@ -45,6 +51,7 @@ export class LargeMessageSlots {
     this.#used++
     return () => {
       if (isHeld) this.#used--
+      if (isHeld && isLimited(client)) this.#quota.release(client)
       isHeld = false
     }
   }

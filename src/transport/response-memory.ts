@@ -1,6 +1,8 @@
 import { limits } from '../common/limits.js'
+import { isLimited, Quota, shareOf } from '../common/quota.js'
+import type { Client, Share } from '../common/quota.js'
 import { err } from '../common/result.js'
-import type { Requests, RpcName, RpcResult } from '../wire/messages.js'
+import type { Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
 
 /** A page of rows or values: what the answer to a large read may hold, and what is kept free for it. */
 const pageBytes = limits.responseBytesMax
@@ -44,6 +46,16 @@ export function withoutValues(name: RpcName, result: RpcResult<RpcName>): RpcRes
   return name === 'RawCas' ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` }) : result
 }
 
+/** The bytes of the values in a response for which no memory was reserved. */
+export function unreservedBytes(name: RpcName, result: RpcResult<RpcName>): number {
+  if (!result.ok) return 0
+  if (name === 'RawGet') return (result.value as Responses['RawGet']).value?.length ?? 0
+  return name === 'KvGet' ? (result.value as Responses['KvGet']).rows.bytes.length : 0
+}
+
+/** Unreserved responses may bring the memory to this multiple of its budget. */
+const overrunFactor = 4
+
 export interface RoomLimits {
   /** Of all connections together. */
   readonly bytesMax: number
@@ -54,27 +66,47 @@ export interface RoomLimits {
 /**
  * Memory for answers, of all connections: those that are not made yet (reserved) and those that are not read yet (unread).
  * Who holds something gets more only while it holds less than half of what is free (dynamic thresholds, Choudhury and
- * Hahne 1998): so however many do not read, some room is left for whoever comes next.
+ * Hahne 1998): so however many do not read, some room is left for whoever comes next. The connections of a certificate
+ * below admin also share a quota, and what they hold beyond it does not count against others.
  */
 export class ResponseMemory {
   readonly #limits: RoomLimits
+  readonly #quota: Quota
   #heldBytes = 0
 
-  constructor(limits: RoomLimits) { this.#limits = limits }
+  constructor(limits: RoomLimits) {
+    this.#limits = limits
+    this.#quota = new Quota(limits.bytesMax)
+  }
 
   get heldBytes(): number { return this.#heldBytes }
   get shareBytesMax(): number { return this.#limits.shareBytesMax }
-  get isFull(): boolean { return this.#heldBytes >= this.#limits.bytesMax }
+  get isFull(): boolean { return this.#freeBytes <= 0 }
+  get #freeBytes(): number {
+    const { bytesMax } = this.#limits
+    return bytesMax - this.#heldBytes + Math.max(0, this.#quota.limited - shareOf(bytesMax))
+  }
+
+  /** @returns undefined unless the client's certificate is below admin. The connection closes it when it ends. */
+  open(client: Client): Share | undefined { return isLimited(client) ? this.#quota.open(client) : undefined }
+
+  /** Whether a large response without a reservation must be refused. */
+  isOverrun(share: Share | undefined): boolean {
+    return this.#heldBytes > overrunFactor * this.#limits.bytesMax || (share !== undefined && share.held > 0 && !share.allows(0))
+  }
 
   /** @param own what the asking connection holds. @returns false: not now */
-  tryTake(own: number, bytes: number): boolean {
-    const free = this.#limits.bytesMax - this.#heldBytes
+  tryTake(own: number, bytes: number, share?: Share): boolean {
+    const free = this.#freeBytes
     const max = own === 0 ? free : Math.min(this.#limits.shareBytesMax, free / 2)
-    if (own + bytes > max) return false
-    this.#heldBytes += bytes
+    if (own + bytes > max || share?.allows(bytes) === false) return false
+    this.change(bytes, share)
     return true
   }
 
   /** What is held came to be more, or less. */
-  change(bytes: number): void { this.#heldBytes += bytes }
+  change(bytes: number, share?: Share): void {
+    this.#heldBytes += bytes
+    share?.change(bytes)
+  }
 }

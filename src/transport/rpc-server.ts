@@ -1,5 +1,6 @@
 import { ByteSlab } from '../common/byte-slab.js'
 import type { Env, Listener, LogFields, Network, Timer } from '../common/env.js'
+import { Quota } from '../common/quota.js'
 import { FrameDecoder } from '../wire/codec.js'
 import { features } from '../wire/features.js'
 import { frameErrorKinds } from '../wire/frame.js'
@@ -75,10 +76,11 @@ class Server implements RpcServer {
   #dirty: ServerConnection[] = []
   readonly #turns: Turns
   readonly #room: ResponseMemory
-  readonly #held = { inboxBytes: 0, requestBytes: 0 }
+  readonly #held = { inboxBytes: 0 }
   readonly #unfinished: UnfinishedFrames
   #listener: Listener | undefined
   #beatTimer: Timer | undefined
+  #needsRoomUntilMs = -Infinity
   #isClosed = false
   #warnedAtMs = -Infinity
   #unsaid = 0
@@ -94,7 +96,7 @@ class Server implements RpcServer {
     this.#parts = {
       env: options.env, hello: () => joining(options.hello()), secret: options.secret, bearers: options.bearers, handlers: options.handlers,
       onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, room: this.#room, held: this.#held,
-      unfinished: this.#unfinished,
+      unfinished: this.#unfinished, requests: new Quota(budgets.requestBytesMax),
       slab: new ByteSlab(), decoder: new FrameDecoder(), writers: new WriterPool(), work: new WorkClock(options.env.clock),
       warn: (event, fields) => this.#warn(event, fields),
       awaitRest: () => {
@@ -102,6 +104,10 @@ class Server implements RpcServer {
         this.#armBeat()
       },
       watch: () => { this.#armBeat() },
+      needRoom: () => {
+        this.#needsRoomUntilMs = options.env.clock.monotonicMs() + 2 * transportLimits.stalledMsMax
+        this.#armBeat()
+      },
       onDirty: connection => this.#onDirty(connection),
       onClosed: connection => { this.#connections.delete(connection) },
     }
@@ -134,7 +140,7 @@ class Server implements RpcServer {
       transport_requests_in_flight: requests, transport_unread_bytes: unreadBytes,
       transport_waiting_reads: waitingReads, transport_waiting_connections: this.#turns.waiting,
       transport_answer_bytes: this.#room.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,
-      transport_request_bytes: this.#held.requestBytes, transport_unfinished_bytes: this.#unfinished.bytes,
+      transport_request_bytes: this.#parts.requests.total, transport_unfinished_bytes: this.#unfinished.bytes,
       'memory_budget_bytes{of="transport_answer_bytes"}': budgets.answerBytesMax,
       'memory_budget_bytes{of="transport_inbox_bytes"}': budgets.inboxBytesMax,
       'memory_budget_bytes{of="transport_request_bytes"}': budgets.requestBytesMax,
@@ -192,14 +198,14 @@ class Server implements RpcServer {
     if (this.#isClosed || this.#beatTimer !== undefined) return
     this.#beatTimer = this.#env.setTimer(transportLimits.beatMs, () => {
       this.#beatTimer = undefined
-      const { isLargeBlocked } = this.#turns
+      const needsRoom = this.#turns.isLargeBlocked || this.#env.clock.monotonicMs() < this.#needsRoomUntilMs
       let isPaused = false
       for (const connection of [...this.#connections]) {
-        connection.beat(isLargeBlocked)
+        connection.beat(needsRoom)
         isPaused ||= connection.isPaused
       }
       this.#unfinished.expire(this.#env.clock.monotonicMs())
-      if (isLargeBlocked || isPaused || this.#unfinished.count > 0) this.#armBeat()
+      if (needsRoom || isPaused || this.#unfinished.count > 0) this.#armBeat()
     })
   }
 }

@@ -1,6 +1,7 @@
 import { assert } from '../common/assert.js'
 import { copyBytes } from '../common/bytes.js'
 import type { Connection, ConnectionHandler, Timer } from '../common/env.js'
+import { isLimited } from '../common/quota.js'
 import { err, ok } from '../common/result.js'
 import { encodeErrorOfKind, encodeHello, encodeProtocolError, encodeResponse, rpcNameOf } from '../wire/codec.js'
 import { FrameReader, describeFrameError, frameHeaderBytes } from '../wire/frame.js'
@@ -9,9 +10,10 @@ import { FrameWriter } from '../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../wire/messages.js'
 import type { Hello, Requests, RpcName, RpcResult } from '../wire/messages.js'
 import { accessRefusal, nodeRefusal, raftMistake } from './access.js'
-import { busyBackoffMs, reservedBytes, withoutValues } from './response-memory.js'
+import { busyBackoffMs, reservedBytes, unreservedBytes, withoutValues } from './response-memory.js'
 import type { RpcHandler, RpcHandlerContext } from './api.js'
 import { CancelledRequests } from './cancelled-requests.js'
+import { ConnectionMemory } from './connection-memory.js'
 import { setDeadline } from './deadline.js'
 import { FrameJoiner } from './frame-joiner.js'
 import { AcceptorHandshake, olderLife } from './handshake.js'
@@ -50,9 +52,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   deficit = 0
   /** Of the turn at hand, in units. */
   #cost = 0
-  /** Kept free for answers that are under way, and what the other side has not read; both are in the room's account. */
-  #reservedBytes = 0
-  #unreadBytes = 0
+  readonly #memory: ConnectionMemory
   #sentBytes = 0
   readonly #stall = new Stall()
   readonly #handshake: AcceptorHandshake
@@ -67,6 +67,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   constructor(parts: ServerParts<ServerConnection>, connection: Connection) {
     this.#parts = parts
     this.#connection = connection
+    this.#memory = new ConnectionMemory(parts)
     this.#inbox = new Inbox(parts.held, this.#reader)
     this.#joiner = new FrameJoiner(parts, this, this.#inbox)
     this.#handshake = new AcceptorHandshake(parts.env.random, parts.hello, parts.secret, parts.bearers)
@@ -79,9 +80,10 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   get #peer(): Hello | undefined { return this.#handshake.peer }
   /** Proven: what it claims counts for nothing before. */
   get isPeer(): boolean { return this.#peer !== undefined && this.#peer.role !== 'client' }
+  get isLimited(): boolean { return isLimited(this.#connection) }
   get hasMore(): boolean { return !this.#inbox.isEmpty && !this.#isHeld }
   /** Not even refusals are made for one that reads none of them. */
-  get #isHeld(): boolean { return this.#unreadBytes > transportLimits.unreadBytesHeld && !this.isPeer }
+  get #isHeld(): boolean { return this.#memory.unreadBytes > transportLimits.unreadBytesHeld && !this.isPeer }
 
   bufferedBytes(): number { return this.#isClosed ? 0 : this.#connection.bufferedBytes() }
 
@@ -103,8 +105,9 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const waiting = this.#inbox.bytes
     if (waiting === 0 || this.#isClosed) return
     if (waiting > transportLimits.inboxPauseBytes && !this.isPeer) this.#pause(true)
-    if (waiting > transportLimits.inboxBytesMax
-      || (held.inboxBytes > budgets.inboxBytesMax && waiting > transportLimits.messageBytesSoft)) {
+    // An admin's connection is paused instead.
+    const isOverBudget = held.inboxBytes > budgets.inboxBytesMax && this.#connection.identity?.role !== 'admin'
+    if (waiting > transportLimits.inboxBytesMax || (isOverBudget && waiting > transportLimits.messageBytesSoft)) {
       counters.add('transport_overrun_connections_total')
       this.#protocolError(`${waiting} bytes of requests are queued: they arrive faster than they can be served`)
     }
@@ -157,10 +160,9 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   beginLarge(): 'begun' | 'noRoom' | 'none' {
     const read = this.#large.first()
     if (read === undefined || this.#isClosed) return 'none'
-    if (!this.#takeRoom(read.reserveBytes)) return 'noRoom'
+    if (!this.#memory.reserve(read.reserveBytes)) return 'noRoom'
     this.#large.delete(read.id)
     this.#inFlight++
-    this.#parts.held.requestBytes += read.frame.length
     // Not the inbox's reader, which may be in the middle of a message.
     const reader = new FrameReader()
     reader.reset(read.frame)
@@ -189,8 +191,8 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   beat(areOthersWaiting: boolean): void {
     if (this.#isClosed) return
     // Of ten thousand who have read everything nobody needs to be asked.
-    if (this.#unreadBytes > 0) this.#accountUnread()
-    const stalledMs = this.#stall.look(this.#sentBytes, this.#unreadBytes)
+    if (this.#memory.unreadBytes > 0) this.#accountUnread()
+    const stalledMs = this.#stall.look(this.#sentBytes, this.#memory.unreadBytes)
     if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax) this.#dropSlow('responses are unread while others wait')
     else if (this.#isPaused && stalledMs >= transportLimits.pausedMsMax) this.#dropSlow('responses are not being read')
   }
@@ -215,7 +217,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (writer.length > 0) this.#connection.send(writer.view())
     writers.give(writer)
     this.#accountUnread()
-    if (this.#unreadBytes > transportLimits.unreadBytesMax) this.#dropSlow('responses are not being read')
+    if (this.#memory.unreadBytes > transportLimits.unreadBytesMax) this.#dropSlow('responses are not being read')
   }
 
   #onFrame(frame: FrameReader): FrameError | undefined {
@@ -262,6 +264,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#helloTimer?.cancel()
     this.#connection.admit?.(this.isPeer)
     const peer = this.#peer!
+    this.#memory.admit({ remote: this.#connection.remote, identity: this.#connection.identity, role: peer.role })
     if (peer.role === this.#handshake.ownRole) this.#leave = this.#parts.bearers?.enter(peer, () => { this.close(olderLife(peer)) })
   }
 
@@ -286,8 +289,9 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
     this.#cost += unitsOfBytes(frameBytes)
     this.#inFlight++
-    this.#parts.held.requestBytes += frameBytes
-    const busy = this.#busyReason()
+    const busy = this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax ? 'too many requests in flight'
+      : this.#memory.busyReason(frameBytes, this.#written?.length ?? 0)
+    this.#memory.changeRequests(frameBytes)
     if (busy !== undefined) {
       this.#answerBusy(name, frame.requestId, frameBytes, busy)
       return undefined
@@ -299,22 +303,11 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       return undefined
     }
     const reserveBytes = this.isPeer ? 0 : reservedBytes(name, request)
-    if (reserveBytes > 0 && !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#takeRoom(reserveBytes))) {
+    if (reserveBytes > 0 && !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#memory.reserve(reserveBytes))) {
       this.#wait(name, frame, frameBytes, reserveBytes)
       return undefined
     }
     this.#dispatch(name, frame.requestId, request, frameBytes, reserveBytes, this.#context ??= this.#contextAt(this.#inbox.arrivedAtMs))
-    return undefined
-  }
-
-  /** Asked before each request is begun. */
-  #busyReason(): string | undefined {
-    const { room, held, budgets } = this.#parts
-    if (this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax) return 'too many requests in flight'
-    const unreadBytes = this.#unreadBytes + (this.#written?.length ?? 0)
-    if (unreadBytes > transportLimits.unreadBytesBusy) return 'responses are not being read'
-    if (unreadBytes > transportLimits.unreadBytesBusyWhenFull && room.isFull) return 'responses are unread while others wait'
-    if (held.requestBytes > budgets.requestBytesMax) return 'too many bytes of requests in flight'
     return undefined
   }
 
@@ -331,15 +324,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     })
     if (!isTaken) return this.#answerBusy(name, frame.requestId, frameBytes, 'too many large reads are waiting')
     this.#inFlight--
-    this.#parts.held.requestBytes -= frameBytes
     this.#parts.turns.addLarge(this)
-  }
-
-  #takeRoom(reserveBytes: number): boolean {
-    const { room } = this.#parts
-    if (!room.tryTake(this.#reservedBytes + this.#unreadBytes, reserveBytes)) return false
-    this.#reservedBytes += reserveBytes
-    return true
   }
 
   #dispatch(
@@ -373,10 +358,10 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
 
   #answer(name: RpcName, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {
     this.#inFlight--
-    this.#parts.held.requestBytes -= frameBytes
+    this.#memory.changeRequests(-frameBytes)
     if (this.#isClosed) return
     if (!this.#cancelled.take(id, this.#inFlight === 0)) {
-      const isOver = !this.isPeer && this.#unreadBytes > 2 * transportLimits.unreadBytesBusy
+      const isOver = !this.isPeer && this.#memory.isOutOfRoom(reserveBytes > 0 ? 0 : unreservedBytes(name, result))
       this.#write(name, id, isOver ? withoutValues(name, result) : result)
     }
     if (reserveBytes > 0) this.#giveBack(reserveBytes)
@@ -395,22 +380,18 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   /** The answer has left, or is a small one. */
   #giveBack(reserveBytes: number): void {
     this.#ensureRoom()
-    this.#reservedBytes -= reserveBytes
-    this.#parts.room.change(-reserveBytes)
+    this.#memory.unreserve(reserveBytes)
     this.#parts.turns.roomFreed()
   }
 
-  #accountUnread(): void {
-    const unreadBytes = this.#connection.bufferedBytes()
-    if (unreadBytes === this.#unreadBytes) return
-    this.#parts.room.change(unreadBytes - this.#unreadBytes)
-    this.#unreadBytes = unreadBytes
-  }
+  #accountUnread(): void { this.#memory.setUnread(this.#connection.bufferedBytes()) }
 
   #onCancel(frame: FrameReader): FrameError | undefined {
     const read = this.#parts.decoder.decodeCancel(frame)
     if (!read.ok) return read.error
+    const waitingBytes = this.#large.bytes
     if (this.#large.delete(frame.requestId)) {
+      this.#memory.changeRequests(this.#large.bytes - waitingBytes)
       this.#parts.counters.add('transport_cancelled_requests_total')
       return undefined
     }
@@ -465,7 +446,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   /** It would not read a ProtocolError either, but whoever looks at what it left unread finds the reason at its end. */
   #dropSlow(reason: string): void {
     this.#parts.counters.add('transport_slow_clients_total')
-    this.#parts.warn('transport.slow-client', { remote: this.#connection.remote, reason, unreadBytes: this.#unreadBytes })
+    this.#parts.warn('transport.slow-client', { remote: this.#connection.remote, reason, unreadBytes: this.#memory.unreadBytes })
     this.#sayWhy(reason)
   }
 
@@ -487,12 +468,12 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#leave?.()
     this.#joiner.clear()
     this.#inbox.clear()
+    this.#memory.changeRequests(-this.#large.bytes)
     this.#large.clear()
-    const { room, turns, writers } = this.#parts
+    const { turns, writers } = this.#parts
     if (this.#written !== undefined) writers.give(this.#written)
     this.#written = undefined
-    room.change(-this.#reservedBytes - this.#unreadBytes)
-    this.#reservedBytes = this.#unreadBytes = 0
+    this.#memory.close()
     turns.forget(this)
     turns.roomFreed()
     this.#parts.onClosed(this)

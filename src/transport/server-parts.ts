@@ -1,5 +1,6 @@
 import type { ByteSlab } from '../common/byte-slab.js'
 import type { Env, LogFields } from '../common/env.js'
+import type { Quota } from '../common/quota.js'
 import type { FrameDecoder } from '../wire/codec.js'
 import type { FrameError } from '../wire/frame.js'
 import type { Hello, RaftEnvelope } from '../wire/messages.js'
@@ -28,6 +29,8 @@ export interface ServerParts<C extends TurnTaker> {
   readonly turns: Turns
   readonly room: ResponseMemory
   readonly held: Held
+  /** The bytes of requests that are running, or waiting for response memory. */
+  readonly requests: Quota
   /** For requests of clients. */
   readonly slab: ByteSlab
   readonly decoder: FrameDecoder
@@ -39,6 +42,8 @@ export interface ServerParts<C extends TurnTaker> {
   readonly awaitRest: () => void
   /** It is to be looked after this connection once a second. */
   readonly watch: () => void
+  /** A response was refused for lack of memory: connections that do not read are to be closed. */
+  readonly needRoom: () => void
   /** Something was written; flush() is due at the end of the turn. */
   readonly onDirty: (connection: C) => void
   readonly onClosed: (connection: C) => void

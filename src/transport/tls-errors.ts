@@ -1,5 +1,4 @@
 /** Plain words for OpenSSL's codes. Each text contains "TLS", by which callers tell it from a network failure. */
-import type { TLSSocket } from 'node:tls'
 
 /** In the response to a refused connection: why. A client that rejects the server's certificate sends it too, instead of a request. */
 export const refusalHeader = 'Karst-Refusal'
@@ -48,8 +47,14 @@ export function handshakeFailure(code: string): string {
 export const wrongHost = (host: string | undefined, names: string | undefined): string =>
   `is not valid for ${host} (wrong host name): it names ${names ?? 'no host'}`
 
+interface SecureSocket {
+  readonly authorized: boolean
+  readonly authorizationError: unknown
+  getPeerX509Certificate(): { readonly subjectAltName: string | undefined } | undefined
+}
+
 /** Why a client must not use a connection whose handshake has finished. */
-export function serverProblem(socket: TLSSocket, host: string): string | undefined {
+export function serverProblem(socket: SecureSocket, host: string): string | undefined {
   if (socket.authorized) return undefined
   const code = String(socket.authorizationError)
   if (code !== 'ERR_TLS_CERT_ALTNAME_INVALID') return certificateProblem('server', code)

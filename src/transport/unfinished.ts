@@ -2,6 +2,8 @@
 export interface Unfinished {
   /** Proven: what it sends are frames of ours, and few. */
   readonly isPeer: boolean
+  /** Its certificate is below admin. */
+  readonly isLimited?: boolean
   /** Nobody waits for the rest any more. */
   giveUp(reason: string): void
 }
@@ -37,10 +39,11 @@ export class UnfinishedFrames {
     this.#bytes -= bytes
   }
 
-  /** Ends connections until the others have room. */
+  /** Ends connections until the others have room, first those of certificates below admin. */
   makeRoom(): void {
     while (this.#bytes > this.#limits.bytesMax) {
-      const [oldest] = this.#sinceMs.keys()
+      const all = [...this.#sinceMs.keys()]
+      const oldest = all.find(one => one.isLimited === true) ?? all[0]
       if (oldest === undefined) return
       oldest.giveUp('too many frames are incomplete, and this connection has the oldest')
     }

@@ -16,6 +16,7 @@ export class WaitingReads {
   #bytes = 0
 
   get size(): number { return this.#reads.size }
+  get bytes(): number { return this.#bytes }
 
   /** @returns false: too many wait, or this id does already */
   push(read: WaitingRead): boolean {

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RawData, WebSocket, WebSocketServer } from 'ws'
 import type { Connection, ConnectionHandler, Env, Listener } from '../common/env.js'
+import { isLimited, overQuota, Quota } from '../common/quota.js'
 import { identityOf } from '../common/roles.js'
 import { AcceptedSocket } from './accepted-socket.js'
 import type { LowerSocket } from './accepted-socket.js'
@@ -15,6 +16,7 @@ import type { ListenerLimits } from './admission.js'
 import { LargeMessageSlots, maxMessageHeader } from './large-messages.js'
 import { transportLimits } from './limits.js'
 import { isLocalUpgrade } from './loopback.js'
+import { refusalHeader } from './tls-errors.js'
 import type { TlsAcceptor } from './ws-network-tls.js'
 import { messageToClient } from './ws-message.js'
 
@@ -32,7 +34,13 @@ const upgrader = (maxPayload: number): WebSocketServer => new (library().WebSock
   noServer: true, clientTracking: false, perMessageDeflate: false, skipUTF8Validation: true, autoPong: false, maxPayload,
 })
 
-interface Upgraded { readonly address: string; readonly isLocal: boolean; readonly freeSlot: (() => void) | undefined }
+interface Upgraded {
+  readonly address: string
+  /** What Admission counts it under. */
+  readonly origin: string
+  readonly isLocal: boolean
+  readonly freeSlot: (() => void) | undefined
+}
 
 /** The `ws` package on node:http. */
 export class WsListener implements Listener {
@@ -41,6 +49,8 @@ export class WsListener implements Listener {
   readonly #accept: (connection: Connection) => ConnectionHandler
   readonly #onGone: () => void
   readonly #admission: Admission
+  /** For certificates below admin. Admission limits everybody by address. */
+  readonly #quota: Quota
   readonly #sockets = new Set<WsSocket>()
   readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: beatMs }, (request, response) => {
     response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('this port speaks karst, over WebSocket\n')
@@ -58,6 +68,7 @@ export class WsListener implements Listener {
     tls?.protect(this.#http)
     this.#env = env
     this.#admission = new Admission(limits)
+    this.#quota = new Quota(limits.connectionsMax)
     this.#slots = new LargeMessageSlots(env, limits.largeMessageConnectionsMax)
     this.#place = place
     this.#accept = accept
@@ -94,37 +105,46 @@ export class WsListener implements Listener {
   #onUpgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
     const tcp = duplex as Socket
     const address = tcp.remoteAddress ?? ''
+    const client = { remote: address, identity: identityOf(tcp) }
+    // Certificates on one host do not use up each other's connections.
+    const origin = isLimited(client) ? `${address} ${client.identity!.commonName}` : address
     tcp.on('error', () => tcp.destroy())
-    if (!this.#admission.comes(address)) {
-      tcp.end('HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\ntoo many connections')
-      return
+    const turnAway = (reason: string): void => {
+      const header = `${refusalHeader}: ${reason.replace(/[^ -~]/g, '?')}`
+      tcp.end(`HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n${header}\r\n\r\n${reason}`, () => tcp.destroy())
     }
+    if (isLimited(client)) {
+      const share = this.#quota.take(client)
+      if (share === undefined) return turnAway(overQuota(client, 'connections', this.#quota.max))
+      tcp.once('close', () => { share.change(-1) })
+    }
+    if (!this.#admission.comes(origin)) return turnAway('too many connections')
     // A browser would present its user's certificate for any site's page.
     if (identityOf(tcp) !== undefined && 'origin' in request.headers) {
-      this.#admission.goes(address, 'stranger')
+      this.#admission.goes(origin, 'stranger')
       tcp.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\nweb pages cannot use this port', () => tcp.destroy())
       return
     }
     let isOpen = false
-    const freeSlot = this.#slots.take(String(request.headers[maxMessageHeader] ?? ''), address)
+    const freeSlot = this.#slots.take(String(request.headers[maxMessageHeader] ?? ''), address, client.identity)
     // `ws` itself responds to a malformed upgrade request, and closes the socket.
     tcp.once('close', () => {
       if (isOpen) return
-      this.#admission.goes(address, 'stranger')
+      this.#admission.goes(origin, 'stranger')
       freeSlot?.()
     })
     const server = freeSlot === undefined ? this.#small : this.#large
     server.handleUpgrade(request, tcp, head, ws => {
       isOpen = true
-      this.#onOpen(ws, tcp, { address, isLocal: isLocalUpgrade(address, name => name in request.headers), freeSlot })
+      this.#onOpen(ws, tcp, { address, origin, isLocal: isLocalUpgrade(address, name => name in request.headers), freeSlot })
     })
   }
 
-  #onOpen(ws: WebSocket, tcp: Socket, { address, isLocal, freeSlot }: Upgraded): void {
+  #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal, freeSlot }: Upgraded): void {
     this.#accepted++
     this.#beat ??= setInterval(() => { for (const one of this.#sockets) one.beat() }, pingMs).unref()
     const socket = new WsSocket(ws, tcp)
-    const accepted = new AcceptedSocket(this.#env, socket, this.#admission, address, `${address}#${this.#accepted}`)
+    const accepted = new AcceptedSocket(this.#env, socket, this.#admission, origin, `${address}#${this.#accepted}`)
     accepted.identity = identityOf(tcp)
     accepted.isLocal = isLocal && accepted.identity === undefined
     accepted.freeSlot = freeSlot

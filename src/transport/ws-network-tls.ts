@@ -12,7 +12,7 @@ import { certificateProblem, handshakeFailure, refusalHeader } from './tls-error
 const handshakeMsMax = 10_000
 /** Beyond this many connections that are not admitted yet, the oldest is closed: silent ones must not use up a listener's slots. */
 const pendingMax = 1_024
-const tlsHandshakeRecord = 0x16
+export const tlsHandshakeRecord = 0x16
 const rejectionPattern = new RegExp(`^${refusalHeader}: ([ -~]{1,512})`)
 const abandoned = 'the client closed the connection during the TLS handshake: it probably rejects this node\'s certificate '
   + '(wrong CA, wrong host name or expired)'
@@ -31,7 +31,7 @@ type Serve = (socket: Socket) => void
 
 const remoteOf = (socket: Socket): string => `${socket.remoteAddress ?? ''}:${socket.remotePort ?? 0}`
 /** The same for a TCP socket and the TLS socket on top of it. */
-const endsOf = (socket: Socket): string => `${remoteOf(socket)} ${socket.localAddress ?? ''}:${socket.localPort ?? 0}`
+export const endsOf = (socket: Socket): string => `${remoteOf(socket)} ${socket.localAddress ?? ''}:${socket.localPort ?? 0}`
 
 /** Mutual TLS for all ports of a node. Only a connection with a valid certificate reaches a protocol handler. */
 export class TlsAcceptor {
@@ -148,7 +148,7 @@ function onFirstBytes(socket: Socket, run: (first: Buffer) => void): void {
 }
 
 /** Responds in the client's protocol without parsing its request: HTTP/1.1, or for gRPC the debug text of a GOAWAY frame. */
-function refuse(socket: Socket, first: Buffer, status: string, reason: string): void {
+export function refuse(socket: Socket, first: Buffer, status: string, reason: string): void {
   const text = reason.replace(/[^ -~]/g, '?')
   const body = `${JSON.stringify({ code: 'Unauthenticated', error: text })}\n`
   const response = first.toString('latin1', 0, 3) === 'PRI' ? goAway(text)

@@ -78,7 +78,7 @@ t.test('the standard ports of two stores', async t => {
   t.equal((await get(cluster.stores[leaderAt]!.address)).code, Status.PERMISSION_DENIED, 'but not to its native port')
 })
 
-t.test('on a shared port, gRPC and HTTP connections cannot use up those of the own protocol', async t => {
+t.test('on a shared port, gRPC connections cannot use up those of HTTP and of the own protocol', async t => {
   const serve = (name: string) => (socket: Socket): void => { socket.resume().write(name) }
   const listener = await listenGrpc('127.0.0.1:0', {
     slots: new ConnectionSlots(2), grpc: serve('grpc'), http: serve('http'),
@@ -88,11 +88,14 @@ t.test('on a shared port, gRPC and HTTP connections cannot use up those of the o
   const sockets: Socket[] = []
   const open = (head: string): Promise<string> => new Promise(resolve => {
     const socket = connect(portOf(listener.address), '127.0.0.1').on('error', () => {}).on('close', () => { resolve('refused') })
-    socket.on('data', data => { resolve(String(data)) }).write(head)
+    socket.on('data', data => { resolve(String(data).includes('too many gRPC connections') ? 'refused' : String(data)) }).write(head)
     sockets.push(socket)
   })
   const [grpc, plain, upgrade] = ['PRI * HTTP/2.0', 'GET / HTTP/1.1\r\n\r\n', 'GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n']
-  t.same([await open(grpc), await open(plain), await open(grpc), await open(plain)], ['grpc', 'http', 'refused', 'refused'])
+  t.same([await open(grpc), await open(grpc), await open(grpc)], ['grpc', 'grpc', 'refused'])
+  const silent = Array.from({ length: 40 }, () => open(''))
+  t.equal(await silent[0], 'refused', 'silent connections give way to newer ones')
+  t.equal(await open(plain), 'http', 'a probe still gets through')
   const accepted = (head: string): Promise<string> => waitFor('a free slot', patienceMs, async () => (await open(head)).replace('refused', '') || undefined)
   sockets[0]!.destroy()
   t.equal(await accepted(grpc), 'grpc', 'a closed connection frees its slot')

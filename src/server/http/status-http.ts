@@ -2,17 +2,20 @@ import { createServer } from 'node:http'
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import { quotaOf } from '../../common/quota.js'
 import { identityOf } from '../../common/roles.js'
 import type { Port } from '../../gateway/key-view.js'
 import type { TlsAcceptor } from '../../transport/ws-network-tls.js'
 import { hostList } from '../network/host-list.js'
 import { isLoopback, portOf } from '../network/advertise.js'
 import { isCode } from '../data/files.js'
+import { HttpConnections, httpHolderOf } from './http-connections.js'
 import { isCalledLoopback, isCrossSite, isForAnyHost, trustOf } from './http-trust.js'
 import type { Trust } from './http-trust.js'
 import { toJson } from './json.js'
 import { metricsContentType } from '../metrics/metrics.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
+import { httpConnectionsMax, openFilesMax } from '../process/open-files.js'
 import { StartupError } from '../process/startup-error.js'
 
 export type NodeState = 'starting' | 'serving' | 'stopping'
@@ -85,8 +88,8 @@ const stallMsMax = 60_000
 export const bodyBytesMax = 1 << 20
 const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
 const requestMsMax = 10_000
-/** People, Prometheus, health checks; the port of clients has limits of its own. */
-const connectionsMax = 64
+/** The common paths have no shared limit, so that probes always get through. This one is for each connection. */
+const commonPipelinedMax = 4
 /** Everything is small text of our own: nothing may be embedded, sniffed or fetched from elsewhere. */
 const hardening = {
   'cache-control': 'no-store', 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'referrer-policy': 'no-referrer',
@@ -104,8 +107,8 @@ export class StatusServer {
   /** Connections that came to another port, and the address that is listened on there. */
   readonly #accepted = new WeakMap<Socket, { readonly address: string; readonly port: Port }>()
   readonly #isTidbHost: (address: string) => boolean
-  /** Each tells whether it is over. */
-  readonly #open: Partial<Record<Trust, (() => boolean)[]>> = {}
+  readonly #open: Partial<Record<Trust, { readonly holder: string; readonly isOver: () => boolean }[]>> = {}
+  readonly #connections = new HttpConnections(httpConnectionsMax(openFilesMax()))
 
   private constructor(host: string, pages: StatusPages, token: string | undefined, tidbHosts: readonly string[]) {
     this.#host = host.toLowerCase()
@@ -114,7 +117,6 @@ export class StatusServer {
     this.#pages = pages
     this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
       (request, response) => { this.#answer(request, response) })
-    this.#server.maxConnections = connectionsMax
     this.#server.timeout = stallMsMax
     this.#server.on('clientError', (error, socket) => {
       // Browsers connect in advance, and would take an answer to their silence for that to their first request.
@@ -132,6 +134,7 @@ export class StatusServer {
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
     const status = new StatusServer(host, pages, token, tidbHosts)
     tls?.protect(status.#server)
+    status.#server.prependListener('connection', socket => { status.#connections.add(socket) })
     await new Promise<void>((resolve, reject) => {
       status.#server.once('error', error => {
         const why = isCode(error, 'EADDRINUSE') ? 'is taken by another program' : `cannot be used: ${error.message}`
@@ -161,12 +164,17 @@ export class StatusServer {
   }
 
   #answer(request: IncomingMessage, response: ServerResponse): void {
+    const earlier = this.#connections.begin(request, response)
+    if (earlier === undefined) return
     for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
     let url: URL
     try {
       url = new URL(request.url ?? '/', 'http://node')
     } catch {
       return sendJson(response, 400, { error: 'the request path is not a valid URL' })
+    }
+    if (earlier >= commonPipelinedMax && commonPaths.includes(url.pathname)) {
+      return sendJson(response, 429, { error: `too many pipelined requests (limit ${commonPipelinedMax}): read the responses first` })
     }
     this.#admit(url, request, response).catch((error: unknown) => {
       // Half an answer must not look like a whole one.
@@ -221,13 +229,15 @@ export class StatusServer {
 
   async #sendPage(request: StatusRequest, response: ServerResponse): Promise<void> {
     const { method, path, trust } = request
-    const open = this.#open[trust] = this.#open[trust]?.filter(isOver => !isOver()) ?? []
-    if (open.length >= pagesOpenMax) {
+    const open = this.#open[trust] = this.#open[trust]?.filter(({ isOver }) => !isOver()) ?? []
+    const { socket } = response.req
+    const holder = httpHolderOf(socket)
+    const own = open.filter(one => one.holder === holder).length
+    if (own >= quotaOf(pagesOpenMax, { total: open.length, limited: 0 }, own, false)) {
       return sendJson(response.setHeader('retry-after', 1), 429, { error: `too many concurrent requests (limit ${pagesOpenMax})` })
     }
-    const { socket } = response.req
     let isMade = false
-    open.push(() => isMade && (response.writableFinished || socket.destroyed))
+    open.push({ holder, isOver: () => isMade && (response.writableFinished || socket.destroyed) })
     const page = await this.#page(request).finally(() => { isMade = true })
     if (page === undefined) {
       return sendJson(response, 404, { error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /` })

@@ -1,7 +1,12 @@
 import { createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
+import { overQuota, Quota } from '../../common/quota.js'
+import type { Client } from '../../common/quota.js'
+import { identityOf } from '../../common/roles.js'
+import { refuse, tlsHandshakeRecord } from '../../transport/ws-network-tls.js'
 import type { TlsAcceptor } from '../../transport/ws-network-tls.js'
 import { hostOf, portOf } from './advertise.js'
+import type { CountedLog } from './counted-log.js'
 import { grpcConnectionsMax, openFilesMax } from '../process/open-files.js'
 
 /** The start of HTTP/2's connection preface. No method of HTTP/1.1 begins with it. */
@@ -9,6 +14,9 @@ const http2Preface = 'PRI'
 /** A client has this long to send the preface, or the headers of its first request. */
 const headMsMax = 10_000
 const headBytesMax = 16 << 10
+/** New connections may exceed a limit by this many, because one of them may be a probe, a node or an admin. */
+const undecidedMin = 16
+const tlsWithoutSettings = 'TLS handshake on a plaintext port: give this node its security settings, or connect without a certificate'
 
 export interface GrpcListener {
   readonly address: string
@@ -17,24 +25,43 @@ export interface GrpcListener {
 
 /** A number of connections that several listeners may share. */
 export class ConnectionSlots {
-  #free: number
+  readonly #quota: Quota
+  /** Connections whose client or protocol is not known yet, oldest first. */
+  readonly #undecided = new Set<Socket>()
 
-  constructor(max = grpcConnectionsMax(openFilesMax())) { this.#free = max }
+  constructor(max = grpcConnectionsMax(openFilesMax())) { this.#quota = new Quota(max) }
 
-  /** @returns what frees the slot, or undefined if none is left */
-  take(): (() => void) | undefined {
-    if (this.#free === 0) return undefined
-    this.#free--
-    return () => { this.#free++ }
+  get max(): number { return this.#quota.max }
+
+  /** A new connection always gets a place, if necessary that of the oldest undecided one. @returns what frees the place */
+  enter(tcp: Socket): () => void {
+    for (const oldest of this.#undecided) {
+      if (this.#undecided.size + this.#quota.total < this.max + undecidedMin) break
+      this.#undecided.delete(oldest)
+      oldest.destroy()
+    }
+    this.#undecided.add(tcp)
+    return () => { this.#undecided.delete(tcp) }
+  }
+
+  /** Takes a slot until the socket closes. @returns false: the client has used up its quota */
+  take(tcp: Socket, client: Client): boolean {
+    const share = this.#quota.take(client)
+    if (share !== undefined) tcp.once('close', () => { share.change(-1) })
+    return share !== undefined
   }
 }
+
+/** WebSocket connections may use all of their slots, because their listener has the quotas (transport/admission.ts). */
+const anyWebSocket: Client = { remote: '', role: 'store' }
 
 type Serve = (socket: Socket) => void
 type Protocol = 'grpc' | 'http' | 'webSocket'
 
 export interface Protocols {
-  /** For gRPC and HTTP connections. */
+  /** For gRPC connections. The HTTP server limits its own. */
   readonly slots: ConnectionSlots
+  readonly refusals?: CountedLog
   /** Absent: plaintext. */
   readonly tls?: TlsAcceptor | undefined
   readonly grpc: Serve
@@ -55,29 +82,33 @@ function protocolOf(head: string, hasWebSocket: boolean): Protocol | undefined {
 
 /** Reads until the protocol is known, and puts the bytes back. The handler gets the client's own socket, and so its address. */
 function accept(tcp: Socket, protocols: Protocols): void {
-  const { slots, webSocket, tls } = protocols
-  let free = (webSocket?.slots ?? slots).take()
+  const { slots, webSocket, tls, refusals } = protocols
+  const leave = (webSocket?.slots ?? slots).enter(tcp)
   const drop = (): void => { tcp.destroy() }
-  tcp.on('error', drop)
-  if (free === undefined) return drop()
   const deadline = setTimeout(drop, webSocket?.headMsMax ?? headMsMax).unref()
-  tcp.once('close', () => {
+  tcp.on('error', drop).once('close', () => {
     clearTimeout(deadline)
-    free?.()
+    leave()
   })
   let [socket, head] = [tcp, '']
+  const turnAway = (status: string, reason: string): void => {
+    refusals?.add({ remote: `${tcp.remoteAddress ?? ''}:${tcp.remotePort ?? 0}`, reason })
+    refuse(socket, Buffer.from(head, 'latin1'), status, reason)
+  }
   const onReadable = (): void => {
     head += (socket.read() as Buffer | null)?.toString('latin1') ?? ''
     const protocol = protocolOf(head, webSocket !== undefined)
     if (protocol === undefined) return
-    clearTimeout(deadline)
     socket.off('readable', onReadable)
-    if (webSocket !== undefined && protocol !== 'webSocket') {
-      free?.()
-      free = slots.take()
+    if (tls === undefined && head.charCodeAt(0) === tlsHandshakeRecord) return turnAway('400 Bad Request', tlsWithoutSettings)
+    const client = { remote: tcp.remoteAddress ?? '', identity: identityOf(socket) }
+    if (protocol === 'grpc' && !slots.take(tcp, client)) {
+      return turnAway('503 Service Unavailable', overQuota(client, 'gRPC connections', slots.max))
     }
     const serve = protocol === 'webSocket' ? webSocket?.serve : protocols[protocol]
-    if (serve === undefined || free === undefined) return drop()
+    if (serve === undefined || (protocol === 'webSocket' && webSocket?.slots.take(tcp, anyWebSocket) !== true)) return drop()
+    clearTimeout(deadline)
+    leave()
     socket.unshift(Buffer.from(head, 'latin1'))
     serve(socket)
   }

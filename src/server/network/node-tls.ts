@@ -1,4 +1,4 @@
-import type { Env, LogFields } from '../../common/env.js'
+import type { Env } from '../../common/env.js'
 import { Identity, roles } from '../../common/roles.js'
 import type { Role } from '../../common/roles.js'
 import { TlsAcceptor } from '../../transport/ws-network-tls.js'
@@ -7,10 +7,8 @@ import type { LoadedTls } from '../../transport/ws-network-credentials.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { StartupError } from '../process/startup-error.js'
 import { isLoopback } from './advertise.js'
+import { CountedLog } from './counted-log.js'
 import { caExpiryMs, certificateWarnings, checkNodeCertificate } from './node-certificate.js'
-
-/** Refusals and denials are each logged this many times a second at most. The counters include all of them. */
-const linesPerSecond = 10
 
 /** The TLS of one node: its certificate, the roles of its clients, and their logs and metrics. */
 export class NodeTls {
@@ -92,24 +90,6 @@ export class NodeTls {
 
 const startupErrorOf = (error: unknown): unknown =>
   error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error
-
-/** A client can cause these events as fast as it likes. */
-class CountedLog {
-  count = 0
-  #sinceMs = -Infinity
-  #lines = 0
-  #skipped = 0
-
-  constructor(readonly log: Env['log'], readonly event: string) {}
-
-  add(fields: LogFields): void {
-    this.count++
-    if (performance.now() - this.#sinceMs >= 1_000) [this.#sinceMs, this.#lines] = [performance.now(), 0]
-    if (++this.#lines > linesPerSecond) return void this.#skipped++
-    this.log('warn', this.event, this.#skipped === 0 ? fields : { ...fields, skipped: this.#skipped })
-    this.#skipped = 0
-  }
-}
 
 /** Logs one warning if a node without TLS listens beyond loopback. @param addresses  '': that listener is off */
 export function warnIfExposed(env: Pick<Env, 'log'>, addresses: readonly string[]): void {

@@ -14,6 +14,8 @@ import { probe } from '../../transport/ws-network-probe.js'
 import { hostOf } from './advertise.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
+import { refusalLog } from './counted-log.js'
+import type { CountedLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { StatusServer } from '../http/status-http.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
@@ -46,6 +48,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
   readonly #limits: ListenerLimits
   readonly #tls: NodeTls | undefined
   readonly #slots = new ConnectionSlots()
+  readonly #refusals: CountedLog
   readonly #webSockets = new Set<WsListener>()
   readonly #opened = new OpenSet()
   #serving: { readonly status: StatusServer; readonly grpc: LazyGrpc } | undefined
@@ -59,6 +62,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     this.#env = env
     this.#log = log
     this.#limits = limits
+    this.#refusals = refusalLog(env)
   }
 
   /** The URL of an address of this cluster. */
@@ -71,7 +75,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     const place = { ...asked, port: await probe(asked, this.#env.random) }
     const ws: WsListener = new WsListener(this.#env, this.#limits, place, accept, () => { this.#webSockets.delete(ws) })
     const listener = await listenGrpc(`${hostOf(address)}:${place.port}`, {
-      slots: this.#slots, tls: this.#tls?.acceptor,
+      slots: this.#slots, tls: this.#tls?.acceptor, refusals: this.#refusals,
       grpc: socket => this.#serving === undefined ? void socket.destroy() : this.#serving.grpc.accept(socket),
       http: socket => this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, 'standard'),
       webSocket: {
@@ -95,7 +99,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     if (grpcAddress === '') return
     const listener = this.#opened.keep(await listenOrExplain(grpcAddress, '--grpc-addr', {
       slots: this.#slots, grpc: this.#grpc('extra', member).accept, http: socket => { status.accept(socket, grpcAddress, 'extra') },
-      tls: this.#tls?.acceptor,
+      tls: this.#tls?.acceptor, refusals: this.#refusals,
     }))
     this.extraAddress = reachableAddress(listener.address, nearAddress)
     this.extraUrls = new MemberUrls({

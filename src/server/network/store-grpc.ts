@@ -16,6 +16,7 @@ import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
 import { scratchDisk } from '../data/scratch-disk.js'
+import { refusalLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
@@ -132,7 +133,7 @@ export class StoreGrpc {
     }))
     // The standard view is final only when the store has joined.
     const grpc = (socket: Socket): void => port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)
-    return { slots: this.#slots, grpc, tls: tls?.acceptor }
+    return { slots: this.#slots, grpc, tls: tls?.acceptor, refusals: refusalLog(env) }
   }
 
   #connect(): Connection {

@@ -36,6 +36,9 @@ const incomingMax = (filesMax: number): number => Math.floor(filesMax * (1 - tab
 export const grpcConnectionsMax = (filesMax: number | undefined): number =>
   Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
 
+/** For the HTTP server. `otherFiles` includes the smaller number. */
+export const httpConnectionsMax = (filesMax: number | undefined): number => (filesMax ?? Infinity) >= 20_000 ? 512 : 64
+
 /** What was configured, as far as the open files of this process allow. */
 export function connectionLimits(configured: ListenerLimits, filesMax: number | undefined): ListenerLimits {
   if (filesMax === undefined) return configured

@@ -3,6 +3,7 @@ import { request } from 'node:http'
 import { connect } from 'node:net'
 import t from 'tap'
 import type { Test } from 'tap'
+import { shareOf } from '../../../src/common/quota.js'
 import { trustOf } from '../../../src/server/http/http-trust.js'
 import { NodeMetrics } from '../../../src/server/metrics/metrics.js'
 import { bodyBytesMax, pagesOpenMax, StatusServer } from '../../../src/server/http/status-http.js'
@@ -176,10 +177,10 @@ t.test('who pipelines endless answers and reads none holds a bounded number of p
   socket.write('GET /endless HTTP/1.1\r\nhost: localhost\r\nvia: proxy\r\n\r\n'.repeat(2 * pagesOpenMax))
   const strangerGets = (code: number): Promise<true> =>
     waitFor(String(code), patienceMs, async () => (await ask(address, '/', { headers: { via: 'proxy' } })).code === code || undefined)
-  await waitFor('the requests', patienceMs, async () => asked.first >= pagesOpenMax || undefined)
+  await waitFor('the requests', patienceMs, async () => asked.first >= shareOf(pagesOpenMax) || undefined)
   await strangerGets(429)
   t.equal((await ask(address, '/')).code, 200)
-  t.equal(asked.first, pagesOpenMax)
+  t.equal(asked.first, shareOf(pagesOpenMax))
   t.ok(asked.all < 4 * pagesOpenMax, `${asked.all} pieces`)
   socket.destroy()
   await strangerGets(200)

@@ -16,7 +16,7 @@ import { checkTlsFiles } from '../../../src/server/network/node-certificate.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import type { CertificateFiles } from '../../../src/server/network/test-authority.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
-import { folder, karst } from '../../cli/kit.js'
+import { folder, karst, karstUntil } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { http, pemOf, recordedLog } from './kit.js'
 
@@ -33,8 +33,10 @@ const at = (name: string): string => join(ca.folder, `${name}.pem`)
 /** Signs NAME.pem for the key of `keyOf`. */
 function sign(name: string, keyOf: string, signer: readonly [certificate: string, key: string], extensions: string, days = 30): string {
   writeFileSync(join(ca.folder, 'extensions'), extensions)
-  execFileSync('openssl', ['x509', '-in', at(keyOf), '-clrext', '-CA', at(signer[0]), '-CAkey', at(`${signer[1]}-key`), '-set_serial', '1',
-    '-days', String(days), '-extfile', 'extensions', '-out', at(name)], { cwd: ca.folder, stdio: 'pipe' })
+  const options = { cwd: ca.folder, stdio: 'pipe' } as const
+  const input = execFileSync('openssl', ['req', '-new', '-config', 'openssl.cnf', '-key', at(`${keyOf}-key`), '-subj', `/CN=${keyOf}`], options)
+  execFileSync('openssl', ['x509', '-req', '-CA', at(signer[0]), '-CAkey', at(`${signer[1]}-key`), '-set_serial', '1',
+    '-days', String(days), '-extfile', 'extensions', '-out', at(name)], { ...options, input })
   return at(name)
 }
 
@@ -136,7 +138,9 @@ t.test('a running node', async t => {
     await t.rejects(connect({ pd, tls: onlyIntermediate }), /only an intermediate CA/)
     await t.rejects(connect({ pd, tls: expiredCa }), /CA .* expired on/)
     const flags = ['--pd', pd, '--ca-path', distrusting.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
-    for (const command of [['status'], ['member', 'list']]) t.match(await karst(['ctl', ...command, ...flags]), { code: 1, err: /wrong CA/ })
+    for (const command of [['status'], ['member']]) {
+      t.match(await karstUntil(['ctl', ...command, ...flags], ({ err }) => err.includes('TLS')), { code: 1, err: /wrong CA/ })
+    }
   })
 
   await t.test('logs the handshakes that other programs give up', async t => {
@@ -164,4 +168,12 @@ t.test('timeoutMs limits the whole start of a cluster', async t => {
   await t.rejects(startCluster({ tls: node, stores: 1, storeConfig, timeoutMs: 1_500 }),
     { code: 'notSettled', message: /stores have not joined the cluster after 1500 ms/ })
   await t.rejects(startCluster({ pd: 3, timeoutMs: 1 }), { code: 'notSettled', message: /PD has not started after 1 ms/ })
+})
+
+t.test('a node without TLS logs a client that uses it', async t => {
+  const { log, of } = recordedLog()
+  const cluster = await startCluster({ stores: 0, log })
+  t.teardown(() => cluster.close())
+  await t.rejects(connect({ pd: cluster.pdAddresses, tls: node, timeoutMs: 300 }), /responded in plaintext/)
+  t.match(of('security.refused')[0], { reason: /TLS handshake on a plaintext port/ })
 })

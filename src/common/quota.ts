@@ -1,0 +1,112 @@
+/** How clients share a table or a memory budget. docs/security.md lists the tables. */
+import type { Identity } from './roles.js'
+
+export interface Client {
+  /** Tells connections apart. */
+  readonly remote: string
+  /** undefined: the port has no TLS. */
+  readonly identity?: Identity | undefined
+  /** Stores and PD members have proved the cluster secret. Default: client. */
+  readonly role?: 'client' | 'store' | 'pd' | undefined
+}
+
+/** All connections of a certificate below admin count as one holder. Any other connection counts alone. */
+export const isLimited = ({ identity }: Pick<Client, 'identity'>): boolean => identity !== undefined && identity.role !== 'admin'
+export const holderOf = (client: Client): string => isLimited(client) ? `CN=${client.identity!.commonName}` : client.remote
+
+/** Seven eighths, so that a lone client has nearly the whole table, and the next one still finds something. */
+export const shareOf = (available: number): number => Math.ceil(available * 7 / 8)
+
+export interface Usage {
+  readonly total: number
+  /** By all certificates below admin. */
+  readonly limited: number
+}
+
+/** The most that a holder may have: a share of what the others leave. Certificates below admin also leave a reserve for admins. */
+export function quotaOf(max: number, { total, limited }: Usage, own: number, isBelowAdmin: boolean): number {
+  const free = isBelowAdmin ? Math.min(max - total, shareOf(max) - limited) : max - total
+  return own === 0 ? free : shareOf(own + free)
+}
+
+/** One holder's part of a Quota. */
+export class Share {
+  held = 0
+  /** Connections that keep this object. */
+  users = 0
+
+  constructor(readonly quota: Quota, readonly kind: 'limited' | 'connection' | 'node') {}
+
+  /** No use by clients keeps a node out. */
+  allows(amount: number): boolean {
+    const { quota, held, kind } = this
+    return held + amount <= (kind === 'node' ? quota.max : quotaOf(quota.max, quota, held, kind === 'limited'))
+  }
+
+  /** Unconditional. A negative amount releases. */
+  change(amount: number): void {
+    this.held += amount
+    this.quota.total += amount
+    if (this.kind === 'limited') this.quota.limited += amount
+  }
+
+  close(): void { this.users-- }
+}
+
+const sweepSizeMin = 64
+
+/** A limit that clients share. */
+export class Quota implements Usage {
+  total = 0
+  limited = 0
+  readonly #byName = new Map<string, Share>()
+  readonly #byConnection = new Map<string, Share>()
+  #sweepSize = sweepSizeMin
+
+  constructor(readonly max: number) {}
+
+  /** @returns what to release the amount on; undefined: the client has used up its quota, or the table is full */
+  // hot path: client-go raw get
+  take(client: Client, amount = 1): Share | undefined {
+    const share = this.#shareOf(client)
+    if (!share.allows(amount)) return undefined
+    share.change(amount)
+    return share
+  }
+
+  release(client: Client, amount = 1): void { this.#shareOf(client).change(-amount) }
+
+  /** For a connection to keep. It closes the share when it ends. */
+  open(client: Client): Share {
+    const share = isLimited(client) ? this.#shareOf(client) : new Share(this, kindOf(client))
+    share.users++
+    return share
+  }
+
+  #shareOf(client: Client): Share {
+    const isNamed = isLimited(client)
+    const shares = isNamed ? this.#byName : this.#byConnection
+    const key = isNamed ? client.identity!.commonName : client.remote
+    let share = shares.get(key)
+    if (share !== undefined) return share
+    if (this.#byName.size + this.#byConnection.size >= this.#sweepSize) this.#sweep()
+    shares.set(key, share = new Share(this, kindOf(client)))
+    return share
+  }
+
+  /** Empty shares are kept until now, because a busy client's share is empty between any two requests. */
+  #sweep(): void {
+    for (const shares of [this.#byName, this.#byConnection]) {
+      for (const [key, { held, users }] of shares) if (held === 0 && users === 0) shares.delete(key)
+    }
+    this.#sweepSize = Math.max(sweepSizeMin, 2 * (this.#byName.size + this.#byConnection.size))
+  }
+}
+
+const kindOf = (client: Client): Share['kind'] =>
+  isLimited(client) ? 'limited' : client.role === 'store' || client.role === 'pd' ? 'node' : 'connection'
+
+/** The reason for a refusal. @param what  plural, such as `open watch requests` */
+export const overQuota = (client: Client, what: string, max: number): string =>
+  `too many ${what}: ${isLimited(client) ? `the certificate "${client.identity!.commonName}"` : 'this client'} has used up its share of `
+  + `the limit of ${max}. Retry later, with fewer at a time`
