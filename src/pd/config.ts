@@ -10,32 +10,32 @@ import { defaultScheduleConfig } from './core/schedule/config.js'
 import type { ScheduleConfig } from './core/schedule/config.js'
 import type { TsoConfig } from './core/tso.js'
 
-/** Outside names are PD's (in `…`). Times in ms, sizes in bytes. */
+/** PD's settings. Names in backticks are the configuration keys, which match those of TiKV's PD. Times are in ms and sizes in bytes. */
 export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig, ScheduleConfig {
   /** `tick-interval`. */
   readonly tickMs: number
   readonly heartbeatTicks: number
   /** `election-interval`, in ticks; a follower waits [n, 2n). */
   readonly electionTicks: number
-  /** Vote guard. (leaseTicks - 1) · tickMs must exceed leaseMs by the drift of two clocks. */
+  /** The length of the vote guard. (leaseTicks - 1) · tickMs must exceed leaseMs by the drift between two clocks. */
   readonly leaseTicks: number
-  /** `lease`: how long a confirmed leader may answer on its own. From the send of the confirming round on. */
+  /** `lease`: how long a leader may serve requests on its own, counted from when it sent the round that a quorum confirmed. */
   readonly leaseMs: number
-  /** Entries after which the state is saved and the log is cut. */
+  /** The number of entries after which the state is saved and the log is truncated. */
   readonly compactEntries: number
-  /** Entries kept behind the cut, for members that lag a little. */
+  /** The entries that truncation keeps, for members that lag slightly. */
   readonly compactKeepEntries: number
-  /** Ids that one command reserves. */
+  /** The number of ids that one command reserves. */
   readonly idWindowIds: number
-  /** Requests that wait for a timestamp window or a lease; then they are told to go elsewhere. */
+  /** Limits on requests that wait for a timestamp window or a lease. Beyond them, clients are told to try another member. */
   readonly waitMsMax: number
   readonly waitingMax: number
-  /** How often the leader looks for lost stores and stale operators. `patrol-region-interval`. */
+  /** `patrol-region-interval`: how often the leader checks for lost stores and stale operators. */
   readonly patrolMs: number
   readonly scanRegionsMax: number
-  /** A request may not name more regions or new ids than this. */
+  /** The most regions or new ids that one request may name. */
   readonly splitCountMax: number
-  /** `strictly-match-label`: stores have each of `locationLabels`, and no other label that tells a place. */
+  /** `strictly-match-label`: a store must have each of `locationLabels`, and no other location label. */
   readonly strictlyMatchLabel: boolean
 }
 
@@ -77,7 +77,7 @@ export const defaultPdConfig: PdConfig = {
   gcLifeTimeMs: 10 * 60_000,
 }
 
-/** What cannot work, one line each; empty when all is well. */
+/** @returns one message per invalid setting; empty if the configuration is valid */
 export function checkPdConfig(config: PdConfig): readonly string[] {
   const mistakes: string[] = []
   const must = (condition: boolean, text: string): void => { if (!condition) mistakes.push(text) }
@@ -105,9 +105,7 @@ export function checkPdConfig(config: PdConfig): readonly string[] {
 
 export type { PdMember } from './core/records.js'
 
-/**
- * FNV-1a over the name, 32 bits; never 0. All members agree on it, and a longer list changes nobody's id.
- */
+/** A member's id: the 32-bit FNV-1a hash of its name, never 0. All members compute the same id, and adding members changes none. */
 export function memberIdOf(name: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193) >>> 0
@@ -115,8 +113,8 @@ export function memberIdOf(name: string): number {
 }
 
 /**
- * `pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380` (`initial-cluster`); a name may come more than once.
- * Client URLs are not part of it: each member knows its own and has them recorded in PD's state.
+ * Parses `initial-cluster`: `pd-1=http://10.0.0.1:2380,pd-2=http://10.0.0.2:2380`. A name may occur more than once. Client URLs
+ * are not part of it: each member records its own in PD's state.
  */
 export function parseInitialCluster(text: string): Result<readonly PdMember[], string> {
   const urls = new Map<string, string[]>()

@@ -3,37 +3,36 @@ import { describeFeatures, hasFeature } from '../wire/features.js'
 import type { ClusterState } from './core/cluster-state.js'
 
 /**
- * Which features the cluster may use. One is turned on once every node that may meet what it stands for has told this leader
- * that it knows it: all stores but the buried, all members of PD. Silence is no answer. It stays on for ever, and who lacks it
- * is not let in any more.
+ * Decides when to enable cluster features. A feature is enabled once every PD member and every store except tombstones has reported to this
+ * leader that it supports it; a silent node blocks it. It is never disabled again, and nodes that lack it are refused.
  */
 export class FeatureSurvey {
   readonly #own: bigint
   readonly #stores = new Map<StoreId, bigint>()
-  /** Turned on by this leader, perhaps not applied yet. */
+  /** Features that this leader has proposed, which may not be applied yet. */
   #asked = 0n
   #registering = 0
 
-  /** @param own  what this program understands */
+  /** @param own  the features that this build supports */
   constructor(own: bigint) { this.#own = own }
 
   heard(storeId: StoreId, features: bigint): void { this.#stores.set(storeId, features) }
   forget(storeId: StoreId): void { this.#stores.delete(storeId) }
 
-  /** Nothing is turned on while a store is on its way into the state. @returns to be called when it has got there, or not */
+  /** Blocks enabling features while a store's registration is in the log. @returns a function to call when it succeeds or fails */
   registers(): () => void {
     this.#registering++
     return () => { this.#registering-- }
   }
 
-  /** @returns why a node with these features is not let in */
+  /** @returns why a node with these features is refused, if it is */
   refusal(node: string, features: bigint, state: ClusterState): string | undefined {
     const lacking = (state.features | this.#asked) & ~features
     return lacking === 0n ? undefined : `${node} runs a version of karst that is too old for this cluster, which uses `
       + `${describeFeatures(lacking)} since it was upgraded: start it with the version of the other nodes`
   }
 
-  /** @param members  features of the other members of PD; undefined: not heard @returns bits to turn on now */
+  /** @param members  the features of each PD member, undefined if not reported @returns the features to enable now */
   next(state: ClusterState, members: readonly (bigint | undefined)[]): bigint {
     const on = state.features | this.#asked
     let common = this.#own & ~on
@@ -47,6 +46,6 @@ export class FeatureSurvey {
     return common
   }
 
-  /** Nobody knows whether it was carried out: it is asked for again. */
+  /** The proposal's outcome is unknown, so `next` will return these features again. */
   failed(features: bigint): void { this.#asked &= ~features }
 }

@@ -16,7 +16,7 @@ import { SafePointDelay } from './core/safe-point-delay.js'
 export interface GcPorts {
   readonly config: GcConfig
   readonly state: () => ClusterState
-  /** The clock of timestamps, and one that only counts. */
+  /** The TSO clock and the monotonic clock. */
   readonly tsoMs: () => number
   readonly monotonicMs: () => number
   readonly notLeader: () => ServerError
@@ -62,8 +62,8 @@ export class GcKeeper {
   }
 
   /**
-   * The time that life times and barriers are measured by. It follows the clock of timestamps, at most at twice the speed of time: when
-   * all of PD was restarted, that one believes a wall clock, which may have stepped ahead.
+   * The time that life times and barriers are measured by. It follows the TSO clock at no more than twice real time: after a
+   * restart of all of PD, the TSO clock trusts a wall clock that may have jumped ahead.
    */
   get #nowMs(): number {
     const { state, tsoMs, monotonicMs } = this.#ports

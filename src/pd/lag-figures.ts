@@ -1,6 +1,6 @@
 import type { Leadership } from './leadership.js'
 
-/** What PD's leader knows of who and what is late, for /metrics. */
+/** The PD leader's lag and latency metrics, for /metrics. */
 export function lagFigures({ health, coordinator, gc }: Leadership): Record<string, number> {
   const figures: Record<string, number> = {
     pd_gc_lag_seconds: gc.lagMs / 1_000, pd_gc_hold_unmoved_seconds: gc.unmovedMs / 1_000,

@@ -9,7 +9,7 @@ import type { Leadership, Proposed } from './leadership.js'
 import type { MemberDirectory } from './group/member-directory.js'
 import type { RaftGroup } from './group/raft-group.js'
 
-/** What PD's services know of the member that they run on. PdNode tells what each means. */
+/** The view that PD's services have of the member they run on. PdNode documents the fields. */
 export interface MemberNode {
   readonly env: Env
   readonly config: PdConfig
@@ -23,7 +23,7 @@ export interface MemberNode {
   readonly group: Pick<RaftGroup, 'isHeard' | 'answers' | 'handOver' | 'areMembersSettled' | 'stalledMs'>
   readonly directory: MemberDirectory
   readonly etcd: EtcdMember
-  /** What another member has said that it understands; undefined: not heard. */
+  /** The features that another member has reported, or undefined if it has not. */
   featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
   notLeader(): ServerError

@@ -30,45 +30,45 @@ export interface PdDependencies {
   readonly env: Env
   readonly name: string
   readonly memberId: number
-  /** A log of its own; it holds nothing but PD's group (region 1). Closed by whoever opened it, after stop(). */
+  /** A log that holds only PD's group (region 1). The caller closes it after `stop()`. */
   readonly raftLog: RaftLog
-  /** How members are reached, this one included: `initial-cluster`, or what who let this one in said. */
+  /** The addresses of all members, including this one: from `initial-cluster` or from the join response. */
   readonly members: readonly PdMember[]
-  /** Whom the group began with, the same on each member. Default: all of `members`. */
+  /** The founding members, which must be the same on every member. Default: all of `members`. */
   readonly founderIds?: readonly number[]
   readonly origin?: PdOrigin
-  /** Raft messages to other members; a member id stands where a store id is asked for. */
+  /** Carries Raft messages to other members. Member ids take the place of store ids. */
   readonly peerLinks: RaftLinks
-  /** To a member's peer URL, for what members ask each other outside raft. Absent: nothing is asked. */
+  /** Opens a channel to a member's peer URL, for requests outside Raft. If absent, no such requests are sent. */
   readonly openChannel?: (url: string) => RpcChannel
   readonly config?: Partial<PdConfig>
-  /** The process must end: a broken invariant or a broken disk. This node has stopped already. */
+  /** Called on a failed invariant or a disk error. The node has already stopped, and the process must exit. */
   readonly onFatal: (error: Error) => void
-  /** What this program understands beyond its version. Default: all that it does. */
+  /** The features that this member supports. Default: all features of this build. */
   readonly features?: bigint
 }
 
-/** This PD has come back older than it was. */
+/** PD was started from an older copy of its data. */
 export class OutdatedPdError extends Error { override readonly name = 'OutdatedPdError' }
 
-/** This member is out of the group for good. */
+/** This member was permanently removed from the group. */
 export class RemovedMemberError extends Error { override readonly name = 'RemovedMemberError' }
 
 interface Pending {
   readonly done: (result: Proposed) => void
 }
 
-/** Milliseconds between two attempts to have our own URLs recorded. */
+/** The interval between attempts to record this member's URLs in the replicated state. */
 const announceMs = 1_000
-/** A removed member still names the others for so long: an idle client may know no other address yet. */
+/** A removed member keeps serving the member list for this long, because an idle client may not know another address yet. */
 const lingerMs = memberRefreshMs + 2_000
 
-/** @throws Error when the configuration cannot work, StorageError when the log cannot be read, OutdatedError */
+/** @throws Error if the configuration is invalid, StorageError if the log is unreadable, OutdatedError if it needs a newer build */
 export function createPdNode(deps: PdDependencies): PdNode { return new PdNode(deps) }
 
 /**
- * One member of PD: the replicated state, the raft group that replicates it, and, while this member leads, a
- * Leadership. Nothing happens before start(). All through Env.
+ * One PD member: the replicated state, its Raft group and, while this member leads, a Leadership. It does nothing before
+ * `start()`, and all its I/O goes through Env.
  */
 export class PdNode implements MemberNode {
   readonly #deps: PdDependencies
@@ -88,10 +88,10 @@ export class PdNode implements MemberNode {
   #seen = { term: 0, leader: 0 }
   #announcedAtMs = Number.NEGATIVE_INFINITY
   readonly #features: bigint
-  /** As the other members say in their Hello. */
+  /** The features from each member's Hello. */
   readonly #memberFeatures = new Map<number, bigint>()
   #isStopped = false
-  /** Answers to all PD requests: hand `server.handlers` to a listener. */
+  /** Serves all PD requests. Pass `server.handlers` to a listener. */
   readonly server: PdServer
 
   constructor(deps: PdDependencies) {
@@ -130,11 +130,11 @@ export class PdNode implements MemberNode {
   get group(): MemberNode['group'] { return this.#group }
   get env(): Env { return this.#env }
   get state(): ClusterState { return this.#state }
-  /** 0n until the first leader has drawn it. */
+  /** 0n until the first leader has generated it. */
   get clusterId(): bigint { return this.#state.clusterId }
   /**
-   * Defined while this member leads, knows everything that was ever acknowledged, and holds the lease: who is cut off from
-   * the others leads nobody, whatever its role says until it steps down.
+   * Defined while this member leads, has applied every acknowledged write and holds the lease. A partitioned leader must not
+   * serve, although it keeps its role until it steps down.
    */
   get leadership(): Leadership | undefined { return this.hasLease ? this.#leadership : undefined }
   get isLeader(): boolean { return this.leadership !== undefined }
@@ -144,12 +144,12 @@ export class PdNode implements MemberNode {
   start(): void { this.#group.start() }
 
   onRaft(envelope: RaftEnvelope): void { this.#group.onMessage(envelope) }
-  /** @param features  of the other member, from its Hello */
+  /** @param features  from the other member's Hello */
   onLinkUp(memberId: number, features: bigint): void { this.#memberFeatures.set(memberId, features) }
   featuresOf(memberId: number): bigint | undefined { return this.#memberFeatures.get(memberId) }
   onLinkDown(memberId: number): void { this.#group.onLinkDown(memberId) }
 
-  /** Hands leadership over if there is somebody to take it, at most for timeoutMs; then nothing happens any more. */
+  /** Transfers leadership if another member can take it, waiting at most `timeoutMs`, and then stops all activity. */
   stop(timeoutMs: number, done: () => void): void {
     if (this.#isStopped) {
       this.#env.defer(done)
@@ -201,14 +201,14 @@ export class PdNode implements MemberNode {
       .map(id => ({ ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }))
   }
 
-  /** Who votes is in raft's configuration, and recorded nowhere else. */
+  /** Voting rights are recorded only in the Raft configuration. */
   #roleOf(id: number): string {
     if (this.#state.retiredMembers.has(id)) return 'leaving'
     if (this.describe().voters.includes(id)) return 'voter'
     return this.#state.awaitedMembers.get(id) === 0 ? 'awaited' : 'learner'
   }
 
-  /** undefined: no other member is known to lead. */
+  /** Undefined unless another member is known to lead. */
   channelToLeader(): RpcChannel | undefined {
     return this.#isStopped || this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
   }
@@ -222,8 +222,8 @@ export class PdNode implements MemberNode {
   }
 
   /**
-   * `done` runs once, in a later turn: with the result when the command is applied here, with undefined when
-   * that cannot be waited for. Then it may still be applied; every command may be repeated.
+   * `done` runs once, in a later turn: with the result once the command is applied here, or with undefined if the outcome is
+   * unknown. In that case the command may still be applied. Every command is safe to repeat.
    */
   propose(command: PdCommand, done: (result: Proposed) => void): void {
     const sequence = this.#append(command)
@@ -231,7 +231,7 @@ export class PdNode implements MemberNode {
     else this.#pending.set(sequence, { done })
   }
 
-  /** @returns the proposal's sequence number, or undefined if the command certainly goes nowhere */
+  /** @returns the proposal's sequence number, or undefined if the command was certainly dropped */
   #append(command: PdCommand | EtcdProposal): number | undefined {
     const sequence = ++this.#sequence
     const bytes = encodeProposal({ incarnation: this.#incarnation, sequence }, command)
@@ -261,7 +261,7 @@ export class PdNode implements MemberNode {
     }
   }
 
-  /** Who does not understand what the cluster uses must not go on as if it did. */
+  /** Stops a member that does not support a feature that the cluster has enabled. */
   #checkFeatures(): void {
     const unknown = this.#state.features & ~this.#features
     if (unknown !== 0n) throw new OutdatedError(`PD uses the feature ${describeFeatures(unknown)}: ${tooOld}`)
@@ -291,7 +291,7 @@ export class PdNode implements MemberNode {
   }
 
   #membersFeatures(): readonly (bigint | undefined)[] {
-    // Who has never started is asked when it does.
+    // A member that has never started is checked when it joins.
     return this.#group.memberIds.filter(id => this.#state.awaitedMembers.get(id) !== 0).map(id => this.#memberFeatures.get(id))
   }
 
@@ -328,7 +328,7 @@ export class PdNode implements MemberNode {
     throw new RemovedMemberError(`${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`)
   }
 
-  /** Has our URLs recorded, so that every member can tell clients where the leader is. Goes to it by raft. */
+  /** Proposes this member's URLs, so that every member can direct clients to the leader. Raft forwards the proposal to the leader. */
   #announce(): void {
     const own = this.#deps.members.find(member => member.memberId === this.#deps.memberId)
     if (own === undefined || own.clientUrls.length === 0 || this.#group.leaderId === 0) return

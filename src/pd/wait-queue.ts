@@ -1,6 +1,6 @@
 import { BoundedQueue } from '../common/bounded-queue.js'
 
-/** A BoundedQueue whose first item can be looked at before it is taken. */
+/** A BoundedQueue with `peek`. */
 export class WaitQueue<T> {
   readonly #queue: BoundedQueue<T>
   #head: T | undefined

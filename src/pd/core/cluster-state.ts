@@ -20,12 +20,12 @@ import { PlacementState } from './rules/placement-state.js'
 import { everything, SchedulingState } from './schedule/scheduling-state.js'
 import { StoreLabels } from './store-labels.js'
 
-/** allocIds: the first id. bootstrap, claimMember: 1 = it is the caller's, 0 = somebody was faster. */
+/** For allocIds, the first id. For bootstrap and claimMember, 1 if the caller won and 0 if another was first. */
 export type CommandResult = Result<number, RequestError>
 
 /**
- * 2: members that were replaced, lives of stores; 3: features; 4: PD was made anew; 5: safe point and barriers; 6: placement rules, and
- * labels that people gave; 7: schedulers; 8: tuning; 9: epochs; 10: etcd. A state is written in the lowest version that holds it.
+ * The format versions of the encoded state, named after what each added. `bearers` added replaced members and store
+ * incarnations. A state is written in the lowest version that can hold it.
  */
 const stateVersions = {
   first: 1, bearers: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10,
@@ -33,7 +33,7 @@ const stateVersions = {
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
 
-/** Two stores that have data, and one address: whoever empties a folder now loses replicas for nothing. */
+/** The error for two stores with data at one address. It warns against emptying a folder, which would lose replicas needlessly. */
 function addressTaken({ storeId: id, address }: StoreMeta, before: string | undefined, owner: StoreId): string {
   if (before === undefined || before === '') {
     return `address ${address} belongs to store ${owner}; take that store offline first, or restore its data folder`
@@ -43,7 +43,7 @@ function addressTaken({ storeId: id, address }: StoreMeta, before: string | unde
     + `${address} for good, start store ${owner} at a third address first. Do not empty either folder`
 }
 
-/** A state that was lost, as far as it is known again (core/rebuild.ts). */
+/** What could be recovered of a lost state from the stores (core/rebuild.ts). */
 export interface RebuiltParts {
   readonly clusterId: bigint
   readonly generation: number
@@ -59,33 +59,32 @@ export interface RebuiltParts {
 const invalid = (reason: string): CommandResult => err({ kind: 'InvalidArgument', reason })
 
 /**
- * PD's replicated state machine: what every member agrees on. Deterministic: no clock, no dice; the same commands give
- * the same bytes of encode() everywhere. Regions are not in here: their truth lives in the stores, and
- * heartbeats bring it.
+ * PD's replicated state machine. It uses no clock or randomness, so the same commands give the same `encode()` on every member.
+ * Regions are not part of it: the stores are their source of truth, and report them in heartbeats.
  */
 export class ClusterState {
   #clusterId = 0n
-  /** All ids up to here are given away. */
+  /** All ids up to this one have been allocated. */
   #idBound = 0
   #tsoBoundMs = 0
-  /** Not encoded: a member that does not know it begins at the bound, which is as safe. */
+  /** Not encoded. A member that lacks it resumes at the bound, which is equally safe. */
   #tsoReleasedMs: number | undefined
   #bootstrap: { readonly storeId: StoreId; readonly region: Region } | undefined
   readonly #stores = new Map<StoreId, StoreMeta>()
   readonly #members = new Map<number, PdMember>()
-  /** Members that came after the founders, and the token of who took the id; 0: nobody yet. */
+  /** Members added after the cluster's creation, with the token of the process that claimed the id; 0 if none has yet. */
   readonly #awaited = new Map<number, number>()
-  /** Members that were replaced or removed: their ids are never in the group again. */
+  /** Members that were replaced or removed. Their ids never rejoin the group. */
   readonly #retired = new Set<number>()
 
-  /** Which life of a store bears its id. Stores that never said one are absent. */
+  /** The incarnation that owns each store id. Stores that never reported one are absent. */
   readonly #incarnations = new Map<StoreId, number>()
 
   #features = 0n
-  /** Higher each time that PD was made anew from what the stores knew; 0: never. */
+  /** Increases each time PD is rebuilt from the stores; 0 if it never was. */
   #generation = 0
   #changes = 0
-  /** Stores up to here that were not known then were empty, or buried. */
+  /** The id bound at the last rebuild. An unknown store with an id up to this was empty or a tombstone then. */
   #rebuiltIdBound = 0
   readonly gc = new GcState()
   readonly epochs = new EpochHistory()
@@ -95,8 +94,9 @@ export class ClusterState {
   readonly #labels = new StoreLabels()
 
   /**
-   * @param members  of the new group, and the token of the folder that is the member; 0: it is still awaited
-   * @param retired  who was in the old group
+   * Creates the state of a rebuilt PD.
+   * @param members  the new group, each with the token of its data directory; 0 if it has not joined yet
+   * @param retired  the members of the old group
    */
   static rebuild(parts: RebuiltParts, members: ReadonlyMap<PdMember, number>, retired: readonly number[]): ClusterState {
     const state = new ClusterState()
@@ -116,7 +116,7 @@ export class ClusterState {
     for (const id of retired) state.#retired.add(id)
     // The etcd keys are lost. Revisions continue above all earlier ones, so watchers learn that theirs is compacted.
     if (hasFeature(parts.features, 'etcd')) state.etcd.history.compact(composeTs(parts.tsoBoundMs, 0))
-    // Placement rules are lost, and the default rule must not undo them before people have set them again.
+    // The placement rules are lost. Pause scheduling, so that the default rule moves no replica before an operator has restored them.
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
     return state
   }
@@ -125,24 +125,24 @@ export class ClusterState {
   get generation(): number { return this.#generation }
   get clusterId(): bigint { return this.#clusterId }
   get idBound(): number { return this.#idBound }
-  /** Every timestamp that was ever issued has a physical part below this. */
+  /** Every timestamp ever issued has a physical part below this. */
   get tsoBoundMs(): number { return this.#tsoBoundMs }
-  /** Where the next leader may begin: the bound, unless the last one gave a part of its window back. */
+  /** Where the next leader's timestamps may start: the bound, unless the previous leader released part of its window. */
   get tsoResumeMs(): number { return this.#tsoReleasedMs ?? this.#tsoBoundMs }
   get isBootstrapped(): boolean { return this.#bootstrap !== undefined }
-  /** The very first region, as it was at the start of the cluster. */
+  /** The first region, as it was when the cluster was bootstrapped. */
   get firstRegion(): Region | undefined { return this.#bootstrap?.region }
   get stores(): ReadonlyMap<StoreId, StoreMeta> { return this.#stores }
   get members(): ReadonlyMap<number, PdMember> { return this.#members }
   get incarnations(): ReadonlyMap<StoreId, number> { return this.#incarnations }
   get awaitedMembers(): ReadonlyMap<number, number> { return this.#awaited }
-  /** Bits of what is on in the cluster. Only ever more. */
+  /** The bits of the enabled features. A feature is never disabled. */
   get features(): bigint { return this.#features }
-  /** Commands applied in this process, but for those that come with time alone. Not replicated. */
+  /** The number of commands applied by this process, except for the periodic ones. Not replicated. */
   get changes(): number { return this.#changes }
   get retiredMembers(): ReadonlySet<number> { return this.#retired }
 
-  /** What stores remember of this state; undefined before the first epoch. */
+  /** The position in this state's history, which stores remember; undefined before the first epoch. */
   get position(): PdPosition | undefined {
     const { count: epoch, token } = this.epochs
     return epoch === 0 ? undefined : { generation: this.#generation, epoch, token, idBound: this.#idBound, tsoBoundMs: this.#tsoBoundMs }
@@ -207,7 +207,7 @@ export class ClusterState {
 
   #applyBootstrap(store: StoreMeta, region: Region): CommandResult {
     if (this.#bootstrap !== undefined) {
-      // A store that lost the answer asks again and must hear the same.
+      // A store that retries after a lost response must get the same result.
       const { storeId: first, region: known } = this.#bootstrap
       return ok(first === store.storeId && known.regionId === region.regionId ? 1 : 0)
     }
@@ -227,17 +227,17 @@ export class ClusterState {
   }
 
   #applyPutStore(store: StoreMeta): CommandResult {
-    // Only an operator says anything but `up`, and means just that.
+    // A state other than `up` comes from an administrator, and changes only the state.
     if (store.state !== 'up') return this.#applyStoreState(store.storeId, store.state)
     const refused = this.#refusalOf(store)
     if (refused !== undefined) return invalid(refused)
-    // A store that starts says `up`; what the operator decided about it stays.
+    // A starting store always reports `up`, which must not override an administrator's decision.
     const known = this.#stores.get(store.storeId)
     this.#stores.set(store.storeId, { ...this.#labels.registered(store, known?.labels), state: known?.state ?? 'up' })
     return ok(0)
   }
 
-  /** Whoever goes on from the life that is known bears the id from now on; a folder that was copied before does not. */
+  /** Gives the store id to a new incarnation if it descends from the recorded one. An older copy of the data directory is rejected. */
   #applyRegister(store: StoreMeta, incarnation: number, previous: readonly number[]): CommandResult {
     const known = this.#incarnations.get(store.storeId)
     if (known !== undefined && known !== incarnation && !previous.includes(known)) {
@@ -264,7 +264,7 @@ export class ClusterState {
     return undefined
   }
 
-  /** up ⇄ offline → tombstone. */
+  /** The allowed transitions: up ⇄ offline → tombstone. */
   #applyStoreState(id: StoreId, state: StoreMeta['state']): CommandResult {
     const known = this.#stores.get(id)
     if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))

@@ -17,54 +17,55 @@ import { readSchedulingChange, writeSchedulingChange } from './schedule/scheduli
 import type { SchedulingChange } from './schedule/scheduling-state.js'
 
 /**
- * Everything that changes PD's replicated state. Each is safe to repeat: who does not know the outcome asks again. A member stops
- * at a kind that it does not know. So a kind that is added gets a feature (wire/features.ts) and is proposed only while
- * that is on. Up to registerStore whoever can be in a group with us knows them all.
+ * The commands that change PD's replicated state. Each is safe to repeat, so a proposer that does not know the outcome retries.
+ *
+ * A member stops at an unknown kind. A new kind therefore needs a feature (wire/features.ts), and is proposed only once that is
+ * enabled. Every compatible version knows the kinds up to registerStore.
  */
 export type PdCommand =
-  /** The first leader names the cluster; later ones change nothing. */
+  /** Sets the cluster id. Only the first leader's command has an effect. */
   | { readonly kind: 'initCluster'; readonly clusterId: bigint }
   | { readonly kind: 'bootstrap'; readonly store: StoreMeta; readonly region: Region }
-  /** Result: the first of `count` ids that belong to whoever proposed this very command. */
+  /** The result is the first of `count` ids, which belong to the proposer of this very entry. */
   | { readonly kind: 'allocIds'; readonly count: number }
   | { readonly kind: 'putStore'; readonly store: StoreMeta }
-  /** A store that starts says who it is; `previous`: what its folder was registered as before. */
+  /** Registers a starting store. `previous`: the incarnations under which its data directory was registered before. */
   | {
     readonly kind: 'registerStore'; readonly store: StoreMeta; readonly incarnation: number; readonly previous: readonly number[]
   }
   | { readonly kind: 'setStoreState'; readonly storeId: StoreId; readonly state: StoreMeta['state'] }
   /** Timestamps with a physical part below `boundMs` may be issued by the proposer. */
   | { readonly kind: 'tsoWindow'; readonly boundMs: number }
-  /** How a member of PD's own group is reached. */
+  /** Records the addresses of a PD member. */
   | { readonly kind: 'putMember'; readonly member: PdMember }
-  /** The member `oldId` is out for good; `member`, with a new id, is awaited in its place. */
+  /** Removes the member `oldId` permanently, and reserves a new id for `member`, which replaces it. */
   | { readonly kind: 'replaceMember'; readonly oldId: number; readonly member: PdMember }
-  /** An awaited member is there. Result: 1 = the id belongs to this token, 0 = to nobody or to another one. */
+  /** A process claims a reserved member id. The result is 1 if the id belongs to this token, otherwise 0. */
   | { readonly kind: 'claimMember'; readonly token: number; readonly member: PdMember }
-  /** Every node knows these features (bits) and may meet what they stand for from now on. Of feature `clusterFeatures`. */
+  /** Enables features (bits) that every node supports. Requires the feature `clusterFeatures`. */
   | { readonly kind: 'enableFeatures'; readonly features: bigint }
-  /** Who needs old versions (core/gc-state.ts); `nowMs`: PD's clock when it was proposed. Of feature `gc`. */
+  /** Sets or drops a GC barrier (core/gc-state.ts). `nowMs` is PD's clock at proposal. Requires the feature `gc`. */
   | { readonly kind: 'gcBarrier'; readonly nowMs: number; readonly barrier: BarrierWish }
-  /** Versions that nobody needs who reads at `safePoint` or above may go, as far as barriers allow. Of feature `gc`. */
+  /** Raises the GC safe point, as far as barriers allow. Requires the feature `gc`. */
   | { readonly kind: 'gcSafePoint'; readonly nowMs: number; readonly safePoint: Ts; readonly foreignMs: number }
-  /** All of them, or none (core/rules/placement-state.ts). Of feature `placement`. */
+  /** Applies all of the changes or none (core/rules/placement-state.ts). Requires the feature `placement`. */
   | { readonly kind: 'changePlacement'; readonly changes: readonly PlacementChange[] }
-  /** People say where a store stands; '' takes a label away (core/store-labels.ts). Of feature `placement`. */
+  /** Sets a store's labels at run time; '' removes one (core/store-labels.ts). Requires the feature `placement`. */
   | { readonly kind: 'labelStore'; readonly storeId: StoreId; readonly labels: StoreMeta['labels'] }
-  /** One more member is awaited. Of feature `pdMembers`. */
+  /** Reserves an id for an additional member. Requires the feature `pdMembers`. */
   | { readonly kind: 'addMember'; readonly member: PdMember }
-  /** It is out for good. Of feature `pdMembers`. */
+  /** Removes a member permanently. Requires the feature `pdMembers`. */
   | { readonly kind: 'removeMember'; readonly memberId: number }
-  /** Nothing was issued from `fromMs` on, nor will be before the next tsoWindow. Of feature `pdMembers`. */
+  /** No timestamp from `fromMs` on was issued, nor will be before the next tsoWindow. Requires the feature `pdMembers`. */
   | { readonly kind: 'tsoRelease'; readonly fromMs: number }
-  /** Which schedulers run, and how fast (core/schedule/scheduling-state.ts). Of feature `scheduling`. */
+  /** Changes which schedulers run, and how fast (core/schedule/scheduling-state.ts). Requires the feature `scheduling`. */
   | { readonly kind: 'changeScheduling'; readonly change: SchedulingChange }
-  /** A leadership begins, or the stores have confirmed its state (core/epoch-history.ts). Of feature `pdEpochs`. */
+  /** Records a new leadership, or that the stores have confirmed its state (core/epoch-history.ts). Requires the feature `pdEpochs`. */
   | { readonly kind: 'recordEpoch'; readonly token: number; readonly isVerified: boolean }
 
 /**
- * A command of the etcd store, of feature `etcd`. It is not safe to repeat, so it counts only in an entry of `term`: a proposer that has
- * applied a later term without seeing it knows that it was lost.
+ * A command of the etcd store, which requires the feature `etcd`. It is not safe to repeat, so it takes effect only in an entry
+ * of `term`: a proposer that applies a later term without seeing it knows that it was lost.
  */
 export interface EtcdProposal { readonly kind: 'etcd'; readonly term: number; readonly command: EtcdCommand }
 type LoggedCommand = PdCommand | EtcdProposal
@@ -77,7 +78,7 @@ const kinds: readonly LoggedCommand['kind'][] =
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
 
-/** Who proposed an entry: `incarnation` is drawn once per process life, `sequence` counts within it. */
+/** Identifies a proposal. `incarnation` is random per process, and `sequence` counts within it. */
 export interface ProposalId {
   readonly incarnation: number
   readonly sequence: number

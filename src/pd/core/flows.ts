@@ -4,7 +4,7 @@ import type { Measure, Traffic } from '../../common/traffic.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
 import type { RegionRecord } from './region-record.js'
 
-/** Per second. */
+/** Traffic per second. */
 export type Rates = Readonly<Record<Measure, number>>
 
 interface Report {
@@ -14,7 +14,7 @@ interface Report {
 
 const idle: Report = { total: { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0 }, busiest: new Map() }
 
-/** What each store served between its last two heartbeats, in all and of its busiest regions. No balancing scheduler reads it. */
+/** The traffic that each store served between its last two heartbeats, in total and for its busiest regions. No balancer uses it. */
 export class Flows {
   readonly #reports = new Map<StoreId, Report>()
   /** Regions whose leadership a store gave up, with the number of its reports that can still include the leader's reads. */
@@ -47,7 +47,7 @@ export class Flows {
   ofStore(store: StoreId): Rates { return this.#of(store).total }
   busiestOn(store: StoreId): Report['busiest'] { return this.#of(store).busiest }
 
-  /** Summed over its replicas, because followers serve reads too. undefined: it is among the busiest on none of their stores. */
+  /** A region's traffic over all replicas, because followers serve reads too. undefined if no store lists it among its busiest. */
   ofRegion(region: RegionRecord): Rates | undefined {
     const served = region.peers().flatMap(({ storeId }) => this.busiestOn(storeId).get(region.regionId) ?? [])
     const sum = (measure: Measure): number => served.reduce((total, rates) => total + rates[measure], 0)
@@ -69,7 +69,7 @@ export class Flows {
 }
 
 function reportOf({ rows, ms }: Traffic): Report {
-  // A region stands out by the measure of which it has the largest share.
+  // Rank each region by the measure in which it has the largest share.
   const shares = new Float64Array(Math.min(trafficRowsMax, Math.floor(rows.length / rowLength)))
   const totals = measures.map((_measure, at) => {
     let total = 0

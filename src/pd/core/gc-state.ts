@@ -7,17 +7,17 @@ import type { Result } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
 import type { GcBarrier } from '../../wire/messages.js'
 
-/** Under this name collectors that are none of ours speak (TiDB's, TiKV's clients). While it holds a barrier ours stands down. */
+/** The barrier owner that external collectors use (TiDB's, or TiKV's clients). While it holds a barrier, PD's own collector is idle. */
 export const foreignCollector = 'gc_worker'
 export const gcLimits = { barriersMax: 1_024, ownerLengthMax: 256, reasonLengthMax: 1_024 } as const
 
 export interface GcConfig {
-  /** `gc.life-time`: for so long old versions can be read at least. 0: PD collects nothing by itself. */
+  /** `gc.life-time`: the minimum time for which old versions stay readable. 0 disables PD's own collector. */
   readonly gcLifeTimeMs: number
 }
 
 export interface BarrierWish extends Omit<GcBarrier, 'leftMs'> {
-  /** On PD's clock, as `nowMs`; not above it: the barrier goes. */
+  /** The expiry time on PD's clock. A value at or below `nowMs` drops the barrier. */
   readonly untilMs: number
 }
 
@@ -26,11 +26,11 @@ type Held = Omit<BarrierWish, 'owner'>
 const invalid = (reason: string): Result<never, RequestError> => err({ kind: 'InvalidArgument', reason })
 
 /**
- * Up to where old versions may go, and who needs some of them still: a part of PD's replicated state. Barriers are looked at where the
- * safe point moves, in the order of the log. So nobody moves it past one, whatever he knew when he asked, and however long ago.
+ * The GC safe point and the barriers that hold it back; part of PD's replicated state. Barriers are checked when a command that
+ * raises the safe point is applied, in log order. No command can thus pass a barrier, however stale its proposer's view was.
  *
- *   gone … ── safe point ──── barrier ────── now - life time ────── now
- *             readable from here on
+ *   deleted … ── safe point ──── barrier ────── now - life time ────── now
+ *                readable from here on
  */
 export class GcState {
   #safePoint = tsZero
@@ -38,11 +38,11 @@ export class GcState {
   readonly #barriers = new Map<string, Held>()
 
   get safePoint(): Ts { return this.#safePoint }
-  /** As far as time has come for barriers; 0: there were none. Whoever leads goes on from here. */
+  /** The latest time of the clock for barriers; 0 if it never ran. A new leader continues from it. */
   get clockMs(): number { return this.#clockMs }
   get isEmpty(): boolean { return this.#clockMs === 0 }
 
-  /** Those that stand, the lowest first. */
+  /** The unexpired barriers, lowest timestamp first. */
   barriers(nowMs: number): readonly GcBarrier[] {
     return [...this.#barriers].filter(([, held]) => held.untilMs > nowMs)
       .map(([owner, { ts, reason, untilMs }]) => ({ owner, ts, reason, leftMs: untilMs - nowMs }))
@@ -62,9 +62,9 @@ export class GcState {
     if (owner === '' || owner.length > gcLimits.ownerLengthMax || reason.length > gcLimits.reasonLengthMax) {
       return invalid(`the owner must have 1 to ${gcLimits.ownerLengthMax} characters, the reason at most ${gcLimits.reasonLengthMax}`)
     }
-    // A collector that keeps more than ours did is told where it begins.
+    // An external collector that starts below the current safe point is moved up to it.
     const from = owner === foreignCollector ? laterTs(ts, this.#safePoint) : ts
-    // Another collector goes by the lowest that it was told, and is on its way there.
+    // An external collector may already be raising the safe point to the lowest barrier that it saw.
     const [lowest] = this.isForeign(nowMs) ? this.barriers(nowMs) : []
     const safeTs = laterTs(lowest?.ts ?? tsZero, this.#safePoint)
     if (from < safeTs) return err({ kind: 'BelowSafePoint', safeTs })
@@ -77,8 +77,8 @@ export class GcState {
   }
 
   /**
-   * Never goes back, and never past a barrier.
-   * @param foreignMs  0: our own collector, which gives way to others; else for how long this other one is believed to live
+   * Raises the safe point, but never past a barrier.
+   * @param foreignMs  0 for PD's own collector, which yields to external ones. Otherwise, how long this external one counts as active.
    */
   raise(wanted: Ts, nowMs: number, foreignMs: number): Result<number, RequestError> {
     this.#clockMs = Math.max(this.#clockMs, nowMs)

@@ -1,8 +1,8 @@
 import { assert } from '../../common/assert.js'
 
 /**
- * Ids from windows that were given to this member for good by a committed command, so that no id is ever given twice,
- * whoever leads and whatever is lost: an unused rest is simply never used.
+ * Allocates ids from windows that committed commands have granted to this member permanently. No id is issued twice, whoever
+ * leads and whatever crashes, because the rest of a lost window is never used.
  */
 export class IdAllocator {
   #next = 0
@@ -15,7 +15,7 @@ export class IdAllocator {
 
   get remaining(): number { return this.#end - this.#next }
 
-  /** @returns the first of `count` consecutive ids, or undefined when a window must come first */
+  /** @returns the first of `count` consecutive ids, or undefined if a new window is needed first */
   take(count: number): number | undefined {
     assert(Number.isSafeInteger(count) && count > 0, 'count of ids must be positive')
     if (this.remaining < count) return undefined
@@ -25,8 +25,8 @@ export class IdAllocator {
   }
 
   /**
-   * How many ids to ask for now; undefined when there are enough or the question is under way.
-   * @param wanted ids that somebody waits for
+   * How many ids to request now; undefined if there are enough or a request is in progress.
+   * @param wanted the number of ids that callers are waiting for
    */
   windowToAsk(wanted: number): number | undefined {
     if (this.#isAsked) return undefined
@@ -35,7 +35,7 @@ export class IdAllocator {
     return Math.max(this.windowIds, wanted)
   }
 
-  /** The window [first, first + count) is ours. A window that does not continue the present one replaces it. */
+  /** Adds the window [first, first + count). It replaces the current one unless it is contiguous with it. */
   granted(first: number, count: number): void {
     this.#isAsked = false
     if (first !== this.#end) this.#next = first

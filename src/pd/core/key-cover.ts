@@ -3,7 +3,7 @@ import { keyBytes, keyText } from './key-text.js'
 
 export type Span = Pick<Region, 'startKey' | 'endKey'>
 
-/** Above every key, whose characters are bytes. */
+/** Greater than the text of any key, whose characters are bytes. */
 const noEnd = '\u0100'
 const textsOf = ({ startKey, endKey }: Span): [string, string] => [keyText(startKey), endKey.length === 0 ? noEnd : keyText(endKey)]
 const spanOf = (start: string, end: string): Span => ({ startKey: keyBytes(start), endKey: keyBytes(end === noEnd ? '' : end) })
@@ -12,7 +12,7 @@ export const allKeys = spanOf('', noEnd)
 
 /** A union of key ranges. */
 export class KeyCover {
-  /** Ascending; no two touch. */
+  /** Sorted, and neither overlapping nor adjacent. */
   readonly #ranges: (readonly [start: string, end: string])[] = []
 
   constructor(spans: readonly Span[] = []) { for (const span of spans) this.add(span) }

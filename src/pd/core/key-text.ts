@@ -1,6 +1,6 @@
 /**
- * Keys as strings of one-byte characters: they compare with `<` in byte order, cost a third of a Uint8Array's
- * memory and never pin the frame that they arrived in.
+ * Converts a key to a string of one-byte characters. Such strings compare with `<` in byte order, take a third of a
+ * Uint8Array's memory, and do not keep the received frame alive.
  */
 export function keyText(key: Uint8Array): string {
   // Spreading a typed array goes through its iterator, several times slower.
@@ -13,7 +13,7 @@ export function keyText(key: Uint8Array): string {
 }
 const chunkBytes = 4096
 
-/** Greater than the text of any key: an end without bound that compares as one. */
+/** Greater than the text of any key: an unbounded end that can be compared like a key. */
 export const afterAllKeys = '\u0100'
 
 /** @returns owned bytes */

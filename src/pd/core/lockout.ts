@@ -1,34 +1,34 @@
 import type { StoreId } from '../../common/ids.js'
 
-/** A store that searches asks all members at once: if it can reach the leader, it has done so within this time of the report. */
+/** A store that looks for the leader asks all members at once. If it can reach the leader, it does so within this time of the report. */
 const searchMs = 1_500
-/** Older requests and searches say nothing of the present. */
+/** Older requests and searches are ignored. */
 const recentMs = 10_000
 
-/** Of one leadership: which stores look for the leader at other members, and never arrive? Times are monotonic ms. */
+/** Detects stores that look for this leader at other members but cannot reach it. It covers one leadership; times are monotonic ms. */
 export class Lockout {
   readonly #heardAtMs = new Map<StoreId, number>()
   readonly #searches = new Map<StoreId, { readonly firstMs: number; readonly lastMs: number }>()
 
-  /** Any request of the store has come to the leader. */
+  /** Records that a request from the store reached the leader. */
   heard(store: StoreId, nowMs: number): void {
     this.#heardAtMs.set(store, nowMs)
     this.#searches.delete(store)
   }
 
-  /** Another member reports that the store has asked it who leads. */
+  /** Records another member's report that the store asked it for the leader. */
   searches(store: StoreId, nowMs: number): void {
     if (nowMs - (this.#heardAtMs.get(store) ?? -Infinity) < searchMs) return
     this.#searches.set(store, { firstMs: this.#searches.get(store)?.firstMs ?? nowMs, lastMs: nowMs })
   }
 
-  /** Stores that have searched in vain for some time. */
+  /** The number of stores that have been searching without success for a while. */
   count(nowMs: number): number {
     for (const [store, { lastMs }] of this.#searches) if (nowMs - lastMs > recentMs) this.#searches.delete(store)
     return [...this.#searches.values()].filter(({ firstMs }) => nowMs - firstMs >= searchMs).length
   }
 
-  /** Are they more than those that are served? A minority moves nothing: it would only lock others out. */
+  /** Whether more stores are locked out than served. A minority does not justify a transfer, which would only lock others out. */
   isMajority(nowMs: number): boolean {
     const count = this.count(nowMs)
     return count > 0 && count > [...this.#heardAtMs].filter(([store, atMs]) => nowMs - atMs < recentMs && !this.#searches.has(store)).length

@@ -6,34 +6,34 @@ import { borderRefusal } from './placement.js'
 import type { PlacementConfig } from './placement.js'
 import type { RegionRecord } from './region-record.js'
 
-/** Outside names are PD's. Sizes in bytes. */
+/** Names in backticks are the configuration keys, as in TiKV's PD. Sizes are in bytes. */
 export interface MergeConfig {
-  /** `enable-region-merge`: may regions be merged at all? */
+  /** `enable-region-merge`: whether regions may be merged at all. */
   readonly enableRegionMerge: boolean
-  /** `max-merge-region-size`: what holds more is large enough. 0: nothing is merged but by hand. */
+  /** `max-merge-region-size`: a larger region is not merged away. 0 disables automatic merges. */
   readonly maxMergeRegionBytes: number
   /** `max-merge-region-keys`. */
   readonly maxMergeRegionKeys: number
-  /** `split-merge-interval`: for so long after a split, and after PD has a new leader, nothing is merged but by hand. */
+  /** `split-merge-interval`: no automatic merge happens for this long after a split, or after a PD leader change. */
   readonly splitMergeIntervalMs: number
-  /** `merge-schedule-limit`: merges under way at a time, but by hand. */
+  /** `merge-schedule-limit`: the number of concurrent automatic merges. */
   readonly mergeScheduleLimit: number
 }
 
-/** PD's: a region that holds more takes nobody, however small. */
+/** As in TiKV's PD: a region larger than this is never a merge target, however small the source. */
 const targetBytesMin = 500 << 20
 const targetShare = 4
 
-/** Where a region would be cut again. */
+/** The limits beyond which a merged region would be split again. */
 export interface MergeBounds {
-  /** What stores cut regions into. Infinity: nobody has told. */
+  /** The stores' split size. Infinity if no store has reported one. */
   readonly bytes: number
   readonly keys: number
-  /** undefined: the same hold everywhere. */
+  /** undefined if the same rules apply to all keys. */
   readonly rules: PlacementConfig['rules']
 }
 
-/** A region is small below this share (one in …) of what it would be cut into. */
+/** A region counts as small below 1/n of the split size. */
 const smallShare = 4
 
 export type MergeWish = Extract<Operator, { kind: 'mergeRegion' }>
@@ -58,8 +58,8 @@ function hasSettledRoles(region: RegionRecord, rules: MergeBounds['rules']): boo
 }
 
 /**
- * Why a region does not become part of another one now, whoever wishes it; undefined: it can.
- * @param isMoving  its replicas are on their way to where the target's are
+ * The reason why a merge, automatic or manual, is impossible now; undefined if it is possible.
+ * @param isMoving  the source's replicas are being moved to the target's stores
  */
 export function mergeMistake(
   source: RegionRecord, target: RegionRecord | undefined, rules: MergeBounds['rules'], isMoving = false,
@@ -72,7 +72,7 @@ export function mergeMistake(
   return source.down.length > 0 ? `a replica of region ${source.regionId} does not respond` : illText(target, rules)
 }
 
-/** Stores that have a replica of the target and none of the source. */
+/** The target's peers on stores that have no replica of the source. */
 export function missingStores(source: RegionRecord, target: RegionRecord): readonly PeerRef[] {
   const there = new Set(source.peers().map(({ storeId }) => storeId))
   return target.peers().filter(({ storeId }) => !there.has(storeId))
@@ -80,14 +80,14 @@ export function missingStores(source: RegionRecord, target: RegionRecord): reado
 
 /**
  * Moves the source's replicas to the target's stores, each in the role that the target has there, and then merges.
- * @param ids  of as many new peers as `missingStores` tells
+ * @param ids  one new peer id for each of `missingStores`
  */
 export function mergePlan(source: RegionRecord, target: RegionRecord, ids: readonly number[]): OperatorPlan {
   const place = { regionId: source.regionId, epoch: { confVer: source.confVer, version: source.version } }
   const merge: MergeWish = { kind: 'mergeRegion', ...place, target: target.regionId }
   const roles = new Map(target.peers().map(({ storeId, role }) => [storeId, role]))
   const added = missingStores(source, target).map(({ storeId }, at): PeerRef => ({ peerId: peerId(ids[at]!), storeId, role: 'learner' }))
-  // A replica that has to go becomes a learner first.
+  // A replica that must be removed is demoted to a learner first.
   const asWanted = (peer: PeerRef): PeerRef => ({ ...peer, role: roles.get(peer.storeId) ?? 'learner' })
   const changed = [...added, ...source.peers()].filter(peer => asWanted(peer).role !== peer.role).map(asWanted)
   const removed = source.peers().filter(({ storeId }) => !roles.has(storeId)).map(asWanted)
@@ -100,15 +100,15 @@ export function mergePlan(source: RegionRecord, target: RegionRecord, ids: reado
   return { name: merge.kind, steps: [first, ...rest] }
 }
 
-/** Is it small enough that its neighbour should take it? */
+/** Whether a region is small enough to be merged into a neighbour. */
 export const isSmall = (region: RegionRecord, config: MergeConfig, { bytes, keys }: MergeBounds): boolean =>
   region.term > 0 && region.approximateBytes <= Math.min(config.maxMergeRegionBytes, bytes / smallShare)
     && region.approximateKeys <= Math.min(config.maxMergeRegionKeys, keys / smallShare)
 
 /**
- * The smaller one of two neighbours takes a small region, unless it would be cut again.
- * @param neighbours  those that are known, without those that somebody is at work on
- * @returns who takes it, or why nobody does
+ * Chooses the smaller neighbour as the merge target, unless the result would be split again.
+ * @param neighbours  the known neighbours that have no operator in progress
+ * @returns the target, or the reason why there is none
  */
 export function targetFor(
   source: RegionRecord, neighbours: readonly RegionRecord[], config: MergeConfig, bounds: MergeBounds,

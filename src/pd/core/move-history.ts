@@ -9,7 +9,7 @@ interface Move {
   readonly to: StoreId
 }
 
-/** Between which stores leaders and replicas have moved last, as heartbeats showed it to this leader of PD. */
+/** The recent moves of leaders and replicas between stores, as this PD leader saw them in heartbeats. */
 export class MoveHistory {
   readonly #ring: { readonly move: Move; readonly atMs: number }[] = []
   #count = 0
@@ -18,10 +18,10 @@ export class MoveHistory {
     const note = (kind: Move['kind'], from: StoreId | undefined, to: StoreId | undefined): void => {
       if (from !== undefined && to !== undefined && from !== to) this.#ring[this.#count++ % movesMax] = { move: { kind, from, to }, atMs }
     }
-    // Term 0: the leader was a guess.
+    // With term 0 the previous leader was only a guess.
     if (before.term > 0) note('leader', before.leaderStore, after.leaderStore)
     if (before.confVer === after.confVer) return
-    // A replica goes after the one in its place has come, and ids only grow.
+    // A replica is removed after its replacement was added, and ids only grow, so the newest peers are the replacements.
     const newest = after.peers().sort((left, right) => right.peerId - left.peerId)
     const gone = before.peers().filter(peer => after.peerOn(peer.storeId) === undefined)
     for (const [at, peer] of gone.entries()) if ((newest[at]?.peerId ?? 0) > peer.peerId) note('region', peer.storeId, newest[at]?.storeId)

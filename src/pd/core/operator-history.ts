@@ -4,7 +4,7 @@ import type { PendingOperator } from './operators.js'
 
 export const historyMax = 4_096
 
-/** An OperatorRecord that does not grow old. */
+/** An OperatorRecord with an absolute start time instead of an age. */
 export interface OperatorNote extends Omit<OperatorRecord, 'startedMsAgo' | 'tookMs'> { readonly startedAtMs: number }
 
 function stepText(step: Operator): string {
@@ -25,7 +25,7 @@ export function recordOf({ startedAtMs, ...rest }: OperatorNote, nowMs: number, 
   return { ...rest, startedMsAgo: Math.round(nowMs - startedAtMs), tookMs: Math.round(endedAtMs - startedAtMs) }
 }
 
-/** The operators that ended last, in this leadership. */
+/** The most recently finished operators of this leadership. */
 export class OperatorHistory {
   readonly #ended: { readonly note: OperatorNote; readonly atMs: number }[] = []
 

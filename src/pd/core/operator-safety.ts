@@ -25,14 +25,14 @@ const noPeer = (peer: PeerRef, views: readonly PeerView[], region = 'the region'
   invalid(`${peerText(peer)} is not in ${region}; it has ${views.map(view => peerText(view.peer)).join(', ')}`)
 
 /**
- * The rules of the checker hold for wishes of people as well. What may be undone, or costs nothing, is carried out; what
- * costs a region its quorum or its last copy asks for force; what makes no sense is refused with or without.
+ * Validates a manual operator with the replica checker's rules. A harmless or reversible one is accepted, one that would lose a
+ * region's quorum needs force, and an invalid one is always rejected.
  */
 export function operatorRefusal(
   asked: Operator, region: RegionRecord, stores: Stores, config: ReplicaConfig, idBound: number, isForced: boolean,
 ): ServerError | undefined {
   if (asked.kind === 'splitRegion') return splitRefusal(asked.keys, region)
-  // Of two regions; see merge-rules.ts.
+  // A merge involves two regions; merge-checker.ts validates it.
   if (asked.kind === 'mergeRegion') return undefined
   const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, false))
   const refusalOfNew = (peer: PeerRef): ServerError | undefined => addRefusal(peer, region, stores, config, idBound)
@@ -90,7 +90,7 @@ function promotionRefusal(subject: PeerView, views: readonly PeerView[], isForce
   return invalid(`only ${healthyOf(voters) + 1} of ${voters.length + 1} voters would be healthy; ${forceText}`)
 }
 
-/** Who votes afterwards must be able to go on alone. Peer id 0: a new one, which learns before anything else happens. */
+/** The new voters must have a healthy majority on their own. Peer id 0 means a new peer, which is first added as a learner. */
 function jointRefusal(
   wanted: readonly PeerRef[], views: readonly PeerView[], isForced: boolean, refusalOfNew: (peer: PeerRef) => ServerError | undefined,
 ): ServerError | undefined {
@@ -146,7 +146,7 @@ function removalRefusal(
     + `(unhealthy: store ${silent}); ${forceText}`)
 }
 
-/** What burying a store costs the regions that have a replica there. */
+/** The effect of tombstoning a store on the regions that have a replica there. */
 export interface BurialCost {
   readonly regions: number
   readonly withoutQuorum: readonly number[]
@@ -175,7 +175,7 @@ const idsShownMax = 10
 const someOf = (ids: readonly number[]): string =>
   `${ids.slice(0, idsShownMax).join(', ')}${ids.length > idsShownMax ? `, … ${ids.length} in all` : ''}`
 
-/** @returns undefined when nothing is lost */
+/** @returns a warning about what tombstoning the store would lose, or undefined if it has no replica */
 export function burialText(storeId: StoreId, { regions, withoutQuorum, lastCopies }: BurialCost): string | undefined {
   if (regions === 0) return undefined
   const losses = [

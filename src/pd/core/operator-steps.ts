@@ -4,12 +4,12 @@ import type { Epoch, PeerRef } from '../../common/region.js'
 import type { Operator } from '../../wire/messages.js'
 import type { RegionRecord } from './region-record.js'
 
-/** What a region shall go through, one step after the other; plain data. Each step is a wish that its leader understands. */
+/** The steps of one operator, in order. Each is a command that the region's leader can execute. */
 export interface OperatorPlan {
-  /** What people read: the kind of a single step, or what several are for. */
+  /** The display name: the kind of a single step, or the purpose of several. */
   readonly name: string
   readonly steps: readonly [Operator, ...Operator[]]
-  /** The scheduler that made it, if one did. */
+  /** The scheduler that created it, if any. */
   readonly by?: string
 }
 
@@ -19,8 +19,8 @@ type JointChange = Extract<Operator, { kind: 'changePeers' }>
 type MembersStep = Exclude<Operator, { kind: 'splitRegion' | 'mergeRegion' }>
 
 /**
- * Some peers take the place of others in one change: who is new learns first, and who does not vote any more goes afterwards.
- * @param asked  `peers`: each as it is to be
+ * Replaces peers in one joint change. New peers are added as learners first, and demoted ones are removed afterwards.
+ * @param asked  its `peers` have their new roles
  * @param added  those of them that are not in the region yet
  */
 export function replacePlan(asked: JointChange, added: readonly PeerRef[] = []): OperatorPlan {
@@ -32,16 +32,16 @@ export function replacePlan(asked: JointChange, added: readonly PeerRef[] = []):
   return { name: leave.length > 0 ? 'replacePeers' : asked.kind, steps: [first, ...rest] }
 }
 
-/** People do not know the ids of peers that are still to come: they say 0. */
+/** A manual operator uses peer id 0 for a peer that does not exist yet. */
 const isNew = ({ peerId }: PeerRef): boolean => peerId === 0
 
-/** How many ids a wish of people needs. */
+/** The number of peer ids that a manual operator needs. */
 export function newPeersOf(asked: Operator): number {
   if (asked.kind === 'changePeers') return asked.peers.filter(isNew).length
   return asked.kind === 'addLearner' && isNew(asked.peer) ? 1 : 0
 }
 
-/** @param firstId  of as many as newPeersOf told */
+/** Builds the plan of a manual operator. @param firstId  the first of the `newPeersOf` ids allocated for it */
 export function wishPlan(asked: Operator, epoch: Epoch, firstId: number): OperatorPlan {
   let next = firstId
   const named = (peer: PeerRef): PeerRef => isNew(peer) ? { ...peer, peerId: peerId(next++) } : peer
@@ -51,16 +51,16 @@ export function wishPlan(asked: Operator, epoch: Epoch, firstId: number): Operat
   return replacePlan({ ...asked, epoch, peers }, peers.filter((_peer, at) => isNew(asked.peers[at]!)))
 }
 
-/** Who votes after a step and did not before. */
+/** The peers that a step makes voters. */
 export function votersOf(step: Operator): readonly PeerRef[] {
   if (step.kind === 'changePeers') return step.peers.filter(peer => peer.role === 'voter')
   return step.kind === 'promoteLearner' ? [step.peer] : []
 }
 
-/** @param isLast  else the next step wants more of a learner than that it is there */
+/** @param isLast  if false, an added learner must also have caught up, because the next step needs that */
 export function isDone(step: Operator, region: RegionRecord, isLast: boolean): boolean {
   if (step.kind === 'splitRegion') return region.version > step.epoch.version
-  // Its neighbour tells.
+  // The merge is detected from the target's heartbeat.
   if (step.kind === 'mergeRegion') return false
   if (step.kind === 'transferLeader') return region.leaderId === step.peer.peerId
   const peers = region.peers()
@@ -69,7 +69,7 @@ export function isDone(step: Operator, region: RegionRecord, isLast: boolean): b
     case 'addLearner': return roleOf(step.peer) !== undefined && (isLast || hasCaughtUp(step.peer, region))
     case 'promoteLearner': return roleOf(step.peer) === 'voter'
     case 'removePeer': return roleOf(step.peer) === undefined
-    // Who was to be a learner may be gone since.
+    // A demoted peer may have been removed since.
     case 'changePeers': return step.peers.every(wanted => (roleOf(wanted) ?? 'learner') === wanted.role)
   }
 }
@@ -77,9 +77,9 @@ export function isDone(step: Operator, region: RegionRecord, isLast: boolean): b
 const hasCaughtUp = (peer: PeerRef, region: RegionRecord): boolean =>
   !region.pending.includes(peer.peerId) && !region.down.some(down => down.peerId === peer.peerId)
 
-/** The region has taken the step up, and time will do the rest: a learner catches up, a joint configuration is left. */
+/** Whether the step has started and will finish by itself: a learner is catching up, or a joint configuration is about to end. */
 export function isBegun(step: Operator, region: RegionRecord): boolean {
-  // Nothing else takes both numbers on by one: it is frozen, and its neighbour will take it, or it goes on as before.
+  // Only PrepareMerge raises both versions by one. The region is frozen, and will be merged or rolled back.
   if (step.kind === 'mergeRegion') return region.version === step.epoch.version + 1 && region.confVer === step.epoch.confVer + 1
   const peers = region.peers()
   if (step.kind === 'addLearner') return peers.some(one => one.peerId === step.peer.peerId)
@@ -88,7 +88,7 @@ export function isBegun(step: Operator, region: RegionRecord): boolean {
     peers.some(one => one.peerId === wanted.peerId && one.role === (wanted.role === 'voter' ? 'incomingVoter' : 'demotingVoter')))
 }
 
-/** Whoever lost an answer asks again, and gets other ids for new peers then: the same on the same stores is the same. */
+/** Compares plans by their stores and roles, not peer ids, because a retried request gets new ids for its new peers. */
 export function isSamePlan(left: OperatorPlan, right: OperatorPlan): boolean {
   return left.steps.length === right.steps.length && left.steps.every((step, at) => isSameStep(step, right.steps[at]!))
 }

@@ -6,39 +6,39 @@ import type { OperatorPlan } from './operator-steps.js'
 import type { RegionRecord } from './region-record.js'
 
 export interface OperatorConfig {
-  /** An operator that is not carried out by then is given up. */
+  /** An operator that has not finished within this time is abandoned. */
   readonly operatorTimeoutMs: number
-  /** `replica-schedule-limit`: the checker's operators under way at a time; and replicas that are being made. */
+  /** `replica-schedule-limit`: the limit on the checker's concurrent operators, and on replicas being added. */
   readonly replicaScheduleLimit: number
-  /** An operator that failed is not tried again before this, and then twice as long each time … */
+  /** The initial backoff after a failed operator. It doubles with each failure. */
   readonly operatorBackoffMsMin: number
-  /** … up to this. */
+  /** The maximum backoff. */
   readonly operatorBackoffMsMax: number
 }
 
 export type OperatorSource = 'checker' | 'scheduler' | 'manual'
 
 export interface PendingOperator extends OperatorPlan {
-  /** Index of the step under way. */
+  /** The index of the current step. */
   readonly at: number
-  /** That step, with the epoch that the region had when it was this one's turn. */
+  /** The current step, with the epoch that the region had when the step began. */
   readonly operator: Operator
   readonly source: OperatorSource
   readonly reason: string
   readonly startedAtMs: number
-  /** Of the step. */
+  /** The deadline of the current step. */
   readonly deadlineMs: number
 }
 
-/** done: carried out. void: the region changed in another way. late: out of time. */
+/** done: executed. void: the region changed in another way. late: timed out. */
 export type OperatorEnd = 'done' | 'void' | 'late'
 export type OperatorOutcome = OperatorEnd | 'made' | 'replaced' | 'refused'
-/** @param detail  why it was refused, where that is known */
+/** @param detail  why it was refused, if known */
 export type EndListener = (ended: PendingOperator, outcome: OperatorOutcome, detail: string) => void
 
 /**
- * At most one operator a region, of one step or several. Its step is repeated with each heartbeat of the region until that shows it
- * done; then the next one has its turn.
+ * The pending operators, at most one per region. The current step is resent with each of the region's heartbeats until one
+ * shows that it is done, and then the next step begins.
  */
 export class Operators {
   readonly #pending = new Map<RegionId, PendingOperator>()
@@ -53,7 +53,7 @@ export class Operators {
 
   countOf(source: OperatorSource): number { return this.#bySource[source] }
 
-  /** Whatever an operator holds is given back here: it is called for each end, of whichever kind. */
+  /** Registers a listener for every end of an operator, whatever the outcome. It should release what the operator holds. */
   onEnd(listener: EndListener): void { this.#listeners.push(listener) }
 
   of(regionId: RegionId): Operator | undefined { return this.#pending.get(regionId)?.operator }
@@ -61,7 +61,7 @@ export class Operators {
 
   all(): readonly PendingOperator[] { return [...this.#pending.values()] }
 
-  /** How many operators of a name ended in which way since this leadership began; `name/outcome`. */
+  /** The counts of outcomes in this leadership, keyed by `name/outcome`. */
   get outcomes(): ReadonlyMap<string, number> { return this.#outcomes }
 
   count(name: string, outcome: OperatorOutcome): void {
@@ -69,7 +69,7 @@ export class Operators {
     this.#outcomes.set(key, (this.#outcomes.get(key) ?? 0) + 1)
   }
 
-  /** Takes the place of an operator that is not manual. @returns false when another manual one is under way */
+  /** Adds an operator, replacing any automatic one. @returns false if a different manual one is in progress */
   add(plan: OperatorPlan, source: OperatorSource, nowMs: number, reason = ''): boolean {
     const { steps: [operator], name } = plan
     const known = this.#pending.get(operator.regionId)
@@ -82,7 +82,7 @@ export class Operators {
     return true
   }
 
-  /** The region reports. @returns how its operator ended, or undefined when it goes on or there is none */
+  /** Updates from a region heartbeat. @returns how the region's operator ended; undefined if it continues or there is none */
   observe(region: RegionRecord, nowMs: number): OperatorEnd | undefined {
     const before = this.#pending.get(region.regionId)
     if (before === undefined) return undefined
@@ -99,12 +99,12 @@ export class Operators {
     if (pending !== undefined) this.#end(pending, 'refused', why)
   }
 
-  /** A region that has become part of its neighbour reports no more, and PD does not know it any more. */
+  /** Completes the merge operators whose source PD no longer knows, because a merged region sends no more heartbeats. */
   settleMerges(isKnown: (id: RegionId) => boolean): void {
     for (const [id, pending] of this.#pending) if (pending.operator.kind === 'mergeRegion' && !isKnown(id)) this.#end(pending, 'done')
   }
 
-  /** Regions that no longer report must not hold the checker's places for ever. @returns theirs */
+  /** Ends timed-out operators, so that silent regions do not hold the checker's slots forever. @returns their regions */
   expire(nowMs: number): readonly RegionId[] {
     const late: RegionId[] = []
     for (const [id, pending] of this.#pending) {
@@ -123,7 +123,7 @@ export class Operators {
   }
 }
 
-/** What a report makes of an operator: the next step's turn, more time for one that goes on by itself, or its end. */
+/** Advances an operator after a heartbeat: to its next step, to a later deadline if the step is under way, or to its end. */
 function advanced(pending: PendingOperator, region: RegionRecord, deadlineMs: number): PendingOperator | 'done' | 'void' {
   const { steps, operator } = pending
   const epoch = { confVer: region.confVer, version: region.version }

@@ -1,13 +1,13 @@
 const roundMsMin = 1_000
-/** While nothing changes: a walk over a thousand regions begins every 5 s, over any number each minute. */
+/** While nothing changes, a patrol of a thousand regions starts every 5 s, and one of any number at least once a minute. */
 const restMsPerRegion = 5
 const restMsMax = 60_000
-/** Of such a walk, if it needs several steps. It takes one a second, for each begins with a look at all stores. */
+/** The size of an idle patrol's steps, if it needs several. It takes one step a second, because each starts by examining all stores. */
 const restRegionsPerStep = 1_000
 
 /**
- * How fast PD walks over all regions: again each second, at full speed, while something changes that the walk depends on. Otherwise it
- * would find what it has found, and is repeated slowly, for what time alone brings.
+ * Paces PD's patrol of all regions. While its inputs change, it restarts every second at full speed. Otherwise it would find
+ * nothing new, and repeats slowly, only for conditions that depend on time.
  */
 export class PatrolPace {
   #askedAtMs = -Infinity
@@ -19,9 +19,9 @@ export class PatrolPace {
   constructor(readonly regionsPerStep: number) {}
 
   /**
-   * Once a tick.
-   * @param circumstances  the same text for as long as they are the same; asked once a second
-   * @returns how many regions to look at now
+   * Call it once per tick.
+   * @param circumstances  returns a fingerprint of the patrol's inputs; called once a second
+   * @returns how many regions to check now
    */
   step(nowMs: number, regions: number, isUnderWay: boolean, circumstances: () => string): number {
     const isAsking = nowMs - this.#askedAtMs >= roundMsMin

@@ -18,7 +18,7 @@ import type { StoreView } from './store-view.js'
 
 export type PlacementRules = Pick<Layout, 'at' | 'bordersIn' | 'places'>
 
-/** Where replicas may stand: the rules, or else what the configuration says for all keys. */
+/** Where replicas may be placed: by the rules, or else by the configuration's default for all keys. */
 export interface PlacementConfig extends Partial<Omit<ReplicationDefaults, 'locationLabels'>> {
   /** `location-labels`, most general first: replicas prefer stores that differ in them. */
   readonly locationLabels: readonly string[]
@@ -26,7 +26,7 @@ export interface PlacementConfig extends Partial<Omit<ReplicationDefaults, 'loca
   readonly rules?: PlacementRules
 }
 
-/** @param peers  of the region, where nobody says how many there shall be */
+/** @param peers  the region's number of peers, used if the configuration gives no replica count */
 export function rulesOf(config: PlacementConfig, peers: number): PlacementRules {
   if (config.rules !== undefined) return config.rules
   const { maxReplicas = peers, locationLabels, isolationLevel = '' } = config
@@ -38,7 +38,7 @@ export function rulesOf(config: PlacementConfig, peers: number): PlacementRules 
 const spaceOf = ({ lowSpaceRatio = 1 }: PlacementConfig): SpaceConfig => ({ lowSpaceRatio })
 type Stores = ReadonlyMap<StoreId, StoreView>
 
-/** All replicas count alike: who is silent for a while keeps his place. */
+/** Treats all replicas as healthy, so that one that is briefly silent keeps its place. */
 function caseOf(region: RegionRecord, stores: Stores, config: PlacementConfig): FitCase {
   const peers = region.peers().map((peer): PeerView =>
     ({ peer, isLost: false, isHealthy: true, isPending: false, isLeader: peer.peerId === region.leaderId }))
@@ -47,8 +47,8 @@ function caseOf(region: RegionRecord, stores: Stores, config: PlacementConfig): 
 }
 
 /**
- * Why a replica may not move to another store for balance alone. undefined: it may, and the region obeys its rules and is spread over
- * locations at least as well as before. Whether the store has room and is well is the caller's question.
+ * Why a replica may not move to another store just for balance. undefined if the region would still obey its rules and be
+ * spread over locations at least as well. The caller checks the store's space and health.
  */
 export function moveRefusal(
   region: RegionRecord, from: PeerRef, to: StoreView, stores: Stores, config: PlacementConfig,
@@ -74,13 +74,13 @@ export function moveRefusal(
   return nearnessOf(moved, after) > nearnessOf(moving, of) ? `store ${storeId} is less isolated from the other replicas` : undefined
 }
 
-/** Why two neighbours stay two: they would only be cut again, where other rules begin. */
+/** Rejects merging neighbours with different placement rules, because they would only be split again. */
 export function borderRefusal(source: RegionRecord, target: RegionRecord, { rules }: Pick<PlacementConfig, 'rules'>): string | undefined {
   const border = source.end !== '' && source.end === target.start ? target.start : source.start
   return border === '' || rules?.at(border).start !== border ? undefined : `different placement rules apply to region ${target.regionId}`
 }
 
-/** Why a replica may not lead. With stores and configuration: or should not, by the rules, since whoever leads now does better. */
+/** Why a replica may not lead. With `stores` and `config`, also if the current leader fits the rules better. */
 export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores, config?: PlacementConfig): string | undefined {
   if (!region.peers().some(peer => peer.peerId === to.peerId && peer.role === 'voter')) return `peer ${to.peerId} is not a voter`
   if (stores === undefined || config === undefined) return undefined
@@ -94,7 +94,7 @@ export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores
   return misfitOf(to.peerId) > misfitOf(region.leaderId) ? `store ${to.storeId} should not lead: ${leaderText(of.rules)}` : undefined
 }
 
-/** How many location labels a store shares with the other replicas' stores, from the most general on. */
+/** How many location labels a store shares with the other replicas' stores, starting with the most general. */
 export function sharedLabels(
   store: StoreView, peers: readonly PeerRef[], stores: Stores, { locationLabels }: Pick<PlacementConfig, 'locationLabels'>,
   except: PeerId | 0 = 0,
@@ -104,7 +104,7 @@ export function sharedLabels(
   return peers.reduce((sum, peer) => peer.peerId === except ? sum : sum + near(peer), 0)
 }
 
-/** What is not as the rules want it in a region, a sentence each. Who is between two roles has the next one. */
+/** A region's violations of the placement rules, one sentence each. A peer in a joint change counts with its new role. */
 export function regionViolations(
   region: RegionRecord, stores: Stores, config: PlacementConfig & { readonly maxStoreDownMs: number }, layout: PlacementRules,
 ): readonly string[] {
@@ -115,7 +115,7 @@ export function regionViolations(
   return violationsOf({ peers: views.filter(view => !view.isLost), rules, stores, config: spaceOf(config) }, region.leaderId)
 }
 
-/** Where the rules want leaders. */
+/** Describes where the rules want the leader. */
 export function leaderText({ rules }: KeyRules): string {
   const first = rules.find(rule => rule.role === 'leader') ?? rules.find(rule => rule.role === 'voter')
   return first === undefined ? '' : `rule ${ruleName(first)} requires the leader at ${constraintsText(first.constraints) || 'any store'}`

@@ -11,27 +11,24 @@ import { keyBytes } from './key-text.js'
 import { RegionTree } from './region-tree.js'
 
 /**
- * What PD knew, from what the stores know, when no member of it has its data any more. Regions come back with heartbeats;
- * here they only tell whether all of them are there.
+ * PD's state, rebuilt from the stores after all members have lost their data. Regions return with heartbeats; here they are
+ * only checked for completeness.
  */
 export interface Rebuild {
   readonly parts: RebuiltParts
   readonly regionCount: number
-  /** What is contradictory or missing: a reason to wait, or to look closer. */
+  /** Contradictions and gaps in the stores' data: reasons to wait or investigate. */
   readonly doubts: readonly string[]
 }
 
-/** Ids that PD gave away and no store has used yet, such as those of a split under way, are below this distance. */
+/** A margin for ids that PD allocated and no store has used yet, such as those of a split in progress. */
 const idMargin = idsPerCommandMax
-/**
- * Timestamps may have run ahead of all that is known of them, by a clock that was ahead or by what PD issued last. Small enough
- * for the new PD's oracle to work it off.
- */
+/** A margin for timestamps above all known ones, from a fast clock or PD's last window. It is small enough for the clock to catch up. */
 const tsoMarginMs = 10_000
 
 /**
- * @param surveys  whole: the pages of each store put together
- * @param clock    wallMs of whoever asks; `generation` is above all that stores have obeyed
+ * @param surveys  one per store, with all its pages joined
+ * @param clock    the caller's wall time, and a generation above all that the stores have accepted
  */
 export function rebuildPd(surveys: readonly StoreSurvey[], clock: { readonly wallMs: number; readonly generation: number }): Rebuild {
   const doubts: string[] = []
@@ -55,7 +52,7 @@ export function rebuildPd(surveys: readonly StoreSurvey[], clock: { readonly wal
   }
 }
 
-/** Of each region what the store with its highest epoch says. */
+/** For each region, the version with the highest epoch among the stores' reports. */
 function newestRegions(surveys: readonly StoreSurvey[], doubts: string[]): Map<RegionId, Region> {
   const newest = new Map<RegionId, { readonly region: Region; readonly from: StoreId }>()
   for (const { store, regions } of surveys) {
@@ -76,7 +73,7 @@ function newestRegions(surveys: readonly StoreSurvey[], doubts: string[]): Map<R
 const isSame = (left: Region, right: Region): boolean => sameRange(left, right) && left.peers.length === right.peers.length
   && left.peers.every(peer => right.peers.some(other => other.peerId === peer.peerId && other.storeId === peer.storeId))
 
-/** Replicas that were left behind by splits are covered by newer regions. */
+/** Builds the region tree, in which newer regions replace those that splits have superseded. */
 function treeOf(regions: Iterable<Region>, doubts: string[]): RegionTree {
   const tree = new RegionTree()
   for (const region of [...regions].sort((left, right) => left.epoch.version - right.epoch.version)) {
@@ -116,12 +113,12 @@ function findLostQuorums(tree: RegionTree, surveys: readonly StoreSurvey[], doub
   })
 }
 
-/** Those that answered, those that PD had told them of, and those that regions have replicas on. */
+/** The stores that responded, those that they knew of from PD, and those on which regions have replicas. */
 function storesOf(surveys: readonly StoreSurvey[], regions: Iterable<Region>, doubts: string[]): StoreMeta[] {
   const found = new Map<StoreId, StoreMeta>()
   for (const known of surveys.flatMap(survey => survey.knownStores)) {
     const before = found.get(known.storeId)
-    // What an operator decided about a store was told last to whoever says it.
+    // If any store knows it as offline, that is the administrator's latest decision.
     const state = before?.state === 'offline' ? 'offline' : known.state
     if (before === undefined || known.startedAtWallMs >= before.startedAtWallMs) found.set(known.storeId, { ...known, state })
   }

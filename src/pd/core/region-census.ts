@@ -11,21 +11,21 @@ export interface RegionCounts {
   withExtraReplicas: number
   learners: number
   holes: number
-  /** Not as the placement rules want them. */
+  /** Regions that violate the placement rules. */
   misplaced: number
 }
 
-/** What is wrong with one region. */
+/** The health of one region. */
 export interface RegionVerdict {
   readonly hasLeader: boolean
   readonly voters: number
-  /** By the rules. */
+  /** The number of voters that the placement rules require. */
   readonly votersWanted: number
-  /** What is not as the rules want it, a sentence each. */
+  /** The violations of the placement rules, one sentence each. */
   readonly violations: readonly string[]
   readonly learners: number
   readonly isPending: boolean
-  /** Replicas on stores that do not answer, or not to their leader. */
+  /** The stores of replicas that are not responding to PD or to their leader. */
   readonly downStores: readonly number[]
   readonly leaderText: string
 }
@@ -35,14 +35,14 @@ const nothing = (): RegionCounts => ({
   holes: 0, misplaced: 0,
 })
 
-/** Problems that are told one by one; the rest is only counted. */
+/** The number of problems that are listed individually. The rest are only counted. */
 export const problemsMax = 100
-/** For who asks for them alone. */
+/** The number of violations that a placement check lists. */
 const violationsMax = 1_000
 
 /**
- * Counts all regions, a piece at a time: with a million of them one pass would hold up timestamps. What it says is of the last
- * pass that came to the end.
+ * Counts the problems of all regions in small steps, because one pass over a million regions would delay timestamps. Its
+ * results are those of the last completed pass.
  */
 export class RegionCensus {
   #counts = nothing()
@@ -63,10 +63,10 @@ export class RegionCensus {
   get violations(): readonly HealthProblem[] { return this.#violations }
   get countedAtMs(): number { return this.#countedAtMs }
 
-  /** A round has begun and has not come to its end. */
+  /** Whether a pass has begun and not finished. */
   get isUnderWay(): boolean { return this.#after !== undefined }
 
-  /** @param isStarted  there is a first region: then keys without one are a hole */
+  /** @param isStarted  the cluster is bootstrapped, so that keys without a region are a hole */
   step(
     tree: RegionTree, regionsMax: number, isStarted: boolean, judge: (region: RegionRecord) => RegionVerdict,
     nowMs: number,
@@ -149,5 +149,5 @@ export class RegionCensus {
   }
 }
 
-/** No key text: they have one-byte characters only. */
+/** Differs from every key text, which has only one-byte characters. */
 const noMore = '\uffff'

@@ -7,22 +7,22 @@ import type { RegionRecord } from './region-record.js'
 import type { RegionTree } from './region-tree.js'
 
 export interface FeedLimits {
-  /** Changes that are remembered; a follower that lacks an older one copies everything again. */
+  /** The number of changes that are kept. A follower that lacks an older one copies all regions again. */
   readonly changesMax: number
-  /** Of one answer. */
+  /** The limits of one response. */
   readonly pageRegionsMax: number
   readonly pageKeyBytesMax: number
 }
 const defaultLimits: FeedLimits = { changesMax: 1 << 16, pageRegionsMax: 1_024, pageKeyBytesMax: 1 << 20 }
 
 /**
- * The stream of regions from one leadership to following members. They pull, and keep their own position: a slow one costs the leader
- * nothing. Order and repetition do not matter, since the receiving tree takes only what is newer, and drops what that covers.
+ * Streams regions from the PD leader to its followers. They pull and keep their own position, so a slow one costs the leader nothing. Order
+ * and repetition do not matter, because the receiving tree accepts only newer regions and drops those that they cover.
  */
 export class RegionFeed {
   readonly #term: number
   readonly #limits: FeedLimits
-  /** A ring: change n is at n % changesMax. */
+  /** A ring buffer: change n is at n % changesMax. */
   readonly #changed: RegionId[] = []
   #sequence = 0
 
@@ -35,7 +35,7 @@ export class RegionFeed {
     if (before === undefined || isNews(record, before)) this.#changed[this.#sequence++ % this.#limits.changesMax] = record.regionId
   }
 
-  /** Changes first, then more of the copy. A position that makes no sense here begins a new copy. */
+  /** Returns recent changes first, then the next part of the full copy. An unknown position starts a new copy. */
   read(tree: RegionTree, asked: SyncPosition): Responses['SyncRegions'] {
     const { changesMax, pageRegionsMax, pageKeyBytesMax } = this.#limits
     const isKnown = asked.term === this.#term && asked.sequence <= this.#sequence && this.#sequence - asked.sequence <= changesMax
@@ -59,12 +59,12 @@ export class RegionFeed {
   }
 }
 
-/** Sizes count in steps of about a fifth, so that most heartbeats of a busy region are no news. */
+/** Sizes are compared in steps of about a fifth, so that most heartbeats of a busy region do not count as changes. */
 const sizeStep = ({ approximateBytes }: RegionRecord): number => Math.floor(4 * Math.log2(1 + approximateBytes))
 
 const isNews = (now: RegionRecord, before: RegionRecord): boolean => !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
 
-/** None of a region whose leader was never known. Load is not passed on: it is old by the time that it would be used. */
+/** Skips a region whose leader was never known. Load is omitted, because it would be stale by the time it was used. */
 function beatOf(record: RegionRecord): readonly RegionBeat[] {
   const { leader, term, approximateBytes, approximateKeys, pendingProgress, down, pending } = record
   if (leader === undefined) return []

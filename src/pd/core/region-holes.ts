@@ -12,7 +12,7 @@ export class RegionHoles {
 
   hasNewerThan(region: Versioned): boolean { return this.#holes.overlapping(region).some(hole => hole.version > region.version) }
 
-  /** `region` enters the tree, and `dropped` leave it. */
+  /** Updates the holes when `region` enters the tree and `dropped` leave it. */
   replace(dropped: readonly Versioned[], region: KeySpan): void {
     for (const { start, end, version } of dropped) this.#holes.put({ start, end, version })
     for (const { start, end, version } of this.#holes.overlapping(region)) {

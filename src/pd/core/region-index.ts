@@ -1,6 +1,6 @@
 import { assert } from '../../common/assert.js'
 
-/** [start, end), as `keyText` has them. Empty end: no bound. */
+/** [start, end) as `keyText` strings. An empty end is unbounded. */
 export interface KeySpan {
   readonly start: string
   readonly end: string
@@ -8,7 +8,7 @@ export interface KeySpan {
 
 const leafRecordsMax = 512
 
-/** So many neighbours. */
+/** A run of `count` adjacent regions. */
 export interface RegionRun<T> {
   readonly first: T
   readonly count: number
@@ -20,13 +20,13 @@ export interface RegionRun<T> {
  * Start keys are unique.
  */
 export class RegionIndex<T extends KeySpan> {
-  /** None is empty, except a sole one. */
+  /** No leaf is empty, unless it is the only one. */
   #leaves: T[][] = [[]]
   #size = 0
 
   get size(): number { return this.#size }
 
-  /** The leaf that holds, or would hold, `start`. */
+  /** The index of the leaf that holds, or would hold, `start`. */
   #leafOf(start: string): number {
     let low = 0
     let high = this.#leaves.length
@@ -67,7 +67,7 @@ export class RegionIndex<T extends KeySpan> {
 
   last(): T | undefined { return this.#leaves[this.#leaves.length - 1]!.at(-1) }
 
-  /** Visits records that start after `start`, upwards, until `visit` says false. */
+  /** Visits the records that start after `start`, in ascending order, until `visit` returns false. */
   walkAfter(start: string, visit: (record: T) => boolean): void {
     let at = this.#leafOf(start)
     let rank = RegionIndex.#rankIn(this.#leaves[at]!, start)
@@ -77,7 +77,7 @@ export class RegionIndex<T extends KeySpan> {
     }
   }
 
-  /** Those that share a key with the span, ascending. */
+  /** The records that overlap the span, in ascending order. */
   overlapping({ start, end }: KeySpan): T[] {
     const found: T[] = []
     const first = this.floor(start)
@@ -90,12 +90,12 @@ export class RegionIndex<T extends KeySpan> {
     return found
   }
 
-  /** Visits all, in order, until `visit` says false. */
+  /** Visits all records in order, until `visit` returns false. */
   walk(visit: (record: T) => boolean): void {
     for (const leaf of this.#leaves) for (const record of leaf) if (!visit(record)) return
   }
 
-  /** Cuts the records from the one at `start` to the last before `end` into runs of equal length. Counts by leaves, visits no others. */
+  /** Divides the records of [start, end) into runs of equal length. It counts by leaf, and visits only the first record of each run. */
   sample(start: string, end: string, runsMax: number): RegionRun<T>[] {
     const leaves = this.#leaves
     let at = this.#leafOf(start)
@@ -126,7 +126,7 @@ export class RegionIndex<T extends KeySpan> {
     leaf.splice(rank, 0, record)
     this.#size++
     if (leaf.length <= leafRecordsMax) return
-    // Keys often arrive in ascending order: then the full leaf stays full.
+    // Keys often arrive in ascending order. In that case, keep the full leaf full.
     const cut = rank === leaf.length - 1 ? leaf.length - 1 : leaf.length >>> 1
     this.#leaves.splice(at + 1, 0, leaf.splice(cut))
   }

@@ -8,10 +8,10 @@ import { afterAllKeys, keyText } from './key-text.js'
 export interface RegionLabel {
   readonly key: string
   readonly value: string
-  /** As the client wrote them. */
+  /** The strings that the client sent. */
   readonly ttl?: string
   readonly startAt?: string
-  /** Wall clock. Absent: never. */
+  /** Wall-clock time. Absent if the label does not expire. */
   readonly expiresAtMs?: number
 }
 
@@ -101,7 +101,7 @@ interface View {
   readonly merge: LabelValues
 }
 
-/** The rules in force. It follows the etcd store and the clock. */
+/** The label rules in force, kept up to date with the etcd store and the clock. */
 export class RegionLabels {
   readonly #history: () => KeyHistory
   readonly #wallMs: () => number
@@ -114,7 +114,7 @@ export class RegionLabels {
     this.#wallMs = wallMs
   }
 
-  /** By id, in the order of ids, without expired labels. */
+  /** Indexed and sorted by id, without expired labels. */
   get rules(): ReadonlyMap<string, LabelRule> { return this.#current.rules }
   /** Rules that are still stored although all their labels have expired. */
   get expiredIds(): readonly string[] { return this.#current.expiredIds }

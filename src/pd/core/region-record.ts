@@ -13,20 +13,18 @@ export interface DownPeer {
   readonly downSeconds: number
 }
 
-/**
- * What PD knows of one region, packed: there may be a million. Immutable; a heartbeat brings a new one.
- */
+/** PD's record of one region, kept compact because there may be a million. It is immutable: each heartbeat creates a new one. */
 export class RegionRecord {
   private constructor(
     readonly regionId: RegionId,
     readonly start: string,
-    /** Empty: no bound. */
+    /** Empty if unbounded. */
     readonly end: string,
     readonly confVer: number,
     readonly version: number,
-    /** peerId, storeId, index of role; three numbers a peer. */
+    /** Three numbers per peer: peerId, storeId and the index of its role. */
     readonly packedPeers: readonly number[],
-    /** 0: not known. */
+    /** 0 if unknown. */
     readonly leaderId: PeerId,
     readonly term: number,
     readonly approximateBytes: number,
@@ -34,7 +32,7 @@ export class RegionRecord {
     readonly pending: readonly PeerId[],
     readonly down: readonly DownPeer[],
     readonly pendingProgress: number,
-    /** When its leader reported, on the monotonic clock of PD's leader. */
+    /** When its leader last reported, on the monotonic clock of PD's leader. */
     readonly heardAtMs: number,
   ) {}
 
@@ -49,22 +47,22 @@ export class RegionRecord {
       Math.round(nowMs))
   }
 
-  /** A region that nobody's leader has reported yet. */
+  /** The record of a region whose leader has not reported yet. */
   static fromRegion(region: Region, leaderId: PeerId, nowMs = 0): RegionRecord {
     return new RegionRecord(region.regionId, keyText(region.startKey), keyText(region.endKey), region.epoch.confVer,
       region.epoch.version, packPeers(region), leaderId, 0, 0, 0, nobody, nothingDown, 0, Math.round(nowMs))
   }
 
-  /** The same, as a store's digest has confirmed it. */
+  /** A copy with a new report time, for when a store's digest has confirmed the record. */
   confirmedAt(nowMs: number): RegionRecord {
     return new RegionRecord(this.regionId, this.start, this.end, this.confVer, this.version, this.packedPeers, this.leaderId, this.term,
       this.approximateBytes, this.approximateKeys, this.pending, this.down, this.pendingProgress, Math.round(nowMs))
   }
 
-  /** As it would be with other members, for plans of several moves. */
+  /** A copy with other peers, for planning several moves. */
   withPeers(peers: readonly PeerRef[]): RegionRecord { return RegionRecord.fromRegion({ ...this.region(), peers }, this.leaderId) }
 
-  /** The same range, members and leadership, and as many replicas that lag or are down. */
+  /** Whether both have the same epoch, leader and term, and equal numbers of pending and down replicas. */
   standsAs(other: RegionRecord): boolean {
     return this.version === other.version && this.confVer === other.confVer && this.leaderId === other.leaderId && this.term === other.term
       && this.pending.length === other.pending.length && this.down.length === other.down.length
@@ -101,7 +99,7 @@ export class RegionRecord {
     return this.leaderId === 0 ? undefined : this.peers().find(peer => peer.peerId === this.leaderId)
   }
 
-  /** @returns owned */
+  /** @returns a Region with owned bytes */
   region(): Region {
     return {
       regionId: this.regionId, startKey: keyBytes(this.start), endKey: keyBytes(this.end),
@@ -113,7 +111,7 @@ export class RegionRecord {
 }
 
 function packPeers(region: Region): readonly number[] {
-  // Of its exact length: an array that grows keeps room for twice as many.
+  // Allocate the exact length, because an array that grows reserves twice as much.
   const packed = new Array<number>(idsPerPeer * region.peers.length)
   let at = 0
   for (const peer of region.peers) {

@@ -15,15 +15,15 @@ export interface StoreCounts {
   readonly leaders: number
 }
 
-/** `digest`: of the regions that it leads; `knownAtMs`: when the store said the same. */
+/** `digest` covers the regions that the store leads. `knownAtMs` is when the store last reported the same digest. */
 type Counts = { regions: number; leaders: number; digest: number; knownAtMs: number }
 const nothing: StoreCounts = { regions: 0, leaders: 0 }
 
 export type PutResult = 'accepted' | 'stale'
 
 /**
- * All regions that PD knows of, by key and by id. No two overlap: a newer region takes the place of whatever it covers.
- * There may be holes, right after PD started or between the two halves' reports of a split.
+ * All regions that PD knows, by key and by id. They never overlap: a newer region replaces those that it covers. There may be
+ * holes, right after PD starts or between the reports of a split's two halves.
  */
 export class RegionTree {
   #byStart = new RegionIndex<RegionRecord>()
@@ -32,15 +32,15 @@ export class RegionTree {
   #counts = new Map<StoreId, Counts>()
   byStore = new StoreRegions()
 
-  /** Told of each record that is accepted, with the one that its region had before. */
+  /** Called for each accepted record, with the region's previous one. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
 
-  /** Grows when a region changes in more than its size. */
+  /** Increases when a region changes in anything but its size. */
   changes = 0
 
   get size(): number { return this.#byId.size }
 
-  /** A leader's heartbeat. `stale`: we know something newer, by epoch or, in the same epoch, by raft term. */
+  /** Applies a leader's heartbeat. `stale`: the tree has a newer epoch, or the same epoch with a higher Raft term. */
   putBeat(beat: RegionBeat, nowMs = 0): PutResult { return this.putRecord(RegionRecord.fromBeat(beat, nowMs)) }
 
   putRecord(record: RegionRecord): PutResult {
@@ -54,7 +54,7 @@ export class RegionTree {
     return this.#put(record, known)
   }
 
-  /** A region as others tell of it, without a leader's word: a split's halves, or the first region. */
+  /** Adds a region that its leader has not reported: the result of a split, or the first region. */
   putRegion(region: Region, leaderId: PeerId, nowMs = 0): PutResult {
     const known = this.#byId.get(region.regionId)
     const { confVer, version } = region.epoch
@@ -86,7 +86,7 @@ export class RegionTree {
     return 'accepted'
   }
 
-  /** From now on this is the other one, in no time. Nobody may use that any more. */
+  /** Takes over the contents of `other` in constant time. `other` must not be used afterwards. */
   become(other: RegionTree): void {
     this.#byStart = other.#byStart
     this.#holes = other.#holes
@@ -96,7 +96,7 @@ export class RegionTree {
     this.changes++
   }
 
-  /** The next digest of its leader's store differs then, and the store tells of it again. */
+  /** Removes a region. The next digest of its leader's store then differs, so the store reports it again. */
   forget(id: RegionId): void {
     const record = this.#byId.get(id)
     if (record !== undefined) this.#drop(record)
@@ -123,8 +123,8 @@ export class RegionTree {
   }
 
   /**
-   * A store has told of all that it leads, lately or long ago.
-   * @returns is it what we know? Then it confirms each of them.
+   * Compares a store's digest of the regions that it leads with the tree.
+   * @returns whether they match, which confirms each of those regions
    */
   confirm(store: StoreId, led: LedSummary, nowMs: number): boolean {
     const counts = this.#counts.get(store)
@@ -133,13 +133,13 @@ export class RegionTree {
     return true
   }
 
-  /** When its leader, or the leader's store for all of its regions, has last confirmed what we know. */
+  /** When the record was last confirmed, by its leader's heartbeat or by its store's digest. */
   heardAtMs(record: RegionRecord): number {
     const store = record.leaderStore
     return Math.max(record.heardAtMs, store === undefined ? -Infinity : this.#counts.get(store)?.knownAtMs ?? -Infinity)
   }
 
-  /** Has a digest of the store ever matched? */
+  /** Whether a digest of the store has ever matched. */
   isConfirmed(store: StoreId): boolean { return (this.#counts.get(store)?.knownAtMs ?? -Infinity) > -Infinity }
 
   countsOf(store: StoreId): StoreCounts { return this.#counts.get(store) ?? nothing }
@@ -152,10 +152,7 @@ export class RegionTree {
     return found?.contains(text) === true ? found : undefined
   }
 
-  /**
-   * The region that holds the greatest key below `key`: the one just left of it. An empty key stands for the end of
-   * all keys, as it does in an end key. undefined at a hole.
-   */
+  /** The region that holds the greatest key below `key`; undefined at a hole. An empty key means the end of the key space. */
   previous(key: Uint8Array): RegionRecord | undefined {
     if (key.length === 0) {
       const last = this.#byStart.last()
@@ -166,13 +163,13 @@ export class RegionTree {
     return found !== undefined && (found.end === '' || found.end >= text) ? found : undefined
   }
 
-  /** The left one first. None at a hole, or at an end of the keys. */
+  /** The adjacent regions, the left one first. There is none at a hole or at an end of the key space. */
   neighboursOf({ start, end }: RegionRecord): readonly RegionRecord[] {
     return [start === '' ? undefined : this.previous(keyBytes(start)), end === '' ? undefined : this.byKey(keyBytes(end))]
       .filter(region => region !== undefined)
   }
 
-  /** Regions that touch [start, end), ascending. Empty end: no bound. */
+  /** The regions that overlap [start, end), in ascending order. An empty end is unbounded. */
   scan(start: Uint8Array, end: Uint8Array, limit: number): RegionRecord[] {
     const from = keyText(start)
     const to = keyText(end)
@@ -188,10 +185,10 @@ export class RegionTree {
     return found
   }
 
-  /** The regions of [start, end) in at most so many runs, for maps. Keys are texts, start < end. */
+  /** Divides the regions of [start, end) into at most `runsMax` runs, for maps. The keys are texts, and start < end. */
   sample(start: string, end: string, runsMax: number): RegionRun<RegionRecord>[] { return this.#byStart.sample(start, end, runsMax) }
 
-  /** Does every key belong to a region? Only then is "no region has a peer there" more than ignorance. */
+  /** Whether every key belongs to a known region. Only then can PD conclude that a store has no replicas. */
   coversAllKeys(): boolean {
     let next = ''
     let isWhole = this.size > 0
@@ -205,7 +202,7 @@ export class RegionTree {
 
   walk(visit: (record: RegionRecord) => boolean): void { this.#byStart.walk(visit) }
 
-  /** Visits what starts after `start`; undefined: from the first on. For walks that are cut into pieces. */
+  /** Visits the regions that start after `start`, or all if it is undefined. For walks that proceed in steps. */
   walkAfter(start: string | undefined, visit: (record: RegionRecord) => boolean): void {
     if (start === undefined) this.#byStart.walk(visit)
     else this.#byStart.walkAfter(start, visit)

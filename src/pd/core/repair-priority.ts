@@ -6,10 +6,10 @@ import type { RegionRecord } from './region-record.js'
 import type { ReplicaConfig } from './replica-checker.js'
 import type { StoreView } from './store-view.js'
 
-/** A region that still waits says so again within this time, as PD goes round. */
+/** The patrol revisits a region that is still waiting within this time. */
 const rememberedMs = 2_500
 
-/** How many of the voters that the rules want are no working copy. One on a store that is being emptied still is. */
+/** How many of the required voters lack a working replica. A replica on a store that is being drained still counts as working. */
 export function missingVoters(region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: ReplicaConfig): number {
   const working = region.peers().filter(peer =>
     votes(peer) && peerViewOf(peer, region, stores, config, true).isHealthy && !region.down.some(down => down.peerId === peer.peerId))
@@ -17,8 +17,8 @@ export function missingVoters(region: RegionRecord, stores: ReadonlyMap<StoreId,
 }
 
 /**
- * Most at risk first: while a region waits for a free place, none that lacks fewer copies gets one. Only waiting for a place counts, so
- * a region that cannot be repaired at all holds nobody up.
+ * Repairs the most endangered regions first: while one waits for a free slot, none that lacks fewer replicas gets one. Only
+ * waiting for a slot counts, so a region that cannot be repaired at all blocks no others.
  */
 export class RepairPriority {
   readonly #waitedAtMs = new Map<number, number>()

@@ -27,7 +27,7 @@ export class SafePointDelay {
 
   polled(nowMs: number): void { this.#polledAtMs = nowMs }
 
-  /** @returns the safe point to send to stores. It can be below one that they know; they keep the higher. */
+  /** @returns the safe point to send to stores. It may be below one that they know, in which case they keep the higher. */
   enforced(published: Ts, nowMs: number): Ts {
     const last = this.#queue.at(-1)
     if (published > (last?.ts ?? this.#enforced)) {

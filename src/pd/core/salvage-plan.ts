@@ -12,15 +12,15 @@ export interface Survivor extends ReplicaReport { readonly storeId: StoreId }
 
 export interface SalvageSurvey {
   readonly failed: ReadonlySet<StoreId>
-  /** Of all other stores. */
+  /** The replicas on all stores that have not failed. */
   readonly survivors: readonly Survivor[]
-  /** What PD knows; perhaps nothing of what is lost. */
+  /** The regions that PD knows, which may not include the lost ones. */
   readonly routes: readonly RegionRoute[]
 }
 
-/** Keys whose majority is gone. */
+/** A key range that has lost its quorum. */
 export interface Loss extends Span {
-  /** What they go on from; writes behind the end of its log are lost. undefined: no replica is left, and all rows are lost. */
+  /** The replica to recover from; writes after the end of its log are lost. undefined if no replica is left, and all rows are lost. */
   readonly source: Survivor | undefined
   /** PD knows a later epoch than the source has applied. */
   readonly isBehind: boolean
@@ -34,27 +34,27 @@ export interface SalvageStep {
 }
 
 export interface SalvagePlan {
-  /** What can be done now, in any order. */
+  /** The steps that can run now, in any order. */
   readonly steps: readonly SalvageStep[]
-  /** What all steps together will come to, as far as can be told before logs are replayed. */
+  /** The expected overall result, as far as it is known before logs are replayed. */
   readonly losses: readonly Loss[]
-  /** Regions that have a majority left and no leader: they are left to themselves. */
+  /** Regions that still have a quorum but no leader. They are left to elect one. */
   readonly waiting: readonly RegionId[]
-  /** Every key is served, PD says so too, and nothing is left of the lost regions. */
+  /** Every key has a leader, PD's routes agree, and no replica of a lost region remains. */
   readonly isDone: boolean
-  /** For new regions. */
+  /** The epoch version for new regions. */
   readonly version: number
 }
 
-/** The failed stores, and clients, may know of splits that nobody else has heard of. */
+/** Added to the highest known version, because failed stores and clients may know of splits that no survivor does. */
 const versionMargin = 1_000
 
 const hasRows = ({ region }: Survivor): boolean => region.peers.length > 0
-/** Raft's rule for who may lead, among those that can be read. */
+/** Orders replicas by Raft's rule for the most up-to-date log, with damaged ones last. */
 const byLog = (left: Survivor, right: Survivor): number => Number(left.isDamaged) - Number(right.isDamaged)
   || right.lastTerm - left.lastTerm || right.lastIndex - left.lastIndex || left.storeId - right.storeId
 
-/** The next steps of unsafe recovery, from what is there now and nothing else: it is asked again until it says done. */
+/** Plans the next steps of unsafe recovery from the current state alone. The caller repeats it until `isDone`. */
 export function planSalvage(survey: SalvageSurvey): SalvagePlan {
   const { survivors, routes, failed } = survey
   const lost = lostRegions(survey)
@@ -68,7 +68,7 @@ export function planSalvage(survey: SalvageSurvey): SalvagePlan {
   const best = new Set(new Map(sources.toReversed().map(one => [one.region.regionId, one])).values())
   const { refounds, losses, holes } = shareOut(sources, waiting, served, routes)
   const step = (action: SalvageStep['action']) => (replica: Survivor): SalvageStep => ({ action, replica, losses: [] })
-  // Replaying may split and merge, so nothing else is decided before. Holes come last: only then is it certain that they are holes.
+  // Replays come first, because they may split and merge regions. Holes are filled last, when it is certain that they are holes.
   const replays = [...best].filter(one => one.hasTail).map(step('replay'))
   const steps = replays.length > 0 ? replays : [
     ...refounds.map(one => one.replica!.hasTail ? step('replay')(one.replica!) : one),
@@ -83,7 +83,7 @@ export function planSalvage(survey: SalvageSurvey): SalvagePlan {
   }
 }
 
-/** Without a majority among the newest members that survivors know, or newer ones that PD knows; or frozen for a merge into such a one. */
+/** The regions without a majority in their newest known membership, and those frozen for a merge into such a region. */
 function lostRegions({ failed, survivors, routes }: SalvageSurvey): ReadonlySet<RegionId> {
   const newest = new Map<RegionId, Survivor>()
   const isNewer = ({ regionId, epoch }: Region): boolean => !newest.has(regionId) || epochIsStale(newest.get(regionId)!.region.epoch, epoch)
@@ -96,14 +96,14 @@ function lostRegions({ failed, survivors, routes }: SalvageSurvey): ReadonlySet<
   return lost
 }
 
-/** A living region has taken it, and that one's replica beside it has yet to. */
+/** Whether a live region's replica on the same store has yet to apply the merge that absorbs this one. */
 const isAwaited = ({ mergesInto, storeId }: Survivor, survivors: readonly Survivor[], lost: ReadonlySet<RegionId>): boolean =>
   mergesInto !== 0 && !lost.has(mergesInto) && survivors.some(one => one.storeId === storeId && one.region.regionId === mergesInto)
 
 /**
- * Each key that nobody serves goes to the claim with the highest version. Refounding deletes the rest of a replica's rows, so it waits
- * until all better claims on them serve.
- * @param sources  the best log first
+ * Gives each unserved key to the claiming region with the highest version. Refounding deletes the rest of a replica's rows, so
+ * it waits until all higher claims on them are being served.
+ * @param sources  sorted with the best log first
  */
 function shareOut(sources: readonly Survivor[], waiting: readonly Region[], served: KeyCover, routes: readonly RegionRoute[]):
 { readonly refounds: readonly SalvageStep[]; readonly losses: readonly Loss[]; readonly holes: readonly Loss[] } {

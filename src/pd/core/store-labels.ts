@@ -12,14 +12,14 @@ const labelPattern = /^\$?[\w./-]+$/
 const isText = (text: string): boolean => labelPattern.test(text) && text.length <= ruleLimits.textLengthMax
 const shown = (text: string): string => JSON.stringify(text.length > 80 ? `${text.substring(0, 80)}…` : text)
 
-/** A store tells its door and its API version by such labels. */
+/** Labels that a store sets itself, to publish its gRPC address and API version. */
 export const isOwnLabel = (name: string): boolean => name.startsWith('karst-')
 
-/** Labels that stand for something else than a place, PD's and ours, are nobody's mistake. */
+/** False for PD's and karst's reserved labels, which do not describe a location and are exempt from strict matching. */
 const isLocation = (name: string): boolean =>
   !name.startsWith('$') && !isOwnLabel(name) && name !== 'engine' && name !== 'exclusive'
 
-/** Why labels are refused; undefined: they may be. @param changes  '' takes a label away */
+/** Why the change is invalid, or undefined. @param changes  an empty value removes the label */
 export function labelsMistake(changes: Labels, before: Labels): string | undefined {
   const entries = Object.entries(changes)
   if (entries.length === 0) return 'there is no label to set'
@@ -31,7 +31,7 @@ export function labelsMistake(changes: Labels, before: Labels): string | undefin
     + `letters, digits and _ . / -, up to ${ruleLimits.textLengthMax} characters`
 }
 
-/** With `strictly-match-label` a store names each location label, and no other. */
+/** With `strictly-match-label`, a store must have every location label and no other. */
 export function strictMistake(labels: Labels, locationLabels: readonly string[]): string | undefined {
   const missing = locationLabels.filter(name => labelOf(labels, name) === '')
   const unknown = Object.keys(labels).filter(name => isLocation(name) && !locationLabels.includes(name))
@@ -52,16 +52,16 @@ const sameLabels = (left: Labels, right: Labels): boolean => {
 }
 
 /**
- * Where a store stands is said by its own configuration and, at run time, by people. Of each label the later word counts: what people
- * said stands over restarts, until the store's own words about it change.
+ * Combines the labels in a store's configuration with those that an administrator sets at run time. For each label the later
+ * change wins: a run-time label survives restarts until the store's configuration of that label changes.
  */
 export class StoreLabels {
-  /** What stores said of themselves last, where people said something else. */
+  /** The labels that each store last registered with. Kept only if a run-time change differs from them. */
   readonly #own = new Map<StoreId, Labels>()
 
   get isEmpty(): boolean { return this.#own.size === 0 }
 
-  /** @returns the store as it is from now on */
+  /** @returns the store with the changes applied */
   changed(store: StoreMeta, changes: Labels): StoreMeta {
     const own = this.#own.get(store.storeId) ?? store.labels
     const labels = changedLabels(store.labels, changes)
@@ -70,7 +70,7 @@ export class StoreLabels {
     return { ...store, labels }
   }
 
-  /** A store says who it is. @param known  what its labels were until now */
+  /** Merges the labels of a registering store with the run-time ones. @param known  its effective labels until now */
   registered(store: StoreMeta, known: Labels | undefined): StoreMeta {
     const own = this.#own.get(store.storeId)
     if (own === undefined || known === undefined) return store

@@ -1,7 +1,7 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { RegionRecord } from './region-record.js'
 
-/** An empty region costs something, too: in balance none counts for less. */
+/** The minimum weight of a region in balancing, because an empty region has a cost too. */
 const weightBytesMin = 1 << 20
 
 export const weightOf = (region: RegionRecord): number => Math.max(region.approximateBytes, weightBytesMin)
@@ -15,7 +15,7 @@ interface Held extends Record<Part, Set<RegionId>> {
   weight: number
 }
 
-/** Which regions each store has a replica of, and how much that is. A part of the region tree. */
+/** The region tree's index by store: which regions have a replica on each store, and their total size. */
 export class StoreRegions {
   readonly #stores = new Map<StoreId, Held>()
 
@@ -28,7 +28,7 @@ export class StoreRegions {
     yield* this.#stores.get(store)?.followed ?? []
   }
 
-  /** Each call goes on behind the last one, round and round: a region that cannot move is in nobody's way. */
+  /** Returns regions round-robin, continuing after the previous call, so that an unmovable region does not block the others. */
   next(store: StoreId, part: Part, count: number): readonly RegionId[] {
     const ids = this.#stores.get(store)?.[part] ?? new Set()
     const found: RegionId[] = []

@@ -6,11 +6,11 @@ export interface SpaceConfig {
 }
 
 const gibibyte = 2 ** 30
-/** As in TiKV's PD: a store with few regions and this much left is not called full, however large its disk is. */
+/** As in TiKV's PD: a store with fewer regions and more free bytes than this is not low on space, however large its disk is. */
 const youngRegionsMax = 30
 const youngBytesMin = 8 * gibibyte
 
-/** Of what a store told of its disk. Zero capacity: it does not know. */
+/** The disk figures of a store's heartbeat. A capacity of 0 means unknown. */
 export type StoreSpace = Pick<StoreStats, 'capacityBytes' | 'availableBytes' | 'reserveBytes' | 'isDiskFull'>
 
 export const noSpaceKnown: StoreSpace = { capacityBytes: 0, availableBytes: 0, reserveBytes: 0, isDiskFull: false }
@@ -24,7 +24,7 @@ export function isLowSpace(space: StoreSpace, regions: number, config: SpaceConf
   return availableBytes < (1 - config.lowSpaceRatio) * capacityBytes
 }
 
-/** Is there room for a replica of so many bytes, beside what is held in reserve? */
+/** True if a replica of this size fits without using the reserve. */
 export function hasRoomFor(space: StoreSpace, regionBytes: number): boolean {
   return space.capacityBytes === 0 || space.availableBytes - space.reserveBytes >= regionBytes
 }

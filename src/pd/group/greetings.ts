@@ -8,8 +8,8 @@ import type { MemberNode } from '../member-node.js'
 const greetMs = 1_000
 
 /**
- * What members tell each other outside raft, once a second, because raft cannot: where a member is that has moved, that a member was
- * removed while it was away, and that stores do not reach the leader although its followers do.
+ * A message that members exchange once a second outside Raft. It carries what Raft cannot: a member's new address, that a
+ * member was removed while it was down, and that stores cannot reach the leader although its followers can.
  */
 export class Greetings {
   readonly #node: MemberNode
@@ -17,10 +17,10 @@ export class Greetings {
   readonly #channels = new Map<number, { readonly url: string; readonly channel: RpcChannel }>()
   readonly #searching = new Set<StoreId>()
   #dueMs = 0
-  /** Monotonic ms at which this member heard that it is out of the group. */
+  /** The monotonic time at which this member learned that it was removed. */
   removedAtMs: number | undefined
 
-  /** @param openChannel  undefined: it only answers */
+  /** @param openChannel  if undefined, this member answers greetings but sends none */
   constructor(node: MemberNode, openChannel: ((url: string) => RpcChannel) | undefined) {
     this.#node = node
     this.#openChannel = openChannel
@@ -28,7 +28,7 @@ export class Greetings {
 
   get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
 
-  /** A store has asked this member who leads. */
+  /** Called when a store asks this member for the leader. */
   onSearch(nodeId: number): void {
     const { leadership, state } = this.#node
     if (!state.stores.has(storeId(nodeId))) return
@@ -73,7 +73,7 @@ export class Greetings {
     if (url === undefined) return
     this.channelTo(id)?.send('GreetMember', request, { timeoutMs: greetMs }, answer => {
       if (!answer.answered) return directory.failed(id, url)
-      // It is there, and starts or is of an older version.
+      // The member is reachable, but it is still starting or runs an older version.
       if (!answer.result.ok) return
       const { memberId, members, isRemoved } = answer.result.value
       // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
@@ -84,7 +84,7 @@ export class Greetings {
     })
   }
 
-  /** To where the member is believed to be now. */
+  /** A channel to the member's current best-known address. */
   channelTo(id: number): RpcChannel | undefined {
     const url = this.#node.directory.urlOf(id)
     if (this.#channels.get(id)?.url !== url) {

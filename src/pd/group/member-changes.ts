@@ -7,10 +7,10 @@ import type { Empty, Member } from '../../wire/messages.js'
 import type { PdCommand } from '../core/commands.js'
 import type { MemberNode } from '../member-node.js'
 
-/** Ids of members that the group began with are 32-bit hashes of their names: these are above. */
+/** Founding members have 32-bit name hashes as ids. Random ids lie above that range, so the two never collide. */
 export const drawMemberId = (random: Random): number => 2 ** 32 + random.below(2 ** 20) * 2 ** 30 + random.below(2 ** 30)
 
-/** Five, and two that are about to take the place of others. */
+/** Five members, plus two replacements that are joining. */
 const membersMax = 7
 const namePattern = /^[^\s,=\p{C}]{1,128}$/u
 
@@ -20,8 +20,8 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 const namesOf = (members: readonly Member[]): string => members.map(member => member.name).join(', ')
 
 /**
- * The leader's part of adding and removing members, one at a time, and of handing leadership over. Success means that it is so now:
- * until then the answer is ServerIsBusy or NotLeader, and the client repeats its request as it does any other.
+ * Adds and removes members, one at a time, and transfers leadership. Runs on the leader. A request succeeds only once the
+ * change is complete. Until then it fails with ServerIsBusy or NotLeader, and the client's normal retries repeat it.
  */
 export class MemberChanges {
   readonly #node: MemberNode
@@ -29,7 +29,7 @@ export class MemberChanges {
 
   constructor(node: MemberNode) { this.#node = node }
 
-  /** It is awaited, and has no vote before it has started and caught up. Repeating it until then gives the same id. */
+  /** The new member has no vote until it has started and caught up. Until it starts, repeating the request returns the same id. */
   add(name: string, respond: Respond<{ readonly memberId: number }>): void {
     const members = this.#node.members().filter(member => member.role !== 'leaving')
     const known = members.find(member => member.name === name)
@@ -59,7 +59,7 @@ export class MemberChanges {
     respond(err(this.#handOver(() => true)))
   }
 
-  /** @returns undefined: that member leads */
+  /** @returns undefined if that member is already the leader */
   transfer(memberId: number): ServerError | undefined {
     const node = this.#node
     if (memberId === node.memberId) return undefined
@@ -70,8 +70,8 @@ export class MemberChanges {
   }
 
   /**
-   * The next leader would begin at the durable bound, seconds ahead: many transfers in a row would carry timestamps away, and end locks
-   * and old versions before their time. So the unused part of the window is given back first.
+   * Releases the unused TSO window before the transfer. Otherwise each new leader would start at the durable bound, seconds
+   * ahead, and many transfers in a row would push timestamps far enough to expire locks and old versions early.
    */
   #handOver(isWanted: (memberId: number) => boolean): ServerError {
     const node = this.#node
@@ -88,16 +88,16 @@ export class MemberChanges {
     return invalid(`PD has no member ${memberId}; it has ${this.#node.members().map(one => `${one.memberId} (${one.name})`).join(', ')}`)
   }
 
-  /** @param voters  those that would be left */
+  /** @param voters  the voters that would remain */
   #quorumRefusal({ name }: Member, voters: readonly Member[]): ServerError | undefined {
     if (voters.length === 0) return invalid(`${name} is the last voter of PD: let another member join first`)
     const silent = voters.filter(one => !this.#node.group.answers(one.memberId))
     if (2 * silent.length < voters.length) return undefined
-    // Not final: a leader that has just begun has not heard everybody yet.
+    // Retryable: a new leader may not have heard from every member yet.
     return busy(`without ${name} no majority of PD would be reachable: start or remove ${namesOf(silent)} first`)
   }
 
-  /** @param readers  members that will have to read the command */
+  /** @param readers  the members that must be able to decode the command */
   #obstacle(readers: readonly Member[]): ServerError | undefined {
     if (this.#isProposing || readers.some(one => one.role === 'leaving')) return busy('another membership change is under way')
     return this.#isKnownTo(readers) ? undefined : busy('membership changes wait until every node reports support for them')
@@ -106,7 +106,7 @@ export class MemberChanges {
   #isKnownTo(readers: readonly Member[]): boolean {
     const node = this.#node
     if (hasFeature(node.state.features, 'pdMembers')) return true
-    // No feature is on before the first store is there, and PD is often put together earlier.
+    // Features are enabled only after the first store has started, but PD members are often added before that.
     const knows = (one: Member): boolean => one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, 'pdMembers')
     return !node.state.isBootstrapped && readers.every(knows)
   }

@@ -1,15 +1,15 @@
 import type { PdMember } from '../core/records.js'
 
 /**
- * Where the members of PD are reached. Each source can be out of date: the configuration after a member has moved, the replicated
- * state until the moved member is reached again. So the known addresses of a member are tried in turn until it answers at one.
+ * The addresses of PD's members. Any source can be stale: the configuration after a member has moved, the replicated state
+ * until the moved member is reached again. So a member's known addresses are tried in turn until one responds.
  */
 export class MemberDirectory {
   readonly #configured: readonly PdMember[]
   readonly #recorded: () => ReadonlyMap<number, PdMember>
-  /** By the member itself. */
+  /** Addresses reported by the member itself. */
   readonly #told = new Map<number, readonly string[]>()
-  /** By another member: one that was away knows nobody who joined meanwhile. */
+  /** The member list of another member. A member that was down does not know those that joined meanwhile. */
   #listed: readonly PdMember[] = []
   /** From a member that knows no leader. The list may be outdated, so it only adds members to contact. */
   #mentioned: readonly PdMember[] = []
@@ -20,7 +20,7 @@ export class MemberDirectory {
     this.#recorded = recorded
   }
 
-  /** Until a list is heard, those that it began with: the raft of a new member knows only the founders, who may be gone. */
+  /** Falls back to the configured members until a list arrives: a new member's Raft state has only the founders, which may be gone. */
   get listedIds(): readonly number[] {
     return [...this.#listed.length > 0 ? this.#listed : this.#configured, ...this.#mentioned].map(member => member.memberId)
   }
@@ -36,13 +36,13 @@ export class MemberDirectory {
   /** The peer URL to dial now. */
   urlOf(memberId: number): string | undefined { return this.#inUse.get(memberId) ?? this.#candidates(memberId)[0] }
 
-  /** It did not answer at `url`. */
+  /** The member did not respond at `url`, so its next address is tried. */
   failed(memberId: number, url: string): void {
     const urls = this.#candidates(memberId)
     this.#inUse.set(memberId, urls[(urls.indexOf(url) + 1) % urls.length] ?? url)
   }
 
-  /** For lists: the newest that is known of it. */
+  /** The latest known name and addresses of a member, for member lists. */
   describe(memberId: number): PdMember {
     const configured = find(this.#configured, memberId)
     const recorded = this.#recorded().get(memberId) ?? find(this.#listed, memberId)

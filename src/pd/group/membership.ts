@@ -6,12 +6,12 @@ import { drawMemberId, MemberChanges } from './member-changes.js'
 import type { MemberNode } from '../member-node.js'
 
 /**
- * What a member without a history is told by one other member:
- *   fresh     we have none either
- *   founder   we have one, and began it knowing this very folder
- *   granted   the group awaits it, under the member id that comes with this
- *   refused   the group knows another folder under this name; `reason` says what the operator can do
- *   unsure    we have a history, and nobody leads here who could decide now; `members` may name who does
+ * The response to a member that starts with an empty data directory:
+ *   fresh     the responder has no history either
+ *   founder   the responder has a history, and founded the group together with this same directory
+ *   granted   the group awaits the member, under the id in the response
+ *   refused   the member cannot join, e.g. its name belongs to another directory; `reason` says what to do
+ *   unsure    the responder has a history but cannot decide now; `members` may name the leader
  */
 export type JoinVerdict = 'fresh' | 'founder' | 'granted' | 'refused' | 'unsure'
 export type JoinAnswer = Responses['JoinMember']
@@ -21,11 +21,11 @@ const heardBackoffMs = 500
 
 const quoted = (urls: readonly string[]): string => urls.map(url => url.replace(/^[a-z]+:\/\//, '')).join(',')
 
-/** Takes a member out and lets another one in, and tells those without a history who they are. For members that have one. */
+/** Answers join requests and replaces members. Runs on members that already have a history. */
 export class Membership {
   readonly #node: MemberNode
   readonly changes: MemberChanges
-  /** Tokens of the folders that this member began the group with, by name; older folders do not know any. */
+  /** The directory tokens of the members that this one founded the group with, by name. Empty in directories from older versions. */
   readonly #tokens: ReadonlyMap<string, number>
   readonly #own: { readonly name: string; readonly token: number }
 
@@ -40,7 +40,7 @@ export class Membership {
     return { verdict, reason: '', ...this.#own, memberId: 0, members: [], founders: [], ...more }
   }
 
-  /** @param from  who asks, as its Hello says */
+  /** @param from  the caller, as described by its Hello */
   join(asked: JoinQuestion, respond: (answer: Result<JoinAnswer, ServerError>) => void, from: { readonly features: bigint }): void {
     const node = this.#node
     if (this.#tokens.get(asked.name) === asked.token) {
@@ -77,7 +77,7 @@ export class Membership {
     })
   }
 
-  /** All that the newcomer may have to talk to, also before the group has let it in. */
+  /** The members that a joining member may need to contact, even before it is in the Raft configuration. */
   #reachable(): readonly Member[] {
     return this.#node.members().filter(member => !this.#node.state.retiredMembers.has(member.memberId))
   }
@@ -95,7 +95,7 @@ export class Membership {
     })
   }
 
-  /** The leader's part of `karst ctl member replace`. Repeating it while nobody has come yet gives the same id. */
+  /** The leader's part of `karst ctl member replace`. Until the replacement starts, repeating the request returns the same id. */
   replace({ name, peerUrls }: Requests['ReplaceMember'], respond: (answer: Result<{ memberId: number }, ServerError>) => void): void {
     const node = this.#node
     const members = node.members().filter(member => !node.state.retiredMembers.has(member.memberId))

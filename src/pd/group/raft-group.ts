@@ -20,7 +20,7 @@ import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from '
 import type { StateRecord } from './raft-storage.js'
 import { SnapshotAssembly, SnapshotSender } from './snapshot-pieces.js'
 
-/** What the group replicates. All calls come from within the group's turn. */
+/** The replicated state machine. It is called only from within the group's turn. */
 export interface Machine {
   apply(data: Uint8Array, term: Term): void
   encode(): Uint8Array
@@ -30,16 +30,16 @@ export interface Machine {
 export interface RaftGroupDependencies {
   readonly env: Env
   readonly memberId: number
-  /** Whom the group began with; who came later is in the log. */
+  /** The founding members. Later members are recorded in the log. */
   readonly founderIds: readonly number[]
   readonly raftLog: RaftLog
   readonly links: RaftLinks
   readonly config: PdConfig
   readonly machine: Machine
-  /** Leader, term or readiness changed; the machine is up to date with it. */
+  /** The leader, the term or the leader's readiness has changed. The state machine has applied everything up to that point. */
   readonly onChange: () => void
   readonly onTick: () => void
-  /** The lease was confirmed or proposals may have been dropped: who waits may try again. */
+  /** The lease was confirmed, so waiting requests can be retried. */
   readonly onLease: () => void
   readonly onFatal: (error: Error) => void
 }
@@ -58,21 +58,22 @@ export interface RaftGroupStatus {
 
 const noEpoch = { confVer: 0, version: 0 }
 const mebibyte = 1 << 20
-/** The log is also cut after this many bytes of entries: etcd's may be large. */
+/** The log is also compacted after this many bytes of entries, because etcd entries can be large. */
 const compactBytes = 32 * mebibyte
-/** A leader whose log has made no durable progress for so long hands over to a member whose log has; later it serves nobody. */
+/**
+ * If a leader's log makes no durable progress for `handOverMs`, it transfers leadership to a member that is ahead of it. After
+ * `leaseMs` it stops serving.
+ */
 const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
 
 export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId: storeId(id), role: 'voter' })
 
 /**
- * PD's own raft group: RawNode in async-storage mode over a RaftLog, ticks, messages to the other members,
- * log cuts, and the leader's lease. Each turn: what arrived was stepped, one batch goes to the log, the rest
- * leaves at once.
+ * PD's own Raft group. It drives a RawNode in async-storage mode over a RaftLog: ticks, messages, log compaction and the leader lease.
  *
- * The lease is measured from the moment before a round of ReadIndex leaves until a quorum has answered it.
- * Followers that answered refuse votes for leaseTicks - 1 full ticks at least, which is longer. While leadership
- * is handed over, TimeoutNow goes round that guard: so the lease is void from then on, until a new term.
+ * The lease counts from just before a ReadIndex round is sent, and takes effect once a quorum has responded. Followers that
+ * responded refuse votes for at least leaseTicks - 1 full ticks, which outlasts it. TimeoutNow bypasses that guard, so a leader
+ * transfer voids the lease for the rest of the term.
  */
 export class RaftGroup {
   readonly #deps: RaftGroupDependencies
@@ -94,18 +95,20 @@ export class RaftGroup {
   readonly #outgoing = new SnapshotSender(piece => this.#post(piece), to => { this.#node.reportSnapshot(to, false) })
   readonly #incoming = new SnapshotAssembly()
   #seen = { leader: peerId(0), term: term(0), isReady: false }
-  /** When a leader was heard last, or this member held the lease. */
+  /** When this member last heard from a leader or held the lease. */
   #heardAtMs: number | undefined
-  /** From outside, and impossible. */
+  /** The number of invalid messages received. */
   #refused = 0
-  /** When each other member last sent something, as long as the link to it stands. */
+  /** When each other member last sent a message. Cleared when its link goes down. */
   readonly #answeredAtMs = new Map<number, number>()
-  /** The last entry of the log when the latest change of members was applied. */
+  /** The last log index at the time the latest membership change was applied. */
   #changedAtIndex = 0
   /** The last term in which a leader was known. */
   #ledTerm = 0
   #syncsPending = 0
-  /** Ticks for which a sync has been under way and none has ended. Ticks, not time: a paused process has no stalled disk. */
+  /**
+   * Ticks with a sync pending and no append completed. It counts ticks, not time, so a paused process does not look like a stalled disk.
+   */
   #stalledTicks = 0
 
   constructor(deps: RaftGroupDependencies) {
@@ -136,20 +139,20 @@ export class RaftGroup {
   /** Is every write that any member has acknowledged applied here? Only a leader with a lease knows. */
   get isCurrent(): boolean { return this.hasLease && this.#applied >= this.#node.committed }
   get isLeader(): boolean { return this.#node.role === 'leader' }
-  /** Leader, and everything that was ever acknowledged is applied here. */
+  /** True on a leader that has applied an entry of its own term, and therefore every write acknowledged in earlier terms. */
   get isReadyLeader(): boolean { return this.isLeader && this.#appliedTerm === this.#node.term }
-  /** Nobody else can lead before the lease ends. */
+  /** No other member can become the leader before the lease ends. */
   get hasLease(): boolean {
     return this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
   }
-  /** For how long the log has had something to sync and has synced nothing. */
+  /** How long a sync has been pending without any progress of the log. */
   get stalledMs(): number { return this.#stalledTicks * this.#deps.config.tickMs }
   /**
-   * Of a leader: an entry is applied that left after the last change of members was committed. So a majority has that commit on disk,
-   * and no restart makes the vote of a removed member necessary again.
+   * On the leader: true once an entry that was sent after the last membership change committed has been applied. A majority
+   * then has that commit index on disk, so no restart can make a removed member's vote necessary again.
    */
   get areMembersSettled(): boolean { return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex) }
-  /** undefined: no leader was heard since this member started. */
+  /** Undefined if no leader has been heard from since this member started. */
   get sinceHeardMs(): number | undefined {
     return this.#heardAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#heardAtMs
   }
@@ -158,27 +161,27 @@ export class RaftGroup {
     return votersOutgoing.length === 0 && voters.length === 1 && voters[0] === this.#node.id
   }
 
-  /** Members of all kinds, also those on their way out or in. */
+  /** All voters and learners, including those that are joining or leaving. */
   get memberIds(): readonly number[] {
     const { voters, learners, votersOutgoing, learnersNext } = this.#node.confState
     return [...new Set([...voters, ...learners, ...votersOutgoing, ...learnersNext])]
   }
 
-  /** As the leader sees it. */
+  /** True if the member has responded to this leader recently. */
   isHeard(memberId: number): boolean {
     return this.#node.status().progress.get(peerId(memberId))?.recentActive === true
   }
 
-  /** Of a leader: is it this one, or was it heard within an election time-out, over a link that has not broken since? */
+  /** On the leader: true for itself, and for a member heard from within an election timeout over a link that is still up. */
   answers(memberId: number): boolean {
     const { electionTicks, tickMs } = this.#deps.config
     return memberId === this.#node.id || this.#driver.now() - (this.#answeredAtMs.get(memberId) ?? -Infinity) < electionTicks * tickMs
   }
 
   /**
-   * The leader takes the next step towards a group without `retired` and with all of `awaited`: out and in as learners in
-   * one joint step, which leaves itself; a learner becomes a voter once it has what we have. So an empty newcomer
-   * never counts, and the retired one never counts beside it.
+   * On the leader, takes the next step towards a configuration without `retired` and with all of `awaited`. One auto-leaving
+   * joint change removes the retired members and adds the awaited ones as learners. A learner is promoted once it has caught
+   * up. So an empty member never counts towards a quorum, and neither does the member it replaces at the same time.
    */
   reconcile(retired: ReadonlySet<number>, awaited: ReadonlyMap<number, number>): void {
     if (!this.isReadyLeader || this.#node.pendingConfIndex > this.#applied) return
@@ -221,7 +224,7 @@ export class RaftGroup {
 
   #armTick(): void {
     this.#timer = this.#env.setTimer(this.#deps.config.tickMs, () => {
-      // The next tick is a full interval away, however late this one is: ticks are never nearer than that.
+      // The next tick is a full interval away however late this one is, so ticks are never closer together than that.
       this.#armTick()
       this.#guarded(() => {
         this.#retryCampaign(this.#driver.tick())
@@ -234,15 +237,15 @@ export class RaftGroup {
     })
   }
 
-  /** Campaigns a tick after the vote guard has run out, plus dice, unless a leader is heard before. */
+  /** Campaigns one tick after the vote guard expires, plus fewer than `dice` random ticks, unless a leader is heard from first. */
   #campaignSoon(dice: number): void {
     this.#driver.hurry((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(dice), 1)
   }
 
-  /** A pre-vote may come a tick too early for the others' guards. It costs nothing to ask again soon. */
+  /** Retries a pre-vote early. It may have arrived one tick before the others' vote guards expired, and a retry disrupts nothing. */
   #retryCampaign(isNew: boolean): void {
     const { role, electionElapsed } = this.#node
-    // A split vote is tried again soon, one voter after the other, and later each time: on slow disks votes need the whole time-out.
+    // A split vote is retried early, staggered by voter. The delay grows each term, because on slow disks votes need the full timeout.
     if (this.#node.lead !== 0) this.#ledTerm = this.#node.term
     const ticks = 4 * (this.#node.term - this.#ledTerm)
     if (role === 'candidate' && electionElapsed === 1 && ticks < this.#deps.config.electionTicks) {
@@ -252,7 +255,9 @@ export class RaftGroup {
     this.#node.setRandomizedElectionTicks(electionElapsed + 3 + this.#env.random.below(4))
   }
 
-  /** Heartbeats need no disk, so nobody else would ever campaign. Where all disks are as slow, the leader stays. */
+  /**
+   * Transfers leadership off a stalled disk. Heartbeats need no disk, so no follower would campaign. If all disks stall, the leader stays.
+   */
   #watchDisk(): void {
     if (this.#syncsPending > 0) this.#stalledTicks++
     if (this.stalledMs < stall.handOverMs || !this.isLeader || this.#node.leadTransferee !== 0) return
@@ -263,12 +268,12 @@ export class RaftGroup {
 
   #confirmLease(): void {
     if (this.#isSole) return
-    // Rounds that are older than a lease bring none.
+    // A round older than the lease duration can no longer grant a lease.
     this.#driver.rounds.drop(this.#driver.now() - this.#deps.config.leaseMs)
     this.#driver.askQuorum()
   }
 
-  /** @returns false when it certainly goes nowhere now */
+  /** @returns false if the proposal was certainly dropped */
   propose(data: Uint8Array): boolean {
     if (this.#isStopped) return false
     const result = this.#node.propose(data)
@@ -304,7 +309,7 @@ export class RaftGroup {
     })
   }
 
-  /** Hands leadership to the most advanced other voter that is wanted. Our lease is void from now on in this term. */
+  /** Transfers leadership to the most up-to-date voter that `isWanted` accepts. This voids the lease for the rest of the term. */
   handOver(isWanted: (memberId: number) => boolean = () => true): boolean {
     if (!this.isLeader || this.#isSole) return false
     const others = [...this.#node.status().progress.values()]
@@ -329,7 +334,7 @@ export class RaftGroup {
     })
   }
 
-  /** A broken invariant or disk stops this node; it never goes on half-way. */
+  /** Stops this member on a failed invariant or a disk error, so that it never continues from a half-updated state. */
   #guarded(run: () => void): void {
     if (this.#isStopped) return
     try {
@@ -459,7 +464,7 @@ export class RaftGroup {
     }
   }
 
-  /** The HardState whose commit covers #applied was appended before, so the record can never be ahead of it. */
+  /** The HardState whose commit index covers #applied was appended earlier, so the state record is never ahead of it. */
   #cutLog(): void {
     const { raftLog, config } = this.#deps
     // A large state is saved less often.

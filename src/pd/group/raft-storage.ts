@@ -6,10 +6,10 @@ import { LogStateKind } from '../../engine/api.js'
 import type { LogBatch, RaftLog } from '../../engine/api.js'
 import type { ConfState, Entry, HardState, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
 
-/** PD's own group, alone in its log. */
+/** The id of PD's own group, the only one in its log. */
 export const pdRegionId = regionId(1)
 
-/** The state record: state of the machine after `index`. It is also what a raft snapshot carries. */
+/** The state machine's contents after applying `index`. A Raft snapshot carries the same data. */
 export interface StateRecord {
   readonly index: LogIndex
   readonly term: Term
@@ -45,7 +45,7 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord {
 
 const noHardState: HardState = { term: term(0), vote: peerId(0), commit: logIndex(0) }
 
-/** RaftStorage over a RaftLog. The state machine is asked for a snapshot when one is needed. */
+/** RaftStorage on top of a RaftLog. Snapshots are taken from the state machine on demand. */
 export class PdRaftStorage implements RaftStorage {
   readonly #log: RaftLog
   readonly #members: readonly NodeId[]
@@ -57,7 +57,7 @@ export class PdRaftStorage implements RaftStorage {
     this.#takeSnapshot = takeSnapshot
   }
 
-  /** undefined: nothing was saved yet, the log has everything. */
+  /** Returns undefined if no state has been saved yet, in which case the log is complete. */
   loadRecord(): StateRecord | undefined {
     const bytes = this.#log.state(pdRegionId, LogStateKind.Region)
     return bytes === undefined || bytes.length === 0 ? undefined : decodeStateRecord(bytes)
@@ -95,7 +95,7 @@ export class PdRaftStorage implements RaftStorage {
   }
 }
 
-/** Saves the state and cuts the log `keep` entries behind it; one batch, so that neither is ever without the other. */
+/** Saves the state and compacts the log up to `keep` entries before it. One batch makes the two atomic. */
 export function writeStateAndCut(batch: LogBatch, record: StateRecord, storage: PdRaftStorage, keep: number): void {
   batch.state(pdRegionId, LogStateKind.Region, encodeStateRecord(record))
   const cut = logIndex(Math.max(0, record.index - keep))

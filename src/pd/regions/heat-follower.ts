@@ -4,11 +4,11 @@ import type { RpcChannel } from '../../transport/api.js'
 import { HeatColumn } from '../core/heat/heat-column.js'
 import { HeatHistory, stepMs } from '../core/heat/heat-history.js'
 
-/** Between two questions of a follower that has everything. One that has not asks in each tick, for one column. */
+/** The polling interval of a follower that is up to date. One that is behind fetches a column every tick. */
 const pauseMs = stepMs / 2
 const answerMsMax = 5_000
 
-/** Keeps a following member's heat map up with the leader's, for the moment at which it leads itself. */
+/** Keeps a follower's copy of the heat map up to date, so that the history survives when it becomes the leader. */
 export class HeatFollower {
   readonly history = new HeatHistory()
   readonly #env: Env

@@ -4,14 +4,14 @@ import type { RpcChannel } from '../../transport/api.js'
 import type { SyncPosition } from '../../wire/member-messages.js'
 import { RegionTree } from '../core/region-tree.js'
 
-/** Between two questions of a follower that has everything. One that has not asks in each tick, for one page. */
+/** The polling interval of a follower that is up to date. One that is behind fetches a page every tick. */
 const pauseMs = 250
 const answerMsMax = 2_000
 
-/** A following member's copy of the leader's regions (core/region-feed.ts), for the moment at which it leads itself. In memory only. */
+/** A follower's in-memory copy of the leader's regions (core/region-feed.ts), so that it can serve routes as soon as it is elected. */
 export class RegionFollower {
   readonly #clock: Clock
-  /** undefined: this member leads. */
+  /** Undefined while this member leads. */
   #tree: RegionTree | undefined = new RegionTree()
   #position: SyncPosition = { term: 0, sequence: 0, copyFrom: undefined }
   #dueMs = 0
@@ -23,10 +23,10 @@ export class RegionFollower {
   }
 
   get size(): number { return this.#tree?.size ?? 0 }
-  /** Since it last had all that the leader had. */
+  /** The time since the copy was last up to date. */
   get lagMs(): number { return this.#tree === undefined ? 0 : this.#clock.monotonicMs() - this.#wholeAtMs }
 
-  /** For a leadership that begins; `resume` gives one back. */
+  /** Hands the tree to a new leadership. `resume` returns one when the leadership ends. */
   take(): RegionTree | undefined {
     const tree = this.#tree
     this.#tree = undefined

@@ -5,23 +5,24 @@ import { RegionFeed } from '../core/region-feed.js'
 import type { RegionRecord } from '../core/region-record.js'
 import type { RegionTree } from '../core/region-tree.js'
 
-/** Regions looked at between two turns of the loop: some milliseconds. */
+/** Regions processed in one event-loop turn, which takes a few milliseconds. */
 const regionsPerStep = 4_096
 
 /**
- * What a leader answers clients from. It begins with the tree that it *inherits* from its time as a follower: good enough for a route,
- * which stores correct, and not for a decision. So checkers, schedulers and figures have a tree of their own that begins empty. A region
- * enters it by its own heartbeat, or when the digest of its leader's store matches the inherited tree. Once it is whole, the other goes.
+ * The region tree that a leader serves routes from. It starts with the tree *inherited* from its time as a follower, which is
+ * good enough for routing, since stores correct stale routes, but not for scheduling. So checkers, schedulers and metrics use a
+ * *confirmed* tree that starts empty. A region enters it by its own heartbeat, or when the digest of its leader's store matches
+ * the inherited tree. The inherited tree is dropped once the confirmed one is complete.
  */
 export class Routes {
   readonly feed: RegionFeed
   readonly #env: Env
   readonly #confirmed: RegionTree
-  /** Gets all that `#confirmed` gets. */
+  /** Receives every update of `#confirmed`. */
   #inherited: RegionTree | undefined
-  /** Digests that matched, for the next walk over the inherited tree. */
+  /** Matching digests that wait for the next walk over the inherited tree. */
   #matched = new Map<StoreId, LedRegions>()
-  /** All stores of which one has. */
+  /** All stores whose digest has matched. */
   readonly #vouching = new Set<StoreId>()
   #walk: Timer | undefined
   #isAdopting = false
@@ -39,18 +40,18 @@ export class Routes {
   }
 
   get tree(): RegionTree { return this.#inherited ?? this.#confirmed }
-  /** Regions that are routed to, and of which nothing else is known yet. */
+  /** The number of regions that have a route but are not confirmed yet. */
   get unconfirmed(): number { return Math.max(0, this.tree.size - this.#confirmed.size) }
 
-  /** @returns the record as stores have told it to this leader; undefined: they have not */
+  /** @returns the confirmed record, or undefined if no store has confirmed the region with this leader */
   confirmedOf({ regionId, leaderId }: RegionRecord): RegionRecord | undefined {
     const record = this.#confirmed.byId(regionId)
     return record?.leaderId === leaderId ? record : undefined
   }
 
   /**
-   * @param isConfirmed  the confirmed regions alone explain it
-   * @returns does the inherited tree? Then the store need not tell of its regions
+   * @param isConfirmed  the digest already matches the confirmed tree
+   * @returns true if it matches the inherited tree, in which case the store need not report its regions
    */
   onDigest(led: LedRegions, isConfirmed = false): boolean {
     const inherited = this.#inherited
@@ -66,7 +67,7 @@ export class Routes {
     return true
   }
 
-  /** A walk over a million regions takes many seconds, and as much memory again. */
+  /** Takes over the whole tree. Copying a million regions would take many seconds and double the memory. */
   #adoptAll(inherited: RegionTree): void {
     this.#walk?.cancel()
     this.#confirmed.become(inherited)
@@ -105,7 +106,7 @@ export class Routes {
     if (this.#inherited !== undefined && this.unconfirmed === 0 && this.#confirmed.coversAllKeys()) this.#inherited = undefined
   }
 
-  /** @returns the tree to go on with as a follower */
+  /** @returns the tree to continue with as a follower */
   end(): RegionTree {
     this.#walk?.cancel()
     this.#confirmed.onPut = undefined

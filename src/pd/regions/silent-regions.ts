@@ -6,15 +6,14 @@ import type { RegionTree } from '../core/region-tree.js'
 import { Lazy } from '../scheduling/replica-scheduler.js'
 import type { ReplicaScheduler } from '../scheduling/replica-scheduler.js'
 
-/** Regions looked at in one tick: a few milliseconds. */
+/** Regions checked in one tick, which takes a few milliseconds. */
 const regionsPerTick = 2_048
-/** That one answer carries. */
+/** The most operators in one response. */
 const operatorsMax = 1_024
 
 /**
- * Regions that report nothing because nothing has changed in them. They may need something all the same: a store is gone, or
- * another one came. PD goes round all of them, a piece at a time, and what it wishes waits for the next report or poll of the store
- * that leads them.
+ * Checks regions that send no heartbeats because they have not changed. They may still need an operator, e.g. after a store
+ * fails or joins. PD walks all regions in batches, and each operator waits for the next report or poll of the leader's store.
  */
 export class SilentRegions {
   readonly #tree: RegionTree
@@ -23,7 +22,7 @@ export class SilentRegions {
   #after: string | undefined
   readonly #pace = new PatrolPace(regionsPerTick)
 
-  /** @param isLed  by a store that lives: nobody else would carry a wish out, and it would take the place of another */
+  /** @param isLed  true if a live store leads the region. Otherwise an operator would use a slot and never run. */
   constructor(tree: RegionTree, scheduler: ReplicaScheduler, isLed: (region: RegionRecord) => boolean) {
     this.#isLed = isLed
     this.#tree = tree
@@ -37,7 +36,7 @@ export class SilentRegions {
     const from = this.#after
     this.#after = undefined
     this.#tree.walkAfter(from, region => {
-      // Term 0: others have told of it, and its leader is only a guess.
+      // Term 0 means that the region is known only from a split or bootstrap report, and its leader is a guess.
       if (region.term > 0 && this.#isLed(region)) this.#scheduler.consider(region, views)
       if (--left > 0) return true
       this.#after = region.start
@@ -45,7 +44,7 @@ export class SilentRegions {
     })
   }
 
-  /** @param but  regions that have just been answered */
+  /** @param but  regions whose operators are already in the response */
   operatorsFor(store: StoreId, but: readonly RegionBeat[]): readonly Operator[] {
     const answered = new Set<RegionId>(but.map(beat => beat.region.regionId))
     const views = new Lazy(() => this.#scheduler.storeViews())

@@ -42,7 +42,7 @@ export interface CoordinatorPort extends Pick<Cluster, 'takeId' | 'isLed' | 'lab
   readonly checker: ReplicaScheduler
   readonly merger: RegionMerger
   readonly state: () => ClusterState
-  /** A change of scheduling was applied. */
+  /** Called after a scheduling change was proposed and its outcome is in. */
   readonly onChanged: () => void
   readonly notLeader: () => ServerError
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
@@ -54,15 +54,15 @@ export interface Running {
   readonly decisions: Decisions
 }
 
-/** Between two rounds while nothing is under way. */
+/** The interval between rounds while no operator is running. */
 const idleMs = 1_000
-/** A store has told of all its regions so long after it learned that PD does not know them. */
+/** A store is assumed to have reported all its regions this long after its first digest. */
 const tellAllMs = 5_000
 
 export const schedulingOff: ServerError = { kind: 'Unimplemented', what: 'scheduling, until every node is upgraded' }
 const tuningOff: ServerError = { kind: 'Unimplemented', what: 'this change, until every node is upgraded' }
 
-/** Runs the schedulers (core/schedule) on PD's leader, and tells them what heartbeats bring. */
+/** Runs the schedulers (core/schedule) on PD's leader, and feeds them the data from heartbeats. */
 export class Coordinator {
   readonly cluster: Cluster
   readonly history = new OperatorHistory()
@@ -70,12 +70,12 @@ export class Coordinator {
   readonly scatterer = new Scatterer(this.history)
   readonly progress = new StoreProgresses()
   readonly roundTimes = new Histogram()
-  /** Of operators that were carried out, whoever made them. */
+  /** The durations of completed operators, from any source. */
   readonly operatorTimes = new Histogram()
   readonly #port: CoordinatorPort
   #running = new Map<string, Running>()
   readonly #firstDigestAtMs = new Map<StoreId, number>()
-  /** Stores of which PD has heard all that they lead. */
+  /** Stores that have reported all the regions they lead. */
   readonly #toldAll = new Set<StoreId>()
   readonly #reportedWeights = new Map<StoreId, number>()
   #knowsAll = false
@@ -106,7 +106,7 @@ export class Coordinator {
     return hasFeature(features, 'scheduling') && hasFeature(features, 'jointMembers')
   }
 
-  /** As the replicated state has them now. */
+  /** The schedulers in the current replicated state. One is recreated when its entry changes. */
   running(): readonly Running[] {
     this.#running = new Map(this.cluster.settings().schedulers.map(entry => {
       const known = this.#running.get(entry.name)
@@ -119,7 +119,7 @@ export class Coordinator {
   round(): Round { return new Round(this.cluster, this.#port.checker.storeViews(), this.nowMs) }
   leaderBar(store: StoreId): string | undefined { return this.cluster.conditions.leaderBar(store) }
 
-  /** Why the sums of stores cannot be trusted yet in this leadership. A store that stays silent is waited for only so long. */
+  /** Why the store totals are still incomplete in this leadership. A silent store is waited for until it counts as disconnected. */
   unknown(): string | undefined {
     const { state, liveness, config, tree } = this.#port
     if (this.#knowsAll) return undefined
@@ -160,7 +160,7 @@ export class Coordinator {
     this.roundTimes.observe(this.nowMs - nowMs)
   }
 
-  /** @returns was any withdrawn? */
+  /** @returns true if any operator was cancelled */
   #withdraw(round: Round): boolean {
     const { operators, config: { rules } } = this.cluster
     const before = operators.size
@@ -191,9 +191,9 @@ export class Coordinator {
     this.change(change, () => { this.#isJudging = false })
   }
 
-  /** @param done  gets undefined when it holds */
+  /** @param done  receives undefined on success */
   change(change: SchedulingChange, done: (error: ServerError | undefined) => void): void {
-    // A PD that was made anew is paused even while a missing store keeps features off. Members that read its state know this command.
+    // A rebuilt PD starts paused, even while a missing store keeps features off. Any member that can read its state knows this command.
     const endsPause = change.kind === 'resume' && !this.cluster.settings().isUntouched
     if (!this.isPossible && !endsPause) return done(schedulingOff)
     if (isTuning(change) && !hasFeature(this.#port.state().features, 'tuning')) return done(tuningOff)
@@ -215,7 +215,7 @@ export class Coordinator {
     return merger.planFor(wish, ids) ?? 'PD is waiting to allocate more ids'
   }
 
-  // —— what PD hears
+  // --- heartbeats --------------------------------------------------------------------------------------------------
 
   onStoreBeat(store: StoreId, load: StoreLoad | undefined): void {
     if (this.#knowsAll) this.#reportedWeights.set(store, this.#port.tree.byStore.weightOn(store))
@@ -223,7 +223,7 @@ export class Coordinator {
     if (load !== undefined) this.cluster.heat.heard(store, load, this.nowMs)
   }
 
-  /** After a digest that differs the store tells all. The next one may differ again, for as long as some region has no leader. */
+  /** After a mismatch, the store reports all its regions. Later digests may keep differing while some region has no leader. */
   onDigest(store: StoreId, isSame: boolean): void {
     const firstAtMs = this.#firstDigestAtMs.get(store) ?? this.nowMs
     this.#firstDigestAtMs.set(store, firstAtMs)
@@ -243,7 +243,7 @@ export class Coordinator {
     if (before.confVer !== after.confVer) cooldowns.changed(regionId, 'replica', nowMs)
     if (from === to || from === undefined || to === undefined) return
     heat.leaderMoved(regionId, from, to, nowMs)
-    // Who had to give its leaders away may have them back as soon as it is able to.
+    // No cooldown after an eviction: the store may get its leaders back as soon as it can lead again.
     if (conditions.leaderBar(from) === undefined) cooldowns.changed(regionId, 'leader', nowMs)
     const pending = operators.pendingOf(regionId)
     if (pending === undefined && before.term > 0) conditions.doubt(from, 'has lost a leader')
@@ -263,7 +263,7 @@ export class Coordinator {
     if (operator.kind === 'transferLeader') conditions.doubt(operator.peer.storeId, 'did not complete a leader transfer')
   }
 
-  /** The store is buried. */
+  /** Called when the store is a tombstone. */
   forget(store: StoreId): void {
     this.cluster.conditions.forget(store)
     this.cluster.heat.forget(store)

@@ -11,15 +11,15 @@ export interface DispatchPort {
   readonly storeCount: () => number
 }
 
-/** Stores poll so often; in a large cluster less, so that PD is asked a thousand times a second at most. */
+/** How often stores poll. The interval grows with the cluster, so that PD gets at most 1,000 polls per second. */
 export const pollIntervalMs = (stores: number): number => Math.max(100, stores)
 
-/** Polling goes on for so long after the last step: the next operator tends to follow. */
+/** Polling continues this long after the last step, because another operator often follows. */
 const lingerMs = 2_000
-/** A step that shows no effect is sent again after so long; once it is that old, only with heartbeats. */
+/** A step without effect is resent after `resendMs`. Once it is `eagerMs` old, it is sent only in heartbeat responses. */
 const resendMs = 1_000
 const eagerMs = 30_000
-/** A scheduler's transfer is given up so long after it was first sent. Each attempt may hold up writes. */
+/** A scheduler's transfer is cancelled this long after it was first sent, because each attempt can block writes. */
 const transferMsMax = 3_000
 const operatorsMax = 1_024
 
@@ -30,12 +30,12 @@ interface Delivery {
 }
 
 /**
- * Brings operators to regions that send no heartbeats. PD only ever answers: while there are operators, the answer to a store's heartbeat
- * asks it to poll. An idle cluster does not.
+ * Delivers operators to regions that send no heartbeats. PD never calls a store, so while operators are pending, store
+ * heartbeat responses ask the stores to poll. An idle cluster does not poll.
  */
 export class OperatorDispatch {
   readonly #port: DispatchPort
-  /** By step. */
+  /** Keyed by operator step. */
   readonly #deliveries = new WeakMap<Operator, Delivery>()
   readonly #due = new Map<StoreId, RegionId[]>()
   #nowMs = 0
@@ -43,7 +43,7 @@ export class OperatorDispatch {
 
   constructor(port: DispatchPort) { this.#port = port }
 
-  /** 0: nobody needs to poll. */
+  /** 0 if stores need not poll. */
   get pollMs(): number { return this.#nowMs - this.#activeAtMs < lingerMs ? pollIntervalMs(this.#port.storeCount()) : 0 }
 
   onTick(nowMs: number): void {
@@ -76,7 +76,7 @@ export class OperatorDispatch {
     return { operators, pollMs: this.pollMs }
   }
 
-  /** By whichever answer. */
+  /** Records steps that were sent in a poll or heartbeat response. */
   sent(steps: readonly Operator[]): void {
     for (const step of steps) {
       const delivery = this.#deliveryOf(step)
@@ -85,7 +85,7 @@ export class OperatorDispatch {
     }
   }
 
-  /** Each attempt at a split costs ids, and at a merge holds up writes: these are repeated with heartbeats only. */
+  /** Splits and merges are resent only with heartbeats: each split attempt uses up ids, and each merge attempt blocks writes. */
   #isDue(step: Operator): boolean {
     const { sentAtMs } = this.#deliveryOf(step)
     return step.kind === 'splitRegion' || step.kind === 'mergeRegion' ? sentAtMs === -Infinity : this.#nowMs - sentAtMs >= resendMs

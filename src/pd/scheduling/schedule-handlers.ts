@@ -17,7 +17,7 @@ const groupLengthMax = 256
 const beyond = (limit: string, actual: number, max: number): ServerError | undefined =>
   actual > max ? { kind: 'LimitExceeded', limit, actual, max } : undefined
 
-/** PD's side of the RPCs about scheduling. */
+/** PD's handlers for the scheduling RPCs. */
 export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
   PollOperators: asLeader<'PollOperators'>(({ dispatch }, _asked, respond, { nodeId }) => { respond(ok(dispatch.poll(storeId(nodeId)))) }),
   GetScheduling: asLeader<'GetScheduling'>((leadership, _asked, respond) => { respond(ok(schedulingStatus(leadership))) }),

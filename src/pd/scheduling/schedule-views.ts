@@ -1,4 +1,4 @@
-/** What PD's leader tells people of scheduling. */
+/** The scheduling status, explanations and metrics that PD's leader reports. */
 import type { ServerError } from '../../common/errors.js'
 import { regionId, storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
@@ -17,7 +17,7 @@ import type { StoreSums } from '../core/schedule/store-sums.js'
 import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
 
-/** Of one answer. */
+/** Limits per response. */
 const decisionsMax = 20
 const hotRegionsMax = 1_000
 const leavingRegionsMax = 10
@@ -49,7 +49,7 @@ export function schedulingStatus({ coordinator, operators }: Leadership): Schedu
   }
 }
 
-/** @param regionIds  none: of all */
+/** @param regionIds  empty for all regions */
 export function operatorRecords({ coordinator, operators }: Leadership, regionIds: readonly RegionId[]): readonly OperatorRecord[] {
   const { nowMs, scatterer, history } = coordinator
   const ids = new Set(regionIds)
@@ -136,7 +136,7 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
   return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, store)], decisions })
 }
 
-/** For /metrics. What is not known has no series, and neither has a store that is removed. */
+/** For /metrics. Unknown values and removed stores have no series. */
 export function scheduleFigures(leadership: Leadership): Record<string, number> {
   const { isPaused, unknown, schedulers, stores } = schedulingStatus(leadership)
   const figures: Record<string, number> = {

@@ -37,7 +37,7 @@ export class EtcdState {
   #isImported = false
 
   get leases(): ReadonlyMap<bigint, Readonly<Lease>> { return this.#leases }
-  /** Have the keys of earlier releases been moved here? */
+  /** Whether the keys that earlier releases kept in the stores have been imported. */
   get isImported(): boolean { return this.#isImported }
   get isUntouched(): boolean {
     return !this.#isImported && this.#stamp === 0 && this.history.revision === 1n && this.history.compactRevision === 0n

@@ -27,7 +27,7 @@ export function txnBytes(txn: TxnRequest): number {
   return parts.reduce((sum, part) => sum + (part?.key?.length ?? 0) + (part?.rangeEnd?.length ?? 0) + (part?.value?.length ?? 0), 0)
 }
 
-/** What is wrong with a transaction, whatever the store holds. */
+/** Validates a transaction, independently of the store's contents. */
 export function checkTxn(txn: TxnRequest): EtcdFailure | undefined {
   const mistake = checkShape(txn, 1, { ops: 0 })
   if (mistake !== undefined) return mistake
@@ -72,7 +72,7 @@ interface Writes {
 }
 
 /**
- * Refuses what etcd refuses and no more. So a put may meet a deletion that has no upper bound, or is in a later nested transaction.
+ * Rejects exactly what etcd rejects. A put may thus overlap a deletion that has no upper bound, or is in a later nested transaction.
  * @returns undefined if a key may be put twice, or put and deleted. The two branches of a nested transaction exclude each other.
  */
 function writesOf(ops: readonly RequestOp[]): Writes | undefined {

@@ -3,15 +3,15 @@ import { StorageError } from '../../../common/errors.js'
 import { measures } from '../../../common/traffic.js'
 import { afterAllKeys, keyBytes, keyText } from '../key-text.js'
 
-/** On the clock of timestamps, which all leaders of PD share. */
+/** A period on the clock of timestamps, which all PD leaders share. */
 export interface Period {
   readonly atMs: number
   readonly ms: number
-  /** So much of it was recorded; in the rest PD changed its leader. */
+  /** How much of the period was recorded. The rest was lost to PD leader changes. */
   readonly coveredMs: number
 }
 
-/** Keys in [start, end), as key-text.ts has them, and a count for each measure. */
+/** A key range [start, end), as text (key-text.ts), with one count per measure. */
 export interface HeatSpan {
   readonly start: string
   readonly end: string
@@ -20,15 +20,17 @@ export interface HeatSpan {
 
 const width = measures.length
 
-/** What was asked of all keys in one period. The keys are cut into spans: regions as they were then, and the quiet stretches between. */
+/** One column of the heat map: the traffic of all keys in one period. Its spans are the regions of that time and the idle gaps between. */
 export class HeatColumn {
   /**
-   * @param starts  of the spans, ascending from ''
-   * @param counts  for each span, one of each measure
+   * @param starts  the start keys of the spans, ascending from ''
+   * @param counts  for each span, one count per measure
    */
   constructor(readonly period: Period, readonly starts: readonly string[], readonly counts: Float32Array) {}
 
-  /** Spans may overlap, as a region and its halves do: one that others cut is shared evenly among its pieces. */
+  /**
+   * Builds a column from spans that may overlap, like a region and its halves. A span that others cut is shared evenly among its pieces.
+   */
   static of(period: Period, spans: readonly HeatSpan[]): HeatColumn {
     const places = new Map([['', 0], [afterAllKeys, 0]])
     for (const { start, end } of spans) places.set(start, 0).set(end, 0)
@@ -43,7 +45,7 @@ export class HeatColumn {
     return new HeatColumn(period, borders.slice(0, -1), sums)
   }
 
-  /** Those in which something was asked. */
+  /** The spans that had any traffic. */
   spans(): HeatSpan[] {
     const { starts, counts: all } = this
     const spans: HeatSpan[] = []
@@ -65,10 +67,7 @@ export class HeatColumn {
     return low
   }
 
-  /**
-   * One measure for each row between two neighbouring `borders`, which ascend. A span is shared evenly among the pieces into which
-   * they cut it.
-   */
+  /** Sums one measure for each row between adjacent `borders`, which ascend. A span that they cut is shared evenly among its pieces. */
   project(borders: readonly string[], measure: number): number[] {
     const holders = borders.map(key => key === afterAllKeys ? this.starts.length : this.spanAt(key))
     const isCut = borders.map((key, at) => key !== (this.starts[holders[at]!] ?? afterAllKeys))
@@ -82,12 +81,12 @@ export class HeatColumn {
     })
   }
 
-  /** The same totals in at most `spansMax` spans. Cool neighbours are joined; a hot span keeps its borders. */
+  /** Reduces the column to at most `spansMax` spans with the same totals. Cold neighbours are joined, and a hot span keeps its borders. */
   coarsened(spansMax: number): HeatColumn {
     const { counts } = this
     const totals = measures.map(() => Number.MIN_VALUE)
     for (let at = 0; at < counts.length; at++) totals[at % width]! += counts[at]!
-    // Weights add up to `width` at most, and any two neighbouring groups weigh more than the limit.
+    // The weights sum to at most `width`, and any two adjacent groups exceed this limit, which bounds the number of groups.
     const weightMax = 2 * width / (spansMax - 1)
     const starts: string[] = []
     const sums = new Float64Array(counts.length)
@@ -105,7 +104,7 @@ export class HeatColumn {
     return new HeatColumn(this.period, starts, new Float32Array(sums.subarray(0, starts.length * width)))
   }
 
-  /** For other members of PD; schemas/pd_members.fbs has the layout. */
+  /** Encodes the column for other PD members. schemas/pd_members.fbs has the layout. */
   encode(): Uint8Array {
     const { period: { atMs, ms, coveredMs }, starts, counts } = this
     const writer = new ByteWriter('varint').u8(1).uint(atMs).uint(ms).uint(coveredMs).uint(starts.length)

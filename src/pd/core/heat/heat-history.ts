@@ -1,20 +1,20 @@
 import { HeatColumn } from './heat-column.js'
 
-/** The last minutes are kept in steps, the last hour in minutes. */
+/** The last five minutes are kept in 10-second steps, and the last hour in minutes. */
 export const stepMs = 10_000
 export const minuteMs = 60_000
 export const stepsKeptMs = 5 * minuteMs
 export const minutesKeptMs = 60 * minuteMs
-/** Of one column. Up to so many regions each has counts of its own. */
+/** The most spans in one column. Up to this many regions, each has its own counts. */
 export const spansMax = 12_288
 
-/** So that a column fits into one answer. */
+/** The limit on a column's key bytes, so that it fits into one response. */
 const columnKeyBytesMax = 2 << 20
-/** A reference to its key, and four counts. */
+/** The memory of a span: a reference to its key, and four counts. */
 const spanBytes = 24
-/** The header of a string and its entry in `#keys`. */
+/** The memory of a key apart from its text: the string header and its entry in `#keys`. */
 const keyOverheadBytes = 128
-/** With the two steps that HeatRecorder has open, that is less than 32 MiB. */
+/** Together with the two steps that HeatRecorder has open, this is less than 32 MiB. */
 const bytesMaxDefault = 26 << 20
 
 export const floorTo = (ms: number, unitMs: number): number => Math.floor(ms / unitMs) * unitMs
@@ -22,13 +22,13 @@ export const floorTo = (ms: number, unitMs: number): number => Math.floor(ms / u
 const halved = (column: HeatColumn): HeatColumn => column.coarsened(Math.min(spansMax, column.starts.length >> 1))
 
 /**
- * The columns of the heat map, in the memory of each member of PD. Over its budget it gives up resolution of keys, the oldest of the widest
- * columns first; never time, and no count.
+ * The columns of the heat map, in the memory of each PD member. Above its budget it reduces the key resolution of the widest
+ * columns, oldest first. It never drops a period or a count.
  */
 export class HeatHistory {
   readonly #steps: HeatColumn[] = []
   readonly #minutes: HeatColumn[] = []
-  /** Each heartbeat of a region brings new copies of its keys: all columns share one. */
+  /** Interned keys, shared by all columns, because each region heartbeat brings new copies. */
   readonly #keys = new Map<string, { readonly text: string; uses: number }>()
   #bytes = 0
   #untilMs = 0
@@ -36,10 +36,10 @@ export class HeatHistory {
   constructor(readonly bytesMax = bytesMaxDefault) {}
 
   get bytes(): number { return this.#bytes }
-  /** The end of the newest column; 0: there is none. */
+  /** The end of the newest column, or 0. */
   get untilMs(): number { return this.#untilMs }
 
-  /** @returns false: it is no whole step or minute that comes after all others, and is not taken */
+  /** @returns false, without adding it, unless the column is a whole step or minute after all others */
   add(column: HeatColumn): boolean {
     const { atMs, ms } = column.period
     if (atMs < this.#untilMs || (ms !== stepMs && ms !== minuteMs) || atMs % ms !== 0) return false
@@ -53,13 +53,13 @@ export class HeatHistory {
     return true
   }
 
-  /** What makes up the step or the minute that begins at `atMs`. None: nothing was recorded. */
+  /** The columns that make up the step or minute starting at `atMs`; none if nothing was recorded. */
   columnsOf(atMs: number, ms: number): readonly HeatColumn[] {
     const minute = ms === minuteMs ? this.#minutes.find(({ period }) => period.atMs === atMs) : undefined
     return minute === undefined ? this.#steps.filter(({ period }) => floorTo(period.atMs, ms) === atMs) : [minute]
   }
 
-  /** For a member that has all up to `untilMs`: minutes whose steps are gone, then steps. */
+  /** The next column for a member that has everything up to `untilMs`: first the minutes whose steps have expired, then steps. */
   after(untilMs: number): HeatColumn | undefined {
     const isNew = ({ period }: HeatColumn): boolean => period.atMs >= untilMs
     const [minute, step] = [this.#minutes.find(isNew), this.#steps.find(isNew)]
@@ -80,7 +80,7 @@ export class HeatHistory {
     while (tier.length > 0 && tier[0]!.period.atMs + tier[0]!.period.ms <= this.#untilMs - keptMs) this.#release(tier.shift()!)
   }
 
-  /** @returns false: nothing can be made smaller */
+  /** @returns false if no column can be made smaller */
   #coarsenWidest(): boolean {
     const widest = [...this.#minutes, ...this.#steps].reduce((best, one) => one.starts.length > best.starts.length ? one : best)
     if (widest.starts.length === 1) return false

@@ -7,25 +7,25 @@ import type { HeatHistory } from './heat-history.js'
 
 export interface HeatWindow {
   readonly measure: Measure
-  /** start < end, as key-text.ts has them. */
+  /** start < end, as text (key-text.ts). */
   readonly start: string
   readonly end: string
-  /** An hour apart at most. */
+  /** At most an hour apart. */
   readonly fromMs: number
   readonly toMs: number
   readonly rowsMax: number
 }
 
 export interface HeatMatrix {
-  /** One more than there are rows. */
+  /** The row boundaries, one more than there are rows. */
   readonly borders: readonly string[]
   readonly fromMs: number
   readonly columnMs: number
-  /** `coveredMs` 0: a gap. */
+  /** A `coveredMs` of 0 marks a gap in the recording. */
   readonly columns: readonly { readonly coveredMs: number; readonly counts: readonly number[] }[]
 }
 
-/** Keys by time, in steps if the window is recent enough, else in minutes. Its cost does not grow with the number of regions. */
+/** Builds the keys-by-time matrix, in steps for a recent window and otherwise in minutes. Its cost is independent of the region count. */
 export function heatMatrix(history: HeatHistory, tree: RegionTree, window: HeatWindow): HeatMatrix {
   const columnMs = window.fromMs >= history.untilMs - stepsKeptMs ? stepMs : minuteMs
   const fromMs = floorTo(window.fromMs, columnMs)
@@ -40,7 +40,7 @@ export function heatMatrix(history: HeatHistory, tree: RegionTree, window: HeatW
   return { borders, fromMs, columnMs, columns }
 }
 
-/** Rows have equally many of today's regions. Where there is room, borders that merges have removed are shown as well. */
+/** Each row has the same number of current regions. Any spare rows show borders that merges have removed. */
 function bordersOf(tree: RegionTree, columns: readonly HeatColumn[], { start, end, rowsMax }: HeatWindow): readonly string[] {
   const present = new Set([start, ...tree.sample(start, end, rowsMax).slice(1).map(({ first }) => first.start)])
   const room = rowsMax - present.size

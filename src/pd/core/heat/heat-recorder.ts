@@ -9,9 +9,9 @@ import type { HeatSpan } from './heat-column.js'
 import { floorTo, spansMax, stepMs } from './heat-history.js'
 import type { HeatHistory } from './heat-history.js'
 
-/** A step waits so long for the heartbeats that tell of its end, which come every 5 s. What is later still is booked on the next. */
+/** A step stays open this long for the heartbeats that cover its end, which come every 5 s. Later traffic is added to the next step. */
 const graceMs = 6_000
-/** With more regions than `spansMax`, so many rows are taken of one round of heartbeats, and no fewer than `storeRowsMin` of each. */
+/** With more regions than `spansMax`, one round of heartbeats is sampled down to this many rows, but at least `storeRowsMin` per store. */
 const roundRowsMax = 8_192
 const storeRowsMin = 8
 
@@ -20,7 +20,7 @@ interface OpenSpan extends HeatSpan {
   readonly counts: Counts
 }
 
-/** A step that reports still add to. */
+/** A step that still accepts reports. */
 class OpenStep {
   readonly #latest = new Map<RegionId, OpenSpan>()
   spans: HeatSpan[] = []
@@ -46,13 +46,13 @@ export interface HeatSource {
 }
 
 /**
- * Makes columns of what stores report, for one leadership of PD. A request is counted by the store that served it and booked on keys, so
- * neither a new leader of the region nor a split loses or doubles it. Regions that nobody asks cost nothing.
+ * Builds heat map columns from the stores' traffic reports, during one PD leadership. Each request is counted by the store that
+ * served it and attributed to keys, so a leader change or a split neither loses nor doubles it. Idle regions cost nothing.
  */
 export class HeatRecorder {
   readonly #source: HeatSource
   readonly #sinceMs: number
-  /** By their beginning. */
+  /** Indexed by their start time. */
   readonly #open = new Map<number, OpenStep>()
   #openFromMs: number
   readonly #lastReports = new Map<StoreId, { readonly id: string; readonly atMs: number }>()
@@ -65,10 +65,10 @@ export class HeatRecorder {
 
   get nowMs(): number { return this.#source.nowMs() }
 
-  /** When the store last reported that it has served something. */
+  /** When the store last reported any traffic. */
   busyAtMs(store: StoreId): number { return this.#lastReports.get(store)?.atMs ?? -Infinity }
 
-  /** The report is spread evenly over its time; the part from before this leadership is left out. */
+  /** Records a report, spread evenly over its period. The part before this leadership is dropped. */
   heard(store: StoreId, incarnation: number, traffic: Traffic): void {
     const id = `${incarnation}/${traffic.sequence}`
     if (this.#lastReports.get(store)?.id === id) return
@@ -105,7 +105,7 @@ export class HeatRecorder {
       const coveredMs = Math.min(stepMs, atMs + stepMs - this.#sinceMs)
       this.history.add(HeatColumn.of({ atMs, ms: stepMs, coveredMs }, this.#open.get(atMs)?.spans ?? []))
       this.#open.delete(atMs)
-      // Time that the process has slept through is a gap.
+      // Time during which the process was suspended becomes a gap.
       this.#openFromMs = Math.min(...this.#open.keys(), floorTo(nowMs - graceMs, stepMs))
     }
   }

@@ -1,12 +1,12 @@
 /**
- * Gives each row a column of its own, so that all of it costs least: the Hungarian method, O(rows² · columns). Of equals always the same.
- * @param costs  [row][column], whole numbers; not more rows than columns
+ * Assigns each row a distinct column at the lowest total cost: the Hungarian method, O(rows² · columns). Ties break deterministically.
+ * @param costs  integers, indexed [row][column]; no more rows than columns
  * @returns the column of each row
  */
 export function assign(costs: readonly (readonly number[])[]): readonly number[] {
   const rows = costs.length
   const columns = costs[0]?.length ?? 0
-  // Row and column 0 stand for "none": rows are counted from 1 on here.
+  // Rows and columns are numbered from 1 here, and 0 means none.
   const rowPrice = new Array<number>(rows + 1).fill(0)
   const columnPrice = new Array<number>(columns + 1).fill(0)
   const rowOf = new Array<number>(columns + 1).fill(0)

@@ -2,7 +2,7 @@ import { labelOf } from '../../../common/labels.js'
 import type { Labels } from '../../../common/labels.js'
 import type { LabelConstraint, PlacementRule } from './rule.js'
 
-/** Stores with such a label are reserved for rules that name it: as PD has it, `$…`, `engine` and `exclusive`. */
+/** A store with such a label is reserved for rules that name it. As in TiKV's PD, these are `$…`, `engine` and `exclusive`. */
 const isReserving = (key: string): boolean => key.startsWith('$') || key === 'engine' || key === 'exclusive'
 
 function holds({ key, op, values }: LabelConstraint, labels: Labels): boolean {
@@ -15,7 +15,7 @@ function holds({ key, op, values }: LabelConstraint, labels: Labels): boolean {
   }
 }
 
-/** May a store with these labels take a replica? A label without a value is none. */
+/** Whether a store with these labels satisfies the constraints. A label with an empty value counts as absent. */
 export function matches(labels: Labels, constraints: readonly LabelConstraint[]): boolean {
   for (const key in labels) {
     if (isReserving(key) && labelOf(labels, key) !== '' && !constraints.some(one => one.key === key)) return false
@@ -27,7 +27,7 @@ export function matches(labels: Labels, constraints: readonly LabelConstraint[])
 export const constraintsText = (constraints: readonly LabelConstraint[]): string =>
   constraints.map(({ key, op, values }) => [key, op, ...values].join(' ')).join(', ')
 
-/** Do two stores stand in one place, as far down as the isolation level goes? So do those that do not say where they are. */
+/** Whether two stores share their location down to the rule's isolation level. Stores without those labels count as sharing it. */
 export function isTogether(left: Labels, right: Labels, { locationLabels, isolationLevel }: PlacementRule): boolean {
   const depth = locationLabels.indexOf(isolationLevel) + 1
   return depth > 0 && locationLabels.slice(0, depth).every(label => labelOf(left, label) === labelOf(right, label))

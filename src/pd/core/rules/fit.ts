@@ -10,7 +10,7 @@ import type { KeyRules } from './layout.js'
 import { isVoting } from './rule.js'
 import type { PlacementRule } from './rule.js'
 
-/** What a region is judged by. `peers`: those that count, which is not the same for a repair and for a list of what is wrong. */
+/** The inputs for fitting a region to its rules. Which `peers` count differs between repairs and reports of violations. */
 export interface FitCase {
   readonly peers: readonly PeerView[]
   readonly rules: KeyRules
@@ -18,21 +18,20 @@ export interface FitCase {
   readonly config: SpaceConfig
 }
 
-/** Which replica serves which rule. */
+/** The assignment of replicas to rules. */
 export interface RegionFit {
-  /** In the order of the rules. Fewer than a rule's count: some are missing. */
+  /** The replicas of each rule, in rule order. Fewer than a rule's count means that some are missing. */
   readonly served: readonly (readonly PeerView[])[]
-  /** Whom no rule needs; the worst first. */
+  /** The replicas that no rule needs, worst first. */
   readonly spare: readonly PeerView[]
 }
 
-/** Levels that one location label after the other adds: a region's replicas are nearer to each other the higher it is. */
+/** The cap on a replica's nearness, which is the number of location labels that it shares with the others. */
 const nearMax = 255
 const rankMax = 63
 /**
- * What a choice costs. Each weight is more than all that is below it can add up to, for 47 replicas (core/rules/rule.ts). So first of all
- * no rule goes without; then voters that answer stay; then replicas stand apart; then nobody has to change between voter and learner; then
- * whoever leads is whom the rules want to.
+ * The cost weights of an assignment. Each exceeds the sum of all lower ones for up to 47 replicas (core/rules/rule.ts). The priorities are
+ * thus: fill every rule, keep responsive voters, isolate replicas, avoid role changes, and have the leader where the rules want it.
  */
 const weights = (() => {
   const rank = 1
@@ -50,7 +49,7 @@ export const labelsOf = (view: PeerView, stores: FitCase['stores']): StoreView['
 export const serves = (view: PeerView, rule: PlacementRule, stores: FitCase['stores']): boolean =>
   matches(labelsOf(view, stores), rule.constraints)
 
-/** How near a replica stands to all others. */
+/** The number of location labels that a replica shares with all others. */
 export function nearnessOf(view: PeerView, { peers, rules, stores }: FitCase): number {
   const own = labelsOf(view, stores)
   let near = 0
@@ -63,7 +62,7 @@ const isVoter = ({ peer }: PeerView): boolean => peer.role !== 'learner'
 const isAmiss = ({ role }: PlacementRule, { peer: { peerId } }: PeerView, leaderId: PeerId): boolean =>
   role === 'leader' ? peerId !== leaderId : role !== 'voter' && peerId === leaderId
 
-/** The better a replica is, the lower: who leads, answers, has caught up, has space, has little else to do. */
+/** Ranks replicas, best first: the leader, then by health, being caught up, free space and fewest regions. */
 function ranksOf({ peers, stores, config }: FitCase, leaderId: PeerId): ReadonlyMap<PeerView, number> {
   const grades = new Map(peers.map(view => {
     const store = stores.get(view.peer.storeId)
@@ -80,15 +79,15 @@ function ranksOf({ peers, stores, config }: FitCase, leaderId: PeerId): Readonly
 }
 
 interface Seat {
-  /** Index of the rule. */
+  /** The index of the rule. */
   readonly at: number
   readonly rule: PlacementRule
   view: PeerView
 }
 
 /**
- * Replicas stand apart, whatever they are; so do voters among themselves, since it is they who must outlive a place. Whoever learns takes
- * the part of one that votes where that helps. Each such change makes the sum of what voters share smaller, so it comes to an end.
+ * Swaps voter and learner roles where that isolates the voters better, because it is the voters that must survive the loss of a
+ * location. Each swap reduces the labels that voters share, so the loop terminates.
  */
 function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores }: FitCase, leaderId: PeerId): void {
   const [voting, learning] = [seats.filter(seat => isVoting(seat.rule)), seats.filter(seat => !isVoting(seat.rule))]
@@ -107,7 +106,7 @@ function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores 
   while (changeOne());
 }
 
-/** @param leaderId  whom to take for the leader */
+/** Assigns a region's replicas to its rules at the lowest cost. @param leaderId  the peer to treat as the leader */
 export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
   const { peers, stores, rules: { rules } } = of
   const [only] = rules
@@ -116,7 +115,7 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
   const ranks = ranksOf(of, leaderId)
   const near = new Map(peers.map(view => [view, nearnessOf(view, of)]))
   const slots = rules.flatMap((rule, at) => Array.from({ length: Math.min(rule.count, peers.length) }, () => ({ rule, at })))
-  // Who is silent for a while keeps his place against a learner that is no better placed.
+  // A briefly silent voter keeps its place against a learner that is no better placed.
   const isWhole = peers.every(view => view.isHealthy || !isVoter(view))
   const costOf = (view: PeerView, rule: PlacementRule): number => {
     if (!serves(view, rule, stores)) return 2 * weights.missing
@@ -136,14 +135,14 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
   return { served, spare }
 }
 
-/** Replicas that lead and should not, or should and do not. */
+/** The number of replicas that lead against their rule, or should lead and do not. */
 export function amiss({ served }: RegionFit, { rules }: KeyRules, leaderId: PeerId): number {
   return rules.reduce((sum, rule, at) => sum + served[at]!.filter(view => isAmiss(rule, view, leaderId)).length, 0)
 }
 
 /**
- * How far from the rules it would be to have this one lead; 0: as they want it.
- * @param known  the fit with this one as leader, where that is known
+ * How badly this replica would fit the rules as the leader; 0 if it fits.
+ * @param known  the fit with this replica as leader, if already computed
  */
 export function leaderMisfit(view: PeerView, of: FitCase, known?: RegionFit): number {
   const { rules, stores, peers } = of

@@ -8,24 +8,24 @@ import { Places } from './places.js'
 import { compareRules, holding, isVoting, ruleLimits, ruleName } from './rule.js'
 import type { PlacementRule, RuleGroup } from './rule.js'
 
-/** What holds for all keys from `start` to the next one's. */
+/** The rules for all keys from `start` to the start of the next KeyRules. */
 export interface KeyRules {
   readonly start: string
   readonly rules: readonly PlacementRule[]
-  /** Of all rules, for the region as a whole: those of the first voters' rule that names any. */
+  /** The location labels for the whole region: those of the first rule that has any, preferring voter rules. */
   readonly locationLabels: readonly string[]
   readonly voters: number
   readonly learners: number
-  /** Some rule is not for just any voter. */
+  /** Whether any rule has a role other than `voter`. */
   readonly caresWhoLeads: boolean
-  /** Of each rule: the same where the same stores are as near to each other. */
+  /** A cache key per rule, equal for rules with the same constraints and location labels. */
   readonly placeKeys: readonly string[]
 }
 
 const nameOf = (key: string): string => key === '' ? 'the end' : `x'${toHex(keyBytes(key))}'`
 const rangeText = (start: string, end: string): string => `keys from ${start === '' ? 'the first' : nameOf(start)} to ${nameOf(end)}`
 
-/** The key space, cut where other rules begin to hold. Immutable, but for what it remembers of the stores that it was asked about last. */
+/** The key space, divided into ranges with the same rules. It is immutable, except for a cache for the most recent set of stores. */
 export class Layout {
   readonly #ranges: readonly KeyRules[]
   #stores: ReadonlyMap<StoreId, StoreView> | undefined
@@ -33,7 +33,7 @@ export class Layout {
 
   private constructor(ranges: readonly KeyRules[]) { this.#ranges = ranges }
 
-  /** @returns why regions could not live by these rules */
+  /** @returns the layout, or the reason why the rules are invalid */
   static of(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): Result<Layout, string> {
     const sorted = [...rules].sort((left, right) => compareRules(left, right, groups))
     const begins = new Map<string, PlacementRule[]>()
@@ -64,7 +64,9 @@ export class Layout {
     return ok(new Layout(ranges))
   }
 
-  /** What is too much for one region. The default rule, of which members may have other ideas, counts by itself. */
+  /**
+   * Checks the limits on a region's replicas. The default rule's count is checked separately, because members may configure it differently.
+   */
   excess(): string | undefined {
     const { replicasMax, votersMax } = ruleLimits
     for (const [at, { start, rules, voters }] of this.#ranges.entries()) {
@@ -78,7 +80,7 @@ export class Layout {
 
   at(key: string): KeyRules { return this.#ranges[this.#indexOf(key)]! }
 
-  /** Where a region of these keys has to be cut, so that one set of rules holds for each part. At most `max` keys. */
+  /** The first `max` keys at which a region must be split, so that one set of rules applies to each part. */
   bordersIn(start: string, end: string, max: number): readonly string[] {
     const found: string[] = []
     for (let at = this.#indexOf(start) + 1; at < this.#ranges.length && found.length < max; at++) {
@@ -89,7 +91,7 @@ export class Layout {
     return found
   }
 
-  /** Where replicas of a rule may stand. @param at  its index in `rules` */
+  /** The locations that a rule allows. @param at  the rule's index in `of.rules` */
   places(of: KeyRules, at: number, stores: ReadonlyMap<StoreId, StoreView>): Places {
     if (this.#stores !== stores) {
       this.#places.clear()

@@ -8,7 +8,7 @@ import type { PlacementChange } from './placement-state.js'
 import { compareRules, constraintOps, ruleLimits, ruleName, ruleRoles } from './rule.js'
 import type { LabelConstraint, PlacementRule, RuleGroup } from './rule.js'
 
-/** PD's JSON of a rule. Keys are hex of engine keys, as regions have them. */
+/** A rule in the JSON format of TiKV's PD. Keys are engine keys in hex, like region boundaries. */
 export interface RuleJson {
   readonly group_id: string
   readonly id: string
@@ -46,7 +46,7 @@ export function ruleJson(rule: PlacementRule): RuleJson {
   }
 }
 
-/** In the order in which they hold. */
+/** The groups and their rules, in order of precedence, lowest first. */
 export function bundlesJson(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): readonly BundleJson[] {
   const ids = [...new Set([...rules.map(rule => rule.group), ...groups.keys()])]
   const byGroup = new Map(ids.map((id): [string, RuleJson[]] => [id, []]))
@@ -64,11 +64,11 @@ const names = { pattern: namePattern, allowed: 'printable ASCII without spaces' 
 const labels = { pattern: labelPattern, allowed: 'letters, digits and _ . / -' }
 type Kind = typeof names
 
-/** Reads one object, and remembers everything that is wrong with it. What it returns counts only if nothing was. */
+/** Reads the fields of one JSON object and collects all errors. The returned values are valid only if there were none. */
 class Fields {
   readonly #value: Readonly<Record<string, unknown>>
   readonly #mistakes: string[]
-  /** For people: whose fields these are. */
+  /** The object's description in error messages. */
   where: string
 
   constructor(value: Readonly<Record<string, unknown>>, where: string, mistakes: string[]) {
@@ -121,7 +121,7 @@ class Fields {
     return found ?? choices[0]!
   }
 
-  /** A border of regions. Empty: none on this side. Stores split among TiDB's keys only once all nodes support that. */
+  /** Reads a region boundary; empty means unbounded. Stores split among TiDB's keys only once all nodes support that. */
   key(key: string): string {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
@@ -159,7 +159,7 @@ function constraintOf(value: Readonly<Record<string, unknown>>, where: string, m
   return constraint
 }
 
-/** @param group  of the bundle that it came in */
+/** @param group  the id of the enclosing bundle, if any */
 function ruleOf(value: Readonly<Record<string, unknown>>, group: string | undefined, mistakes: string[]): PlacementRule {
   const fields = new Fields(group === undefined ? value : { group_id: group, ...value }, 'a rule', mistakes)
   const name = { group: fields.text('group_id', names), id: fields.text('id', names) }
@@ -202,7 +202,9 @@ function bundleOf(value: Readonly<Record<string, unknown>>, mistakes: string[]):
   ]
 }
 
-/** `{"group_id": …, "id": …, "action": "del"}`, or "add" with a rule, as in PD's batches; "group" sets a group alone. */
+/**
+ * Parses a batch operation as in TiKV's PD: `{"group_id": …, "id": …, "action": "del"}`, or "add" with a rule. "group" sets only a group.
+ */
 function actionOf({ action, ...value }: Readonly<Record<string, unknown>>, mistakes: string[]): PlacementChange {
   const fields = new Fields({ action, ...value }, 'a change', mistakes)
   if (action === 'group') return { kind: 'putGroup', group: groupOf(fields) }
@@ -223,8 +225,8 @@ function changesOf(value: unknown, mistakes: string[]): readonly PlacementChange
 const mistakesTold = 10
 
 /**
- * What PD's users write: a rule, a group with all of its rules, which takes the place of what the group had, a change of a batch, or a
- * list of these. @returns every mistake, a sentence each
+ * Parses placement JSON: a rule, a group with all its rules (which replace the group's current ones), a batch operation, or a
+ * list of these. @returns the changes, or the errors as one message
  */
 export function parsePlacement(text: string): Result<readonly PlacementChange[], string> {
   const parsed = parseJson(text)

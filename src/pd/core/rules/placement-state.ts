@@ -11,24 +11,24 @@ export type PlacementChange =
   | { readonly kind: 'putRule'; readonly rule: PlacementRule }
   | { readonly kind: 'removeRule'; readonly group: string; readonly id: string }
   | { readonly kind: 'putGroup'; readonly group: RuleGroup }
-  /** With all its rules. */
+  /** Also removes all of the group's rules. */
   | { readonly kind: 'removeGroup'; readonly id: string }
 
 const changeKinds = ['putRule', 'removeRule', 'putGroup', 'removeGroup'] as const satisfies readonly PlacementChange['kind'][]
 const nobody: ReplicationDefaults = { maxReplicas: 0, locationLabels: [], isolationLevel: '' }
-/** Unlike names for people, no two rules have the same. */
+/** A rule's unique key. Display names (`ruleName`) can collide. */
 const keyOf = ({ group, id }: Pick<PlacementRule, 'group' | 'id'>): string => `${group}\n${id}`
 const defaultKey = keyOf({ group: defaultGroup, id: defaultRuleId })
 
 /**
- * Rules that people have set: a part of PD's replicated state. Immutable: each change makes another one, or is refused as a whole. The
- * default rule is as the configuration says, until somebody sets or removes it here.
+ * The placement rules that operators have set; part of PD's replicated state. It is immutable: a batch of changes produces a
+ * new state or is rejected as a whole. The default rule follows the configuration until it is set or removed here.
  */
 export class PlacementState {
   static readonly empty = new PlacementState(new Map(), new Map(), false)
 
   private constructor(
-    /** By group and id. */
+    /** Indexed by group and id. */
     readonly rules: ReadonlyMap<string, PlacementRule>,
     readonly groups: ReadonlyMap<string, RuleGroup>,
     readonly isDefaultRemoved: boolean,
@@ -38,13 +38,16 @@ export class PlacementState {
 
   rule(group: string, id: string): PlacementRule | undefined { return this.rules.get(keyOf({ group, id })) }
 
-  /** @param defaults  of this member's configuration */
+  /** The rules in force, including the default rule. @param defaults  from this member's configuration */
   effective(defaults: ReplicationDefaults): readonly PlacementRule[] {
     const isSet = this.rules.has(defaultKey) || this.isDefaultRemoved
     return isSet ? [...this.rules.values()] : [defaultRule(defaults), ...this.rules.values()]
   }
 
-  /** Members must agree on it, and their configurations may differ: so what is refused does not depend on the default rule's count. */
+  /**
+   * Applies a batch of changes. Validation ignores the default rule's count, because all members must agree and their
+   * configurations may differ.
+   */
   changed(changes: readonly PlacementChange[]): Result<PlacementState, RequestError> {
     const rules = new Map(this.rules)
     const groups = new Map(this.groups)

@@ -12,8 +12,8 @@ interface Node {
 const emptyNode = (): Node => ({ stores: 0, children: new Map() })
 
 /**
- * Stores that a rule allows, by location: a tree with a level for each label. Tells how far apart a replica could stand from others
- * without a look at each store: thousands of regions ask for it in one go, and nearly all stand as well as they can.
+ * The stores that a rule allows, as a tree with one level per location label. It finds the best possible isolation for a replica without
+ * visiting every store, because thousands of regions are checked at once and nearly all are already well placed.
  */
 export class Places {
   readonly #labels: readonly string[]
@@ -39,8 +39,8 @@ export class Places {
   #pathOf(labels: Labels): string[] { return this.#labels.map(label => labels[label] ?? '') }
 
   /**
-   * The least that any free store shares with these (constraints.ts, sharedLevels). Infinity: none is free.
-   * @param taken  stores that have a replica; each once
+   * The fewest location labels that any free store shares with `others` (sharedLevels). Infinity if no store is free.
+   * @param taken  the stores that have a replica, each listed once
    */
   leastShared(others: readonly Labels[], taken: readonly StoreView[]): number {
     const held = taken.filter(({ meta, liveness }) => meta.state === 'up' && liveness === 'up' && matches(meta.labels, this.#constraints))

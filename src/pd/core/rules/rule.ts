@@ -1,54 +1,54 @@
-/** What a replica is to be. `voter`: leader or follower, whoever is elected. */
+/** The roles that a rule can require. A `voter` may be the leader or a follower. */
 export const ruleRoles = ['voter', 'leader', 'follower', 'learner'] as const
 export type RuleRole = (typeof ruleRoles)[number]
 
 export const constraintOps = ['in', 'notIn', 'exists', 'notExists'] as const
 export type ConstraintOp = (typeof constraintOps)[number]
 
-/** What the labels of a store must be like. `values`: of `in` and `notIn`. */
+/** A condition on a store's labels. `values` is for `in` and `notIn`. */
 export interface LabelConstraint {
   readonly key: string
   readonly op: ConstraintOp
   readonly values: readonly string[]
 }
 
-/** "So many replicas of this kind, of these keys, on such stores." `group` and `id` name it. */
+/** Requires `count` replicas of one role, for a key range, on matching stores. `group` and `id` identify it. */
 export interface PlacementRule {
   readonly group: string
   readonly id: string
-  /** Within the group; equal ones go by id. */
+  /** The order within the group. Ties are ordered by id. */
   readonly index: number
-  /** Rules before it in its group do not hold where this one does. */
+  /** Where this rule applies, the earlier rules of its group do not. */
   readonly isOverride: boolean
-  /** Engine keys as text (core/key-text.ts). Empty end: no bound. */
+  /** Engine keys as text (core/key-text.ts). An empty end is unbounded. */
   readonly start: string
   readonly end: string
   readonly role: RuleRole
   readonly count: number
   readonly constraints: readonly LabelConstraint[]
-  /** Most general first: the region's replicas are put where these differ. Empty: as the other rules of the range say. */
+  /** Replicas are spread over stores that differ in these, most general first. If empty, the range's other rules decide. */
   readonly locationLabels: readonly string[]
-  /** One of `locationLabels`: replicas of this rule never share it. Empty: they may if nothing better is there. */
+  /** One of `locationLabels`, whose value this rule's replicas must never share. If empty, they may when there is no better store. */
   readonly isolationLevel: string
 }
 
-/** Groups that nobody has described have index 0 and override nothing. */
+/** A group that is not defined has index 0 and overrides nothing. */
 export interface RuleGroup {
   readonly id: string
   readonly index: number
-  /** Where it has a rule, those of the groups before it do not hold. */
+  /** Where this group has a rule, those of earlier groups do not apply. */
   readonly isOverride: boolean
 }
 
-/** What strangers may make PD remember, and look through for each region. */
+/** Limits on the rules that clients can make PD store, and evaluate for each region. */
 export const ruleLimits = {
   rulesMax: 10_000,
   groupsMax: 1_024,
-  /** Rules that hold for one key, overridden ones too. */
+  /** The rules that cover one key, including overridden ones. */
   rulesPerKeyMax: 64,
-  /** Of all rules together, in PD's state. */
+  /** The encoded size of all rules in PD's state. */
   stateBytesMax: 2 << 20,
-  /** Of the rules that hold for one key, all counts together. */
+  /** The total count of all rules that apply to one key. */
   replicasMax: 32,
   votersMax: 15,
   constraintsMax: 32,
@@ -58,7 +58,7 @@ export const ruleLimits = {
   indexMax: 2 ** 31 - 1,
 } as const
 
-/** The rule that `max-replicas` and `location-labels` stand for, by PD's names for it. */
+/** The name of the rule that `max-replicas` and `location-labels` define, as in TiKV's PD. */
 export const defaultGroup = 'pd'
 export const defaultRuleId = 'default'
 
@@ -81,13 +81,13 @@ export const isVoting = ({ role }: PlacementRule): boolean => role !== 'learner'
 
 const byText = (left: string, right: string): number => left < right ? -1 : left > right ? 1 : 0
 
-/** Later ones hold rather than earlier ones, where they override. */
+/** The order of precedence: an overriding rule hides those that sort before it. */
 export function compareRules(left: PlacementRule, right: PlacementRule, groups: ReadonlyMap<string, RuleGroup>): number {
   const indexOf = (rule: PlacementRule): number => groups.get(rule.group)?.index ?? 0
   return indexOf(left) - indexOf(right) || byText(left.group, right.group) || left.index - right.index || byText(left.id, right.id)
 }
 
-/** Of the rules of one key, in their order, those that hold. */
+/** Removes the overridden rules from the sorted rules of one key. */
 export function holding(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): readonly PlacementRule[] {
   let before: PlacementRule[] = []
   let ofGroup: PlacementRule[] = []

@@ -9,7 +9,7 @@ import type { PlacementRule } from './rule.js'
 const storesText = (views: readonly PeerView[]): string => views.map(({ peer }) => peer.storeId).join(' and ')
 const whereText = ({ constraints }: PlacementRule): string => constraints.length === 0 ? '' : ` (${constraintsText(constraints)})`
 
-/** What is not as a rule wants it. */
+/** The violations of one rule. */
 function mistakesOf(rule: PlacementRule, served: readonly PeerView[], stores: FitCase['stores']): readonly string[] {
   const isVote = isVoting(rule)
   const isRight = served.every(({ peer }) => (peer.role !== 'learner') === isVote)
@@ -25,7 +25,7 @@ function mistakesOf(rule: PlacementRule, served: readonly PeerView[], stores: Fi
   return mistakes
 }
 
-/** What is not as the rules want it in a region, a sentence each. A learner that nobody needs is on its way, or will go: it is none. */
+/** A region's violations of its rules, one sentence each. An unneeded learner is not one, because it is being added or removed. */
 export function violationsOf(of: FitCase, leaderId: PeerId): readonly string[] {
   const { rules: { rules }, stores } = of
   const fit = fitRegion(of, leaderId)

@@ -9,12 +9,15 @@ import type { Round, Scheduler } from './round.js'
 import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Reads and writes are work for the leader; written bytes for each replica. */
+/** Requests are load on the leader, and written bytes on every replica. */
 type Load = 'requests' | 'writtenBytes'
 
-/** Per second. A store that has less is not hot, however idle the others are. */
+/** Per second. A store with less load is never hot, however idle the others are. */
 const loadMin: Readonly<Record<Load, number>> = { requests: 500, writtenBytes: 1 << 20 }
-/** Of the mean: a store is hot above the first, is relieved down to the second, and other schedulers fill it up to the third. */
+/**
+ * Multiples of the mean load: a store is hot above the first, is relieved down to the second, and other schedulers may fill it
+ * to the third.
+ */
 const hotRatio = 1.2
 const relievedRatio = 1.05
 const guardedRatio = 1.15
@@ -34,13 +37,13 @@ function loadOf(round: Round, region: RegionRecord, load: Load): number {
 }
 
 /**
- * From this load on a region is worth moving off a hot store: if it is nearly the store's average region, or 2 % of an average store.
- * Other schedulers bring such a store only regions well below it, so the two never pass the same ones back and forth.
+ * The load at which a region is worth moving off a hot store: nearly the store's average region, or 2 % of an average store.
+ * Other schedulers move only regions well below it to such a store, so the two never pass the same ones back and forth.
  */
 const notableLoad = (store: StoreSums, load: Load, mean: number): number =>
   Math.min(0.02 * mean, 0.9 * store[load] / Math.max(1, load === 'requests' ? store.leaders : store.view.regions))
 
-/** For other schedulers: why a move would be undone by this one. */
+/** A filter for other schedulers, which rejects moves that balance-hot-region would undo. */
 export function heatGuard(round: Round, load: Load): NonNullable<Measure['refusal']> {
   if (!round.cluster.settings().isOn('balance-hot-region')) return () => undefined
   const mean = meanOf(storesOf(round, load), store => store[load])
@@ -52,8 +55,8 @@ export function heatGuard(round: Round, load: Load): NonNullable<Measure['refusa
 }
 
 /**
- * Hot read and hot write. Stores are hot, not regions: many lukewarm regions count as much as one hot one. The cheapest cure comes
- * first, a transfer to a follower; data moves only for heat that outlasts it.
+ * Balances read and write load. It looks for hot stores, not hot regions, so many warm regions count as much as one hot one. It
+ * tries the cheapest remedy first, a leader transfer, and moves data only if the store stays hot.
  */
 export class BalanceHot implements Scheduler {
   readonly #hotSinceMs: Record<Load, Map<StoreId, number>> = { requests: new Map(), writtenBytes: new Map() }
@@ -73,7 +76,7 @@ export class BalanceHot implements Scheduler {
     return round.cluster.heat.flowOf(region) === undefined ? ['it is not a hot region'] : this.#transfers.explain(round, region)
   }
 
-  /** A store that is being filled gets its share of the load with its share of the regions. */
+  /** Excludes stores that are being filled, which get their share of the load along with their share of the regions. */
   #stores(round: Round, load: Load): readonly StoreSums[] {
     return storesOf(round, load).filter(store => !round.cluster.isPreparing(store.storeId))
   }
@@ -86,7 +89,7 @@ export class BalanceHot implements Scheduler {
     this.#hotSinceMs[load] = new Map(hot.map(({ storeId }) => [storeId, before.get(storeId) ?? round.nowMs]))
   }
 
-  /** @param patience  for how many cooldowns a store has to be hot */
+  /** @param patience  for how many cooldown periods a store must have been hot */
   #measure(round: Round, load: Load, patience: number): Measure {
     const stores = this.#stores(round, load)
     const mean = meanOf(stores, store => store[load])

@@ -14,15 +14,15 @@ import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 import type { StoreWeights } from './tuning.js'
 
-/** Balancing begins where two stores differ by more than this share of the higher one, and goes on down to that one. */
+/** Balancing starts when two stores differ by more than `beginShare` of the higher score, and continues down to `endShare`. */
 const beginShare = 0.05
 const endShare = 0.02
-/** Of the cooldown, after a split. Who cuts a few regions may want to place them next; nobody does that with hundreds. */
+/** The share of the cooldown that applies after a split. A user who splits a few regions may want to place them next, but not hundreds. */
 const splitShares = { ofFew: 1 / 2, ofMany: 1 / 20 }
 const fewRegionsMax = 256
-/** Regions of one store that are looked at for one move. */
+/** The regions of one store that are considered for one move. */
 const sampleSize = 8
-/** At the low-space line a store's data weighs so many times as much as on an empty disk. */
+/** At the low-space threshold, a store's data counts this many times as much as on an empty disk. */
 const spaceFactorMax = 100
 
 /** @param unit  the score of an average region */
@@ -51,13 +51,13 @@ const leaderMeasure = (round: Round): Measure => ({
   weight: () => 1,
   isUneven: (from, to, isLevelling) =>
     exceedsTolerance(round, leaderScore(round, from), leaderScore(round, to), 1 / weightsOf(round, to).leader, isLevelling),
-  // Among many stores few regions of the source have a replica on the lowest one.
+  // With many stores, few of the source's regions have a replica on the lowest store, so sample from that store too.
   candidates: (from, lowest) => {
     const followed = round.sample(lowest, 'followed', sampleSize)
     const leadersOf = (region: RegionRecord): number => round.leaderOf(region)?.leaders ?? 0
     return [...followed, ...round.sample(from, 'led', sampleSize)].sort((left, right) => leadersOf(right) - leadersOf(left))
   },
-  // Once clients use the new regions, nobody is still placing them.
+  // Once clients use the new regions, no user is still placing them, so the cooldown after a split is waived.
   regionRefusal: (region, from) => rangeRefusal(round, region) ?? (isLoaded(from) ? undefined : splitRefusal(round, region)),
   refusal: heatGuard(round, 'requests'),
   text: store => `${store.leaders} leaders${weightText(weightsOf(round, store).leader)}`,
@@ -86,7 +86,7 @@ export function balanceLeader(): Scheduler {
   }
 }
 
-/** 1 up to high-space-ratio, then ever more steeply: disks of any size fill alike at first, and reach the low-space line together. */
+/** 1 up to high-space-ratio, then rising steeply. Disks of any size fill equally at first, and reach the low-space threshold together. */
 function spaceFactor(round: Round, store: StoreSums, added: number): number {
   const { highSpaceRatio, lowSpaceRatio } = round.cluster.config
   const { capacityBytes, availableBytes } = spaceAfter(round, store, added)
@@ -98,7 +98,7 @@ function spaceFactor(round: Round, store: StoreSums, added: number): number {
 export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round): Measure => {
   const stores = round.serving
   const regionWeight = meanOf(stores, store => store.weight) / Math.max(Number.EPSILON, meanOf(stores, store => store.view.regions))
-  // Stores are sorted by it again and again.
+  // Cached, because stores are sorted by their score repeatedly.
   const factors = new Map(stores.map(store => [store, spaceFactor(round, store, 0)]))
   const factorOf = (store: StoreSums): number => factors.get(store) ?? 1
   const score: Measure['score'] = (store, added) =>
@@ -108,10 +108,10 @@ export const balanceRegion = (): Scheduler => new Leveller(moveReplica, (round):
     name: 'replicas', stores, score, weight: weightOf,
     isUneven: (from, to, isLevelling) =>
       exceedsTolerance(round, score(from, 0), score(to, 0), regionWeight * factorOf(to) / weightsOf(round, to).region, isLevelling),
-    // Followers first: no client notices their move.
+    // Followers first, because clients do not notice their moves.
     candidates: from => [...round.sample(from, 'followed', sampleSize), ...round.sample(from, 'led', sampleSize)],
     regionRefusal: region => rangeRefusal(round, region) ?? splitRefusal(round, region),
-    // One region changes the score of a filling disk by much: what it has just given away must not come back.
+    // One region changes a nearly full disk's score a lot, so prevent the region that it just gave away from moving back.
     refusal: (region, to, from) => factorOf(from) === 1 && spaceFactor(round, to, weightOf(region)) > 1 && 2 * score(to, 0) > score(from, 0)
       ? `store ${to.storeId} would be beyond high-space-ratio` : heatRefusal(region, to, from),
     moved: (from, to) => { for (const store of [from, to]) factors.set(store, spaceFactor(round, store, 0)) },

@@ -1,16 +1,18 @@
-/** Outside names are in `…`, under `schedule.`; server/config/schedule-schema.ts explains them to people. */
+/** Names in backticks are the configuration keys under `schedule.`, which server/config/schedule-schema.ts documents. */
 export interface ScheduleConfig {
-  /** `leader-schedule-limit`: transfers under way to or from one store. TiKV counts those of the cluster, which does not scale with it. */
+  /**
+   * `leader-schedule-limit`: concurrent transfers to or from one store. TiKV's limit is per cluster, which does not scale with its size.
+   */
   readonly leaderScheduleLimit: number
-  /** `region-schedule-limit`: moves of replicas under way in the cluster. */
+  /** `region-schedule-limit`: concurrent replica moves in the cluster. */
   readonly regionScheduleLimit: number
-  /** `store-limit`: regions a minute into a store, and out of it. */
+  /** `store-limit`: regions per minute that may move into a store, and out of it. */
   readonly storeLimit: number
   /** `max-snapshot-count`. */
   readonly maxSnapshots: number
-  /** `tolerant-size-ratio`: stores may differ by so many average regions. */
+  /** `tolerant-size-ratio`: stores may differ by this many average regions. */
   readonly tolerantRegions: number
-  /** `high-space-ratio`: from this share of its disk on, a store's data weighs more. */
+  /** `high-space-ratio`: above this share of its disk, a store's data counts more in its score. */
   readonly highSpaceRatio: number
   /** `move-cooldown`. */
   readonly cooldownMs: number

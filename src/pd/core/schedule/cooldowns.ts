@@ -4,9 +4,9 @@ export type Change = 'leader' | 'replica' | 'split' | 'failure'
 
 const texts = { leader: 'its leader changed', replica: 'its replicas changed', split: 'it was split', failure: 'a move of it failed' }
 
-/** What has just changed is left alone by balance: somebody may have wanted it so, and its figures are not settled yet. */
+/** Keeps balancers away from recently changed regions: the change may have been deliberate, and their statistics have not settled. */
 export class Cooldowns {
-  /** Each in the order of time. */
+  /** Each map is in order of time. */
   readonly #changedAtMs: Record<Change, Map<RegionId, number>> =
     { leader: new Map(), replica: new Map(), split: new Map(), failure: new Map() }
 
@@ -17,7 +17,7 @@ export class Cooldowns {
     this.#changedAtMs[change].set(region, nowMs)
   }
 
-  /** @param share  of the cooldown that has to pass */
+  /** @param share  the fraction of the cooldown that must have passed */
   refusal(region: RegionId, change: Change, nowMs: number, share = 1): string | undefined {
     const agoMs = nowMs - (this.#changedAtMs[change].get(region) ?? -Infinity)
     const leftMs = share * this.cooldownMs - agoMs

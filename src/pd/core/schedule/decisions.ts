@@ -8,7 +8,7 @@ export interface Decision {
   readonly scheduler: string
   readonly atMs: number
   readonly text: string
-  /** 0: nothing was moved. */
+  /** 0 if nothing was moved. */
   readonly regionId: RegionId | 0
   readonly storeIds: readonly StoreId[]
   readonly rejected: readonly Rejection[]
@@ -25,7 +25,7 @@ export class Decisions {
   get verdict(): string { return this.#verdict?.text ?? 'it has not run yet' }
   get all(): readonly Decision[] { return this.#verdict === undefined ? this.#moves : [...this.#moves, this.#verdict] }
 
-  /** Notes a reason against a candidate, if there is one. @returns there is none */
+  /** Records the reason against a candidate, if there is one. @returns true if there is none */
   accepts(regionId: RegionId | 0, storeId: StoreId | 0, reason: string | undefined): boolean {
     if (reason === undefined) return true
     const isNoted = (one: Rejection): boolean => one.regionId === regionId && one.reason === reason

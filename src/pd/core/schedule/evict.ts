@@ -8,10 +8,10 @@ import { transferStep } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Transfers under way for one store. */
+/** Concurrent transfers per store. */
 const batchMax = 128
 
-/** @param idleText  the verdict while `storesOf` names none */
+/** @param idleText  the verdict while `storesOf` returns no store */
 export const evictLeaders = (storesOf: (round: Round) => readonly StoreId[], idleText: string): Scheduler => ({
   run: (round, decisions) => storesOf(round).flatMap(id => round.stores.get(id) ?? []).map(store => {
     const reason = round.cluster.conditions.leaderBar(store.storeId) ?? ''
@@ -23,11 +23,11 @@ export const evictLeaders = (storesOf: (round: Round) => readonly StoreId[], idl
 function evict(round: Round, decisions: Decisions, region: RegionRecord, reason: string): void {
   const { regionId } = region
   const pending = round.cluster.operators.pendingOf(regionId)
-  // A move for balance that waits for a raft snapshot gives way.
+  // An eviction replaces a balancing move that is waiting for a Raft snapshot.
   const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
   const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId, heirRefusal(round, region, to)))
-  // An eviction goes before what the placement rules prefer.
+  // An eviction takes precedence over the placement rules' preference for the leader.
   const heir = able.find(to => transferRefusal(round, region, to) === undefined) ?? able[0]
   if (heir === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
   else round.start(decisions, region, planOf(transferStep(region, heir)), reason)

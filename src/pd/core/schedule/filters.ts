@@ -1,4 +1,7 @@
-/** Why a region or a store is no candidate; undefined: it is one. A *refusal* lasts; a *delay* is over when other moves are. */
+/**
+ * The schedulers' filters. Each returns why a region or store is not a candidate, or undefined if it is. A *refusal* is
+ * lasting, and a *delay* ends when other moves finish.
+ */
 import { peerViewOf } from '../peer-view.js'
 import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
@@ -18,7 +21,7 @@ export function busyRefusal(round: Round, region: RegionRecord): string | undefi
   return pending === undefined ? leaderlessRefusal(round, region) : `${pending.name} is under way, by ${pending.by ?? pending.source}`
 }
 
-/** Replicas move only where all are well and as the rules want them. All else is the checker's. */
+/** Balancers move replicas only of healthy regions that satisfy their rules. The replica checker handles the others. */
 export function illRefusal({ cluster: { config }, views }: Round, region: RegionRecord): string | undefined {
   for (const peer of region.peers()) {
     const { isHealthy, isLost, isPending } = peerViewOf(peer, region, views, config, true)
@@ -34,7 +37,7 @@ export function absenceRefusal({ storeId, view: { meta, liveness } }: StoreSums)
   return liveness === 'up' ? undefined : `store ${storeId} is ${liveness}`
 }
 
-// —— leaders
+// --- leaders -----------------------------------------------------------------------------------------------------
 
 export function leaderTargetRefusal(round: Round, store: StoreSums): string | undefined {
   const { conditions } = round.cluster
@@ -47,7 +50,7 @@ export function leaderTargetRefusal(round: Round, store: StoreSums): string | un
   return hasEnough ? `store ${storeId} was slow, and gets its leaders back gradually` : undefined
 }
 
-/** Whatever the placement rules prefer: could this store take the lead now? */
+/** Why this store could not take over the leadership now, regardless of the placement rules. */
 export function heirRefusal(round: Round, region: RegionRecord, store: StoreSums): string | undefined {
   const { storeId } = store
   const peer = region.peerOn(storeId)
@@ -71,9 +74,9 @@ export function transferDelay({ cluster: { config, conditions } }: Round, { stor
     : `store ${storeId} has ${transfers} transfers under way (leader-schedule-limit)`
 }
 
-// —— replicas
+// --- replicas ----------------------------------------------------------------------------------------------------
 
-/** Its disk with the moves since its last report and those under way, and with so many bytes more. */
+/** A store's expected space after the moves since its last report, those in progress, and `bytes` more. */
 export function spaceAfter({ cluster }: Round, { storeId, view: { space }, weight }: StoreSums, bytes: number): StoreSpace {
   const { capacityBytes, availableBytes, reserveBytes, isDiskFull } = space
   const coming = weight - cluster.reportedWeight(storeId) + bytes

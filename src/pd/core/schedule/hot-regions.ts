@@ -4,9 +4,9 @@ import type { Flow, RegionFlow, StoreLoad } from '../../../wire/schedule-message
 import type { RegionRecord } from '../region-record.js'
 import type { RegionTree } from '../region-tree.js'
 
-/** A new leader needs so long until clients have found it and its average is that of the region. */
+/** After a transfer, clients need this long to find the new leader, and only then does its average reflect the region's load. */
 const settleMs = 6_000
-/** What no store has confirmed for so long is forgotten: twice the longest interval of their heartbeats. */
+/** Load that no store has confirmed for this long is ignored. It is twice the longest heartbeat interval. */
 const staleMs = 120_000
 
 export const requestsOf = ({ reads, writes }: Flow): number => reads + writes
@@ -18,14 +18,14 @@ interface Heat {
 }
 
 /**
- * The busiest regions, from the heartbeats of stores, whether a scheduler looks at them or not. Heat belongs to the region, so it
- * moves with the leader at once and is counted once, however old the reports of the two stores are.
+ * The busiest regions according to store heartbeats, tracked whether or not a scheduler uses them. Load belongs to the region,
+ * so it moves with the leader at once and is counted once, however old the two stores' reports are.
  */
 export class HotRegions {
   readonly #tree: RegionTree
-  /** By the store that leads them. */
+  /** Indexed by the store that leads them. */
   readonly #heat = new Map<StoreId, Map<RegionId, Heat>>()
-  /** Requests a second for all regions that a store did not name. */
+  /** The requests per second of all regions that a store did not list individually. */
   readonly #rest = new Map<StoreId, number>()
 
   constructor(tree: RegionTree) { this.#tree = tree }
@@ -61,7 +61,7 @@ export class HotRegions {
     return leaderStore === undefined ? undefined : this.#heat.get(leaderStore)?.get(regionId)?.flow
   }
 
-  /** Per second; 0 for a region that its store does not name. */
+  /** Requests per second; 0 for a region that its store does not list among the busiest. */
   requestsOf(region: RegionRecord): number {
     const flow = this.flowOf(region)
     return flow === undefined ? 0 : requestsOf(flow)

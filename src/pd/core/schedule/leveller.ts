@@ -6,32 +6,35 @@ import type { Round, Scheduler } from './round.js'
 import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Something that stores should have equally much of, in one round. */
+/** A quantity to balance across stores, valid for one round. */
 export interface Measure {
-  /** For people, in the plural. */
+  /** Plural noun for messages. */
   readonly name: string
-  /** Those that take part. */
+  /** The stores that are balanced. */
   readonly stores: readonly StoreSums[]
-  /** @param added  with so much more of `weight`; may be negative */
+  /** @param added  a change of `weight` to score the store with; may be negative */
   score(store: StoreSums, added: number): number
   weight(region: RegionRecord): number
-  /** Is the difference worth a move? While levelling is under way a smaller one is, so that it does not end at the edge of beginning. */
+  /**
+   * True if the difference is worth a move. The tolerance is smaller while balancing is under way, so that it does not stop
+   * right at the threshold that starts it again.
+   */
   isUneven(from: StoreSums, to: StoreSums, isLevelling: boolean): boolean
-  /** Some regions to look at, the best first. */
+  /** A sample of regions to consider, best first. */
   candidates(from: StoreSums, lowest: StoreSums): readonly RegionRecord[]
   regionRefusal(region: RegionRecord, from: StoreSums): string | undefined
   refusal?(region: RegionRecord, to: StoreSums, from: StoreSums): string | undefined
-  /** For sums that are not the round's. */
+  /** Lets a measure update totals that the round does not track. */
   moved?(from: StoreSums, to: StoreSums): void
   text(store: StoreSums): string
 }
 
-/** What one run costs at most: sources that are tried, and pairs of region and target that are judged. */
+/** Bounds on the work of one run: source stores tried, and region-target pairs evaluated. */
 const sourcesMax = 32
 const pairsMax = 1_024
-/** Levelling is over when for so long nothing was moved and nothing waited. */
+/** Balancing counts as finished after this long without a move or a delayed move. */
 const levellingMs = 10_000
-/** A target must stay below where the source was even if the region is so much heavier than is known: nothing is worth moving back. */
+/** The target must stay below the source's old score even if the region is this much heavier than reported, so no move is ever undone. */
 const weightMargin = 1.25
 const explainedMax = 8
 
@@ -44,11 +47,11 @@ interface Run {
   delay: string | undefined
 }
 
-/** Moves from the stores that have most of a measure to those that have least. All balancing is this, with different measures. */
+/** Moves leaders or replicas from the highest-scoring stores to the lowest. Balance schedulers differ in the measure they pass in. */
 export class Leveller implements Scheduler {
   readonly #move: Move
   readonly #measure: (round: Round) => Measure
-  /** Sources of which nothing could be moved: the others have their turn before these are tried again. */
+  /** Sources that had nothing to move. They are skipped until the others have been tried. */
   readonly #tried = new Set<StoreId>()
   #busyAtMs = -Infinity
 
@@ -98,8 +101,9 @@ export class Leveller implements Scheduler {
   }
 
   /**
-   * Those that need not wait. Nobody on the wrong side of the mean stands in for one that does: that move would have to be made again.
-   * @param stores  the best first
+   * The stores that are not rate-limited. A store on the wrong side of the mean never replaces a delayed one, because that move
+   * would have to be made again.
+   * @param stores  best first
    */
   #ready(run: Run, stores: readonly StoreSums[], way: 'add' | 'remove', countMax = Infinity): readonly StoreSums[] {
     const ready: StoreSums[] = []
@@ -118,7 +122,7 @@ export class Leveller implements Scheduler {
   #tryRegion(run: Run, region: RegionRecord, source: StoreSums, targets: readonly StoreSums[]): boolean {
     const { round, measure, decisions } = run
     const move = this.#move
-    // A candidate for a transfer may have been found at the target, and be led by any store.
+    // A transfer candidate may have been sampled from the target's followers, so any store may lead it.
     const from = move.of === 'leader' ? round.leaderOf(region) : source
     if (from === undefined || run.pairs++ >= pairsMax) return false
     if (from !== source && (measure.score(from, 0) <= run.mean || move.delay(round, from, 'remove') !== undefined)) return false
@@ -135,7 +139,7 @@ export class Leveller implements Scheduler {
     return true
   }
 
-  /** A leadership goes to a store that has a replica, a replica to one that has none. */
+  /** The possible targets: a leader moves to a store that has a replica, a replica to a store that has none. */
   #possible(region: RegionRecord, stores: readonly StoreSums[]): readonly StoreSums[] {
     const [there, leader] = [region.peers().map(peer => peer.storeId), region.leaderStore]
     return stores.filter(({ storeId }) => storeId !== leader && there.includes(storeId) === (this.#move.of === 'leader'))

@@ -11,14 +11,14 @@ import {
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** One way to take something of a region from one store to another, with all that may speak against it. */
+/** A kind of move (leader or replica) between two stores, with the checks that can refuse or delay it. */
 export interface Move {
   readonly of: 'leader' | 'replica'
   targetRefusal(round: Round, to: StoreSums): string | undefined
   delay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined
   regionRefusal(round: Round, region: RegionRecord): string | undefined
   refusal(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined
-  /** Nothing was refused. @returns undefined: no id is at hand */
+  /** Call it after all checks have passed. @returns undefined if no peer id is available */
   plan(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): OperatorPlan | undefined
 }
 
@@ -45,7 +45,10 @@ function newPeer({ cluster }: Round, { storeId }: StoreSums): PeerRef | undefine
   return id === undefined ? undefined : { peerId: peerId(id), storeId, role: 'learner' }
 }
 
-/** The leader's replica moves, and leads there. For a moment there is a voter more: in a joint change a third one would take over. */
+/**
+ * Moves the leader's replica and makes the new replica the leader. The region briefly has an extra voter, because in a joint
+ * change a third replica would take over.
+ */
 export const moveLeader: Move = {
   of: 'replica',
   targetRefusal: (round, to) => replicaTargetRefusal(round, to) ?? leaderTargetRefusal(round, to),
@@ -72,7 +75,10 @@ const heirOf = (round: Round, region: RegionRecord): StoreSums | undefined =>
 const keepsLead = (round: Round, region: RegionRecord, from: StoreSums): boolean =>
   region.leaderStore === from.storeId && heirOf(round, region) === undefined
 
-/** A learner catches up and takes the place of a replica. If that leads, it hands over before; where nobody else may lead, afterwards. */
+/**
+ * Adds a learner, which catches up and replaces a replica. If that replica leads, it first transfers leadership to another
+ * voter, or to the new replica if no other voter may lead.
+ */
 export const moveReplica: Move = {
   ...moveLeader,
   targetRefusal: replicaTargetRefusal,

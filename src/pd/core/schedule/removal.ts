@@ -8,11 +8,11 @@ import { leaderlessRefusal } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** Of one store: what one question may cost, and how many obstacles are named. */
+/** Per query about a store: the most regions examined, and the most obstacles listed. */
 const regionsMax = 50_000
 const namedMax = 20
 
-/** Why a store could not be emptied as things are, and what is needed; none: it can. Stores that leave or are silent take nothing. */
+/** Why a store cannot be drained now, and what to do about it; empty if it can. Only serving stores count as targets. */
 export function removalObstacles(round: Round, store: StoreSums): readonly string[] {
   const { tree, config } = round.cluster
   const others = round.serving.filter(one => one !== store)
@@ -52,14 +52,14 @@ function lackOfStores({ rules, voters, learners }: KeyRules, leaving: StoreSums,
   return lacks.length > 0 || usable >= wanted ? lacks : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
 }
 
-/** @param shared  bytes of the leaving store's regions that each store has already, and so cannot take */
+/** @param shared  per store, the bytes of the leaving store's regions that it already holds and therefore cannot take */
 function lackOfSpace(
   { cluster: { tree, config } }: Round, leaving: StoreSums, others: readonly StoreSums[], shared: ReadonlyMap<StoreId, number>,
 ): readonly string[] {
   const roomOf = ({ view: { space, regions } }: StoreSums): number => {
     if (isLowSpace(space, regions, config)) return 0
     const belowLine = space.availableBytes - (1 - config.lowSpaceRatio) * space.capacityBytes
-    // A store with few regions may go beyond the line.
+    // A store with few regions may exceed the low-space threshold.
     return space.capacityBytes === 0 ? Infinity : belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes
   }
   const bytes = tree.byStore.bytesOn(leaving.storeId)

@@ -21,7 +21,7 @@ import type { StoreLimits } from './store-limits.js'
 import { addInfluence, influenceOf, sumsOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 
-/** What schedulers know and use, for as long as a leadership lasts. */
+/** The state and services that schedulers use. Lives for one leadership. */
 export interface Cluster {
   readonly config: ScheduleConfig & ReplicaConfig
   readonly random: Random
@@ -36,40 +36,40 @@ export interface Cluster {
   readonly limits: StoreLimits
   readonly priority: RepairPriority
   readonly settings: () => SchedulingState
-  /** Learners that are catching up on a store. */
+  /** The number of learners that are catching up on a store. */
   readonly joiningOn: (store: StoreId) => number
-  /** What a store's replicas weighed when it last told of its disk. */
+  /** The weight of a store's replicas when it last reported its disk usage. */
   readonly reportedWeight: (store: StoreId) => number
   readonly isPreparing: (store: StoreId) => boolean
-  /** By a store that confirms it. */
+  /** True if a live store has recently confirmed that it leads the region. */
   readonly isLed: (region: RegionRecord) => boolean
-  /** undefined: none at hand, soon there will be. */
+  /** Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
-  /** @returns or why the two are not merged */
+  /** @returns the plan, or why the two regions cannot merge */
   readonly mergePlan: (source: RegionRecord, target: RegionRecord) => OperatorPlan | string
   readonly start: (plan: OperatorPlan, reason: string) => void
 }
 
 export interface Scheduler {
-  /** Starts operators. @returns what it concludes, for people */
+  /** Starts operators. @returns a verdict for display */
   run(round: Round, decisions: Decisions): string
-  /** Why it moves a region now or does not, a sentence for each candidate. */
+  /** Why the scheduler would or would not move the region now: one sentence per candidate target. */
   explain?(round: Round, region: RegionRecord): readonly string[]
 }
 
 /**
- * One run of all schedulers. The sums are made anew each time from the region tree and the operators that live, and each operator that
- * is started is added to them: no decision rests on figures that are older than PD's own acts.
+ * One run of all schedulers. Store totals are recomputed from the region tree and the running operators, and each new operator
+ * is added to them, so every decision accounts for what PD has already started.
  */
 export class Round {
   readonly stores: ReadonlyMap<StoreId, StoreSums>
-  /** Those that are up and answer. */
+  /** The stores that are in state `up` and send heartbeats. */
   readonly serving: readonly StoreSums[]
-  /** Those of them among which leaders are balanced. */
+  /** The serving stores among which leaders are balanced. */
   readonly leading: readonly StoreSums[]
-  /** The ranges that have a scheduler of their own. */
+  /** The key ranges that have an active scatter-range scheduler. */
   readonly ranges: readonly SchedulerEntry[]
-  /** Regions that a neighbour is about to become part of. */
+  /** Regions that are the target of a running merge. */
   readonly mergeTargets = new Set<RegionId>()
   #moving = 0
 
@@ -89,10 +89,10 @@ export class Round {
     }
   }
 
-  /** Replicas that schedulers are moving. */
+  /** The number of replicas that schedulers are moving. */
   get moving(): number { return this.#moving }
 
-  /** Others each time. */
+  /** Returns different regions on each call, round-robin. */
   sample({ storeId }: StoreSums, part: Part, count: number): readonly RegionRecord[] {
     const { tree } = this.cluster
     return tree.byStore.next(storeId, part, count).flatMap(id => tree.byId(id) ?? [])
@@ -102,7 +102,7 @@ export class Round {
     return leaderStore === undefined ? undefined : this.stores.get(leaderStore)
   }
 
-  /** The stores of all replicas but the leader's; that with the fewest leaders first. */
+  /** The stores of all replicas except the leader, ordered by leader count, lowest first. */
   followersOf(region: RegionRecord): readonly StoreSums[] {
     return region.peers().flatMap(peer => peer.peerId === region.leaderId ? [] : this.stores.get(peer.storeId) ?? [])
       .sort((left, right) => left.leaders - right.leaders)

@@ -10,7 +10,7 @@ import { placeOf } from './moves.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
-/** How many voters and leaders of a group of regions each store was given. */
+/** How many voters and leaders of a scatter group each store has been assigned. */
 export type Tally = Record<'voters' | 'leaders', Map<StoreId, number>>
 
 export interface ScatterLayout {
@@ -18,7 +18,7 @@ export interface ScatterLayout {
   readonly leader: StoreId
 }
 
-/** Each voter goes to the store that has fewest of the group, as far as the rules allow; among equals it stays. So does the leader. */
+/** Assigns each voter, and then the leader, to the store with the fewest of the group that the rules allow. On a tie it stays. */
 export function scatterLayout(round: Round, region: RegionRecord, tally: Tally): ScatterLayout {
   const { views, cluster: { config } } = round
   const votersOn = ({ storeId }: PeerRef | StoreSums): number => tally.voters.get(storeId) ?? 0
@@ -45,7 +45,7 @@ export function scatterLayout(round: Round, region: RegionRecord, tally: Tally):
 
 const votersOf = (region: RegionRecord): PeerRef[] => region.peers().filter(peer => peer.role === 'voter')
 
-/** @returns none: it is so already; undefined: no ids are at hand */
+/** @returns an empty list if the region already has the layout; undefined if no peer id is available */
 export function scatterSteps(round: Round, region: RegionRecord, { voters, leader }: ScatterLayout): readonly Operator[] | undefined {
   const coming: PeerRef[] = []
   for (const storeId of voters.filter(store => region.peerOn(store) === undefined)) {

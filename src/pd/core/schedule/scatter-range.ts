@@ -12,7 +12,7 @@ import type { SchedulerEntry } from './scheduling-state.js'
 import { influenceOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'
 
-/** A longer range is levelled piece by piece: where each piece is even, the whole is. */
+/** A range with more regions is balanced in pieces: if every piece is even, so is the whole. */
 const pieceRegions = 2_048
 const sampleSize = 16
 
@@ -21,7 +21,7 @@ type Range = Pick<SchedulerEntry, 'start' | 'end'>
 export const isInRange = (region: RegionRecord, { start, end }: Range): boolean =>
   (end === '' || region.start < end) && (region.end === '' || region.end > start)
 
-/** Keeps the leaders and the replicas of one range of keys even in number, whatever else the stores hold. */
+/** Balances the leader and replica counts of one key range, regardless of what else the stores hold. */
 export class ScatterRange implements Scheduler {
   readonly #range: Range
   readonly #replicas = new Leveller(moveReplica, round => this.#measure(round, 'replica'))
@@ -60,7 +60,7 @@ export class ScatterRange implements Scheduler {
   }
 }
 
-/** Where its leader or its replicas are when its operator is done. */
+/** The stores of the region's leader or replicas once its operator has finished. */
 function storesAfter({ cluster }: Round, region: RegionRecord, of: Move['of']): readonly (StoreId | undefined)[] {
   const pending = cluster.operators.pendingOf(region.regionId)
   const { added, removed, leader } = influenceOf(pending?.steps.slice(pending.at) ?? [], region)

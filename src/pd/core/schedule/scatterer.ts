@@ -9,13 +9,13 @@ import type { Round } from './round.js'
 import { scatterLayout, scatterSteps } from './scatter-plan.js'
 import type { ScatterLayout, Tally } from './scatter-plan.js'
 
-/** No more than the history can tell the end of. */
+/** Bounded by the operator history, so that the outcome of every job can be looked up. */
 export const scatterQueueMax = historyMax
 const groupsMax = 64
-/** A group that nothing was added to for so long begins anew. */
+/** A group's tally is reset after this long without a new region. */
 const groupMs = 3 * 60_000
 const regionsPerRound = 32
-/** A region that has no leader, is not whole or has another operator for so long is given up. */
+/** A job is dropped after its region has been leaderless, unhealthy or busy with another operator for this long. */
 const unreadyMsMax = 60_000
 const attemptsMax = 3
 const reason = 'requested'
@@ -25,18 +25,18 @@ interface Job {
   readonly askedAtMs: number
   readyAtMs: number
   attempts: number
-  /** Why it waits. */
+  /** Why the job is waiting. */
   detail: string
-  /** While its operator runs. */
+  /** Set while the job's operator runs. */
   layout: ScatterLayout | undefined
 }
 
-/** Spreads regions over the stores once, because somebody asks: before a load, after a split into many. They queue for the limits. */
+/** Spreads regions over the stores once, on request, e.g. after a pre-split. Jobs wait in a queue for the store limits. */
 export class Scatterer {
   readonly decisions = new Decisions(scatterName)
   readonly #history: OperatorHistory
   readonly #jobs = new Map<RegionId, Job>()
-  /** The one that was used last is the last. */
+  /** In order of last use, oldest first. */
   readonly #groups = new Map<string, { readonly tally: Tally; readonly atMs: number }>()
 
   constructor(history: OperatorHistory) { this.#history = history }
@@ -46,7 +46,7 @@ export class Scatterer {
     return [...this.#jobs].filter(([, job]) => job.layout === undefined).map(([id, job]) => noteOf(id, job, 'waiting'))
   }
 
-  /** @returns why not */
+  /** @returns the reason if the region is not queued */
   add(regionId: RegionId, group: string, nowMs: number): string | undefined {
     if (this.#jobs.has(regionId)) return undefined
     if (this.#jobs.size >= scatterQueueMax) return `${scatterQueueMax} regions are already waiting to be scattered: retry later`
@@ -73,7 +73,7 @@ export class Scatterer {
     }
   }
 
-  /** @returns done: it is where it should be */
+  /** @returns 'done' if the region needs no move */
   #start(round: Round, region: RegionRecord, job: Job): 'done' | undefined {
     job.readyAtMs = round.nowMs
     const layout = scatterLayout(round, region, job.tally)
@@ -91,7 +91,7 @@ export class Scatterer {
     return undefined
   }
 
-  /** Its operator has ended. */
+  /** Called when the region's scatter operator ends. */
   onEnd(regionId: RegionId, outcome: string, nowMs: number): void {
     const job = this.#jobs.get(regionId)
     if (job?.layout === undefined) return
@@ -102,7 +102,7 @@ export class Scatterer {
   }
 }
 
-/** Where each store has a replica only the leader can move, and the region need not be whole for that. */
+/** If every store has a replica, only the leader can move, and that does not require all replicas to be healthy. */
 function obstacleOf(round: Round, region: RegionRecord): string | undefined {
   const hasOtherStores = round.serving.some(store => region.peerOn(store.storeId) === undefined)
   return busyRefusal(round, region) ?? (hasOtherStores ? illRefusal(round, region) : undefined)

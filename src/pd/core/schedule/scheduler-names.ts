@@ -1,7 +1,7 @@
 import { storeId } from '../../../common/ids.js'
 import type { StoreId } from '../../../common/ids.js'
 
-/** In the order in which they run: who comes first has the first choice of regions and places. */
+/** In run order. Earlier schedulers get the first choice of regions and operator slots. */
 export const schedulerKinds = [
   'evict-stopping-store', 'evict-slow-store', 'evict-leader', 'grant-leader', 'balance-hot-region', 'scatter-range', 'balance-leader',
   'balance-region', 'shuffle-leader', 'shuffle-region', 'random-merge',
@@ -11,7 +11,7 @@ export type SchedulerKind = (typeof schedulerKinds)[number]
 export const defaultSchedulers: readonly SchedulerKind[] =
   ['evict-stopping-store', 'evict-slow-store', 'balance-hot-region', 'balance-leader', 'balance-region']
 
-/** Of these kinds there may be several; what tells them apart ends their names. */
+/** Kinds that can have several instances, which are distinguished by a name suffix. */
 const suffixes: Partial<Record<SchedulerKind, 'STORE' | 'NAME'>> =
   { 'evict-leader': 'STORE', 'grant-leader': 'STORE', 'scatter-range': 'NAME' }
 const suffixPatterns = { STORE: /^-[1-9]\d{0,14}$/, NAME: /^-[\w.-]{1,64}$/, none: /^$/ }
@@ -21,11 +21,11 @@ export const schedulerNamesText = schedulerKinds.map(kind => kind in suffixes ? 
 export interface SchedulerName {
   readonly name: string
   readonly kind: SchedulerKind
-  /** Of evict-leader and grant-leader. */
+  /** Set for evict-leader and grant-leader. */
   readonly storeId: StoreId | undefined
 }
 
-/** @returns undefined: no scheduler can have this name */
+/** @returns undefined if the name is not valid */
 export function parseSchedulerName(name: string): SchedulerName | undefined {
   const kind = schedulerKinds.find(one => name.startsWith(one))
   if (kind === undefined || !suffixPatterns[suffixes[kind] ?? 'none'].test(name.substring(kind.length))) return undefined

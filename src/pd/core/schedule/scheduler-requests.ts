@@ -9,16 +9,16 @@ import { parseSchedulerName, schedulerNamesText } from './scheduler-names.js'
 import { everything } from './scheduling-state.js'
 import type { SchedulingChange, SchedulingState } from './scheduling-state.js'
 
-/** An engine key is longer than the key that it stands for. */
+/** An encoded key is longer than its user key. */
 const boundBytesMax = 2 * limits.keyBytesMax
 
-/** What a stranger sent, for an error message. */
+/** Truncates and quotes untrusted input for an error message. */
 export const quoted = (text: string): string => JSON.stringify(text.substring(0, 100))
 
 export const absentText = (name: string, state: SchedulingState): string =>
   `there is no scheduler ${quoted(name)}; there are ${state.schedulers.map(one => one.name).join(', ') || 'none'}`
 
-/** What people ask for, as a change that may be proposed; or what is wrong with it, and what is allowed. */
+/** Validates a request and turns it into a change to propose. The error says what is wrong and what is allowed. */
 export function changeOf(wish: SchedulingWish, state: SchedulingState): Result<SchedulingChange, string> {
   const { action: kind, scheduler: name, limit } = wish
   switch (kind) {

@@ -24,5 +24,5 @@ export function createScheduler(entry: SchedulerEntry): Scheduler {
   }
 }
 
-/** Such a scheduler compares stores, which it must not while PD knows only a part of the regions. */
+/** True for schedulers that compare stores. They must not run while PD knows only some of the regions. */
 export const needsAllRegions = ({ kind }: SchedulerEntry): boolean => kind.startsWith('balance-') || kind === 'scatter-range'

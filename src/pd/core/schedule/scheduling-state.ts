@@ -12,12 +12,12 @@ import type { SchedulerName } from './scheduler-names.js'
 import { isTuning, readTuningChange, Tuning, tuningKinds, writeTuningChange } from './tuning.js'
 import type { TuningChange } from './tuning.js'
 
-/** Each may be repeated. */
+/** All changes are idempotent. */
 export type SchedulingChange =
-  /** start, end: key texts, of a scatter-range. */
+  /** `start` and `end` are the key texts of a scatter-range. */
   | { readonly kind: 'add'; readonly name: string; readonly start: string; readonly end: string }
   | { readonly kind: 'remove' | 'pause' | 'resume'; readonly name: string }
-  /** 0: as configured. */
+  /** A limit of 0 restores the configured one. */
   | { readonly kind: 'limit'; readonly storeId: StoreId; readonly limit: number }
   | { readonly kind: 'slow' | 'recovered'; readonly storeId: StoreId }
   | TuningChange
@@ -28,18 +28,18 @@ export interface SchedulerEntry extends SchedulerName {
   readonly isPaused: boolean
 }
 
-/** In pause and resume: all schedulers, and the checkers. */
+/** The name that makes pause and resume apply to all schedulers and checkers. */
 export const everything = 'all'
 const changeKinds = ['add', 'remove', 'pause', 'resume', 'limit', 'slow', 'recovered', ...tuningKinds] as const
 const rangesMax = 8
 
 type Stores = ReadonlyMap<StoreId, StoreMeta>
 
-/** Which schedulers run, and what they must not forget when another member leads: a part of PD's replicated state. */
+/** The replicated part of scheduling: which schedulers run, and the settings that must survive a change of PD leader. */
 export class SchedulingState {
   readonly #schedulers = new Map<string, SchedulerEntry>(defaultSchedulers.map(name => [name, entryOf(name, '', '')]))
   readonly #limits = new Map<StoreId, number>()
-  /** Written and read by itself: it came with a later version of the state. */
+  /** Encoded separately, because it was added in a later version of the state format. */
   readonly tuning = new Tuning()
   #isPaused = false
   #slowStore: StoreId | undefined
@@ -47,17 +47,17 @@ export class SchedulingState {
 
   get isUntouched(): boolean { return this.#isUntouched }
   get isPaused(): boolean { return this.#isPaused }
-  /** Whose leaders evict-slow-store keeps away; one at a time. */
+  /** The store that evict-slow-store keeps leaders off. There is at most one. */
   get slowStore(): StoreId | undefined { return this.#slowStore }
 
-  /** In the order in which they run. */
+  /** In run order. */
   get schedulers(): readonly SchedulerEntry[] {
     return [...this.#schedulers.values()].sort((left, right) =>
       schedulerKinds.indexOf(left.kind) - schedulerKinds.indexOf(right.kind) || (left.name < right.name ? -1 : 1))
   }
 
   has(name: string): boolean { return this.#schedulers.has(name) }
-  /** It is there, and was not paused by name. */
+  /** True if the scheduler exists and is not paused individually. */
   isOn(name: string): boolean { return this.#schedulers.get(name)?.isPaused === false }
   limitOf(store: StoreId): number | undefined { return this.#limits.get(store) }
 
@@ -94,7 +94,7 @@ export class SchedulingState {
     else if (known !== undefined) this.#schedulers.set(name, { ...known, isPaused })
   }
 
-  /** Two schedulers must not pull in two ways. */
+  /** Refuses a scheduler that would work against an existing one. */
   #conflict({ name, kind, storeId: store, start, end }: SchedulerEntry, stores: Stores): string | undefined {
     const others = this.schedulers.filter(one => one.name !== name)
     if (store !== undefined) {
@@ -107,7 +107,7 @@ export class SchedulingState {
     return ranges.length < rangesMax ? undefined : `at most ${rangesMax} ranges can be scattered; remove one first`
   }
 
-  /** The store is buried. */
+  /** Called when the store becomes a tombstone. */
   forget(store: StoreId): void {
     for (const one of this.#schedulers.values()) if (one.storeId === store) this.#schedulers.delete(one.name)
     this.#limits.delete(store)

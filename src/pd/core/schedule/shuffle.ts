@@ -1,4 +1,4 @@
-/** shuffle-leader, shuffle-region and random-merge: chaos for tests. They obey the rules and the limits, and no cooldown. */
+/** shuffle-leader, shuffle-region and random-merge: random moves for tests. They obey placement rules and limits, but not cooldowns. */
 import { keyBytes } from '../key-text.js'
 import type { RegionRecord } from '../region-record.js'
 import type { Decisions } from './decisions.js'
@@ -11,7 +11,7 @@ const reason = 'chosen at random'
 
 const pick = <T>({ cluster }: Round, all: readonly T[]): T | undefined => all[cluster.random.below(all.length)]
 
-/** @param attempt  returns why nothing was started */
+/** @param attempt  returns the reason if it starts nothing */
 function atRandom(attempt: (round: Round, decisions: Decisions, region: RegionRecord) => string | undefined): Scheduler {
   let dueAtMs = -Infinity
   return {

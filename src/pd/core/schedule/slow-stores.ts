@@ -4,11 +4,11 @@ import type { StoreLoad } from '../../../wire/schedule-messages.js'
 import type { SchedulingChange } from './scheduling-state.js'
 
 const slowScore = 100
-/** Between this and `slowScore` nothing changes, either way. */
+/** Hysteresis: a score between this and `slowScore` does not change a store's status. */
 const wellScore = 50
-/** A store is slow when it takes so many times as long as the median of the others … */
+/** A store is slow when its latency is this many times the median of the others … */
 const slowFactor = 4
-/** … in all its reports over so long. */
+/** … in every report for this long. */
 const confirmMs = 2_500
 
 type SlowVerdict = Extract<SchedulingChange, { kind: 'slow' | 'recovered' }>
@@ -16,12 +16,12 @@ type SlowVerdict = Extract<SchedulingChange, { kind: 'slow' | 'recovered' }>
 interface Pace extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
   readonly score: number
   readonly atMs: number
-  /** Since when all its reports say so; Infinity: the last one does not. */
+  /** The start of the current run of slow (or healthy) reports; Infinity if the last report was not one. */
   readonly slowSinceMs: number
   readonly wellSinceMs: number
 }
 
-/** Which store is much slower than the others, and when it is well again. Where all are slow, none is. */
+/** Detects a store that is much slower than the others, and its recovery. If all stores are slow, none is reported. */
 export class SlowStores {
   readonly #paces = new Map<StoreId, Pace>()
   readonly #recoveredAtMs = new Map<StoreId, number>()
@@ -39,7 +39,7 @@ export class SlowStores {
     })
   }
 
-  /** To the latency from which on it is slow. 0: there is nobody at work to compare it with. */
+  /** The ratio of `ms` to the store's slow threshold; 0 if there is no active store to compare with. */
   #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number): number {
     if (slowScore * ms < wellScore * slowMsMin[of]) return ms / slowMsMin[of]
     const others = [...this.#paces].filter(([id, pace]) => id !== store && pace.syncMs > 0).map(([, pace]) => pace[of])
@@ -47,19 +47,19 @@ export class SlowStores {
     return median === undefined ? 0 : ms / Math.max(slowMsMin[of], slowFactor * median)
   }
 
-  /** 1 to 100; 0: not known. */
+  /** 1 to 100, or 0 if unknown. */
   scoreOf(store: StoreId): number { return this.#paces.get(store)?.score ?? 0 }
   isSlow(store: StoreId): boolean { return this.scoreOf(store) === slowScore }
 
-  /** Slow in more than one report. */
+  /** True if the store has been slow in every report for `confirmMs`. */
   isConfirmed(store: StoreId): boolean {
     const pace = this.#paces.get(store)
     return pace !== undefined && pace.atMs - pace.slowSinceMs >= confirmMs
   }
 
   /**
-   * @param evicted  as the replicated state has it
-   * @param isGone  such a store leads nothing anyway, and must not keep another from being evicted
+   * @param evicted  the slow store in the replicated state
+   * @param isGone  true for an unreachable store, which leads nothing and must not block the eviction of another
    */
   next(evicted: StoreId | undefined, isGone: (store: StoreId) => boolean): SlowVerdict | undefined {
     if (evicted !== undefined) {
@@ -75,7 +75,7 @@ export class SlowStores {
 
   recovered(store: StoreId, nowMs: number): void { this.#recoveredAtMs.set(store, nowMs) }
 
-  /** How much of its share of leaders a store may have: from 0 when it has recovered, up to 1. */
+  /** The fraction of its leader share that a store may hold. It rises from 0 at recovery to 1 after `recoveryMs`. */
   shareOf(store: StoreId, nowMs: number): number {
     return Math.min(1, (nowMs - (this.#recoveredAtMs.get(store) ?? -Infinity)) / this.recoveryMs)
   }

@@ -1,6 +1,6 @@
 import type { RegionId } from '../../../common/ids.js'
 
-/** Splits that wait, and splits that one round examines. */
+/** The most splits that are queued, and the most that one round examines. */
 const splitsMax = 1_024
 const splitsPerRound = 32
 /** A split whose parts cannot move for this long is left to the other schedulers. */

@@ -6,7 +6,7 @@ import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
 
 export interface SpreadPolicy {
-  /** A store's leaders, by its weight. */
+  /** A store's leader count divided by its weight. */
   score(store: StoreSums, added: number): number
   regionRefusal(region: RegionRecord): string | undefined
   refusal(region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined

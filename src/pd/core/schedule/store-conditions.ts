@@ -3,7 +3,7 @@ import type { StoreLoad } from '../../../wire/schedule-messages.js'
 import type { SchedulingState } from './scheduling-state.js'
 import { SlowStores } from './slow-stores.js'
 
-/** What speaks against a store that is up. Checkers and all schedulers ask here, so they have one idea of who may lead. */
+/** The reasons to avoid a store that is up. Checkers and schedulers share it, so they agree on which stores may lead. */
 export class StoreConditions {
   readonly slow: SlowStores
   readonly #settings: () => SchedulingState
@@ -24,11 +24,11 @@ export class StoreConditions {
     if (load !== undefined) this.slow.heard(store, load, nowMs)
   }
 
-  /** A store that has died looks alive for a while, and emptier than all others. After a sign of that, it has to be heard again. */
+  /** Marks a store as suspect until its next heartbeat. A dead store looks alive for a while, and emptier than all the others. */
   doubt(store: StoreId, sign: string): void { this.#doubts.set(store, `store ${store} ${sign} and has sent no heartbeat since`) }
   doubtOf(store: StoreId): string | undefined { return this.#doubts.get(store) }
 
-  /** Why it should get nothing at all. */
+  /** Why the store should receive neither leaders nor replicas. */
   ailment(store: StoreId): string | undefined {
     const settings = this.#settings()
     if (this.#stopping.has(store)) return `store ${store} is stopping`
@@ -36,7 +36,7 @@ export class StoreConditions {
     return isSlow ? `store ${store} is slow` : undefined
   }
 
-  /** Why it should get no leader. */
+  /** Why the store should receive no leaders. */
   leaderBar(store: StoreId): string | undefined {
     return this.#settings().isOn(`evict-leader-${store}`) ? `the leaders of store ${store} are evicted` : this.ailment(store)
   }

@@ -1,25 +1,25 @@
 import type { StoreId } from '../../../common/ids.js'
 
-/** A region of this size or more counts as one; a smaller one by its share, but no less than `costMin`. */
+/** A region of this size or more costs one token. A smaller one costs proportionally less, but at least `costMin`. */
 const wholeRegionBytes = 96 << 20
 const costMin = 1 / 100
-/** Time that was not used is kept for so long. */
+/** Unused tokens accumulate for this long. */
 const burstMs = 2_000
 
 type Way = 'add' | 'remove'
 
-/** How fast replicas come to a store and leave it: a token bucket for each way. A changed limit holds at once. */
+/** Rate limits on adding and removing replicas: one token bucket per store and direction. A new limit takes effect at once. */
 export class StoreLimits {
   readonly #debts: Record<Way, Map<StoreId, { readonly regions: number; readonly atMs: number }>> = { add: new Map(), remove: new Map() }
 
-  /** @param limitOf  regions a minute */
+  /** @param limitOf  in regions per minute */
   constructor(readonly limitOf: (store: StoreId) => number) {}
 
   refusal(store: StoreId, way: Way, nowMs: number): string | undefined {
     return this.#debt(store, way, nowMs) <= 0 ? undefined : `store ${store} is at its limit of ${this.limitOf(store)} regions a minute`
   }
 
-  /** Repairs do not ask before they take; they leave no more debt than one region. */
+  /** Repairs take tokens without checking the limit first, so the debt is capped at one region. */
   take(store: StoreId, way: Way, regionBytes: number, nowMs: number): void {
     const cost = Math.max(costMin, Math.min(1, regionBytes / wholeRegionBytes))
     this.#debts[way].set(store, { regions: Math.min(1, this.#debt(store, way, nowMs) + cost), atMs: nowMs })

@@ -7,23 +7,23 @@ import type { StoreSums } from './store-sums.js'
 
 export type NodeState = 'preparing' | 'serving' | 'removing' | 'removed'
 
-/** Of the mean: a store that gets replicas while it is below the first is preparing, until it is above the second. */
+/** Fractions of the mean weight. A store that receives replicas while below the first is `preparing` until it exceeds the second. */
 const emptyShare = 0.5
 const filledShare = 0.97
-/** The speed is that of so long; a store that gets nothing for so long has what the rules and its disk allow. */
+/** Speed is averaged over this window. A store that receives nothing for this long is as full as the rules and its disk allow. */
 const windowMs = 90_000
 const sampleMs = 1_000
 
 interface Course {
   readonly state: 'preparing' | 'removing'
-  /** In bytes of weight. */
+  /** In bytes, as counted by `weightOf`. */
   total: number
   left: number
   activeAtMs: number
   readonly samples: { readonly atMs: number; readonly left: number }[]
 }
 
-/** How far the stores are that are being filled or emptied. A new leader of PD counts a removal from what it finds. */
+/** The progress of stores that are being filled or drained. A new PD leader measures a removal from the state it finds. */
 export class StoreProgresses {
   readonly #courses = new Map<StoreId, Course>()
 
@@ -43,7 +43,7 @@ export class StoreProgresses {
     return { percent: total === 0 ? 100 : Math.floor(1_000 * (1 - left / total)) / 10, secondsLeft }
   }
 
-  /** PD knows all regions. */
+  /** Call it only when PD knows all regions. */
   observe(round: Round): void {
     const mean = meanOf(round.serving, store => store.weight)
     for (const store of round.stores.values()) {
@@ -72,7 +72,7 @@ export class StoreProgresses {
     course.left = left
     if (isReceiving(round, store)) course.activeAtMs = nowMs
     const { samples } = course
-    // The wait for the first move says nothing of the speed.
+    // The wait for the first move does not count towards the speed.
     if (samples.length === 1 && samples[0]!.left <= left && nowMs - samples[0]!.atMs >= sampleMs) samples.pop()
     if (nowMs - (samples.at(-1)?.atMs ?? -Infinity) >= sampleMs) samples.push({ atMs: nowMs, left })
     while (nowMs - samples[0]!.atMs > windowMs) samples.shift()

@@ -7,17 +7,17 @@ import type { StoreView } from '../store-view.js'
 import { requestsOf } from './hot-regions.js'
 import type { HotRegions } from './hot-regions.js'
 
-/** A store as it will be when all operators under way are done. */
+/** A store's totals as they will be once all running operators have finished. */
 export interface StoreSums {
   readonly storeId: StoreId
   readonly view: StoreView
   leaders: number
-  /** Of its replicas, in bytes (weightOf). */
+  /** The total `weightOf` of its replicas, in bytes. */
   weight: number
-  /** Per second: what its leaders are asked, and what is written to its replicas of hot regions. */
+  /** Per second: requests to its leaders, and bytes written to its replicas of hot regions. */
   requests: number
   writtenBytes: number
-  /** Under way: leaderships to or from it, replicas to it and away from it. */
+  /** Operators in progress: leader transfers in either direction, replicas arriving, and replicas leaving. */
   transfers: number
   incoming: number
   outgoing: number
@@ -25,11 +25,11 @@ export interface StoreSums {
   readonly hot: RegionRecord[]
 }
 
-/** What steps will still change in a region. */
+/** What an operator's remaining steps will change in a region. */
 export interface Influence {
   readonly added: readonly StoreId[]
   readonly removed: readonly StoreId[]
-  /** Who leads in the end. */
+  /** The leader's store after the last step. */
   readonly leader: StoreId | undefined
 }
 
@@ -43,7 +43,7 @@ export function influenceOf(steps: readonly Operator[], region: RegionRecord): I
   }
 }
 
-/** As the stores are now. */
+/** The current totals, without the influence of running operators. */
 export function sumsOf(
   views: ReadonlyMap<StoreId, StoreView>, tree: RegionTree, heat: HotRegions, nowMs: number,
 ): ReadonlyMap<StoreId, StoreSums> {
@@ -81,7 +81,7 @@ export function addInfluence(sums: ReadonlyMap<StoreId, StoreSums>, region: Regi
     if (store === undefined) return
     store.leaders += by
     store.requests += flow === undefined ? 0 : by * requestsOf(flow)
-    // One that waits for a raft snapshot holds no place among the transfers.
+    // A transfer that is part of a replica move waits for a Raft snapshot, and does not count against the transfer limit.
     if (added.length + removed.length === 0) store.transfers++
   }
   for (const id of added) shiftReplica(id, 1)

@@ -4,15 +4,15 @@ import type { StoreId } from '../../../common/ids.js'
 
 export type Setting = number | boolean | string | readonly string[]
 
-/** Balance gives a store of weight 2 twice as much as one of weight 1. */
+/** Balancing gives a store of weight 2 twice as much as a store of weight 1. */
 export interface StoreWeights {
   readonly leader: number
   readonly region: number
 }
 
-/** Of feature `tuning`. Each may be repeated. Times are ms of the wall clock. */
+/** Changes that require the `tuning` feature. All are idempotent. Times are wall-clock milliseconds. */
 export type TuningChange =
-  /** By their names in PdConfig, which are therefore durable. null: as the member's own configuration says. */
+  /** Keyed by PdConfig field name, so those names are part of the storage format. null restores the member's configured value. */
   | { readonly kind: 'configure'; readonly settings: Readonly<Record<string, Setting | null>> }
   | { readonly kind: 'weigh'; readonly storeId: StoreId; readonly weights: StoreWeights }
   | { readonly kind: 'pauseUntil'; readonly name: string; readonly untilMs: number }
@@ -23,14 +23,14 @@ export const isTuning = (change: { readonly kind: string }): change is TuningCha
 
 const even: StoreWeights = { leader: 1, region: 1 }
 
-/** Settings, weights of stores and ends of pauses that operators have set at run time: a part of SchedulingState. */
+/** The part of SchedulingState that administrators set at run time: settings, store weights and pause deadlines. */
 export class Tuning {
   #settings: Readonly<Record<string, Setting>> = {}
   readonly weights = new Map<StoreId, StoreWeights>()
-  /** By the name of a scheduler. */
+  /** Keyed by scheduler name. */
   readonly pausedUntilMs = new Map<string, number>()
 
-  /** They win over each member's configuration. Another object after each change. */
+  /** These override each member's configuration. Every change creates a new object, so callers can compare by identity. */
   get settings(): Readonly<Record<string, Setting>> { return this.#settings }
   get isEmpty(): boolean { return Object.keys(this.#settings).length + this.weights.size + this.pausedUntilMs.size === 0 }
 

@@ -4,10 +4,10 @@ import { peerViewOf } from '../peer-view.js'
 import { absenceRefusal } from './filters.js'
 import type { Round } from './round.js'
 
-/** Why an operator of a scheduler should not go on. Judged in each round: it holds its region's only slot, which a repair may need. */
+/** Why a scheduler's operator should be cancelled. Checked every round: a region has one operator slot, which a repair may need. */
 export function withdrawalReason(round: Round, { operator, steps, at, by = '' }: PendingOperator): string | undefined {
   const { tree, config, conditions, settings, isLed } = round.cluster
-  // The region may be frozen or gone by now; who merges sees to it.
+  // The source may already be frozen or gone. RegionMerger cancels merges.
   if (operator.kind === 'mergeRegion') return undefined
   const region = tree.byId(operator.regionId)
   if (region === undefined || !isLed(region)) return 'the region has no leader, or no longer exists'
