@@ -1,4 +1,4 @@
-/** Folders that each release wrote open whole, and folders of a later release are refused by their version number. */
+/** Folders that each release wrote open whole, its backups restore, and folders of a later release are refused by their version number. */
 import { createHash } from 'node:crypto'
 import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,16 +8,20 @@ import { Cf, LogStateKind } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import { connect } from '../../src/index.js'
+import { connect, startCluster } from '../../src/index.js'
+import type { Cluster } from '../../src/index.js'
 import { decodeStateRecord, encodeStateRecord, pdRegionId } from '../../src/pd/group/raft-storage.js'
 import { regionKey } from '../../src/store/apply/state-records.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
-import { expected, otherKeyspace, planNodes, ttlSeconds, unpack } from './data-folders.js'
-import type { Rows } from './data-folders.js'
+import { CliSession } from './cli-session.js'
+import { expected, planNodes, ttlSeconds, unpack } from './data-folders.js'
+import type { RecordedPhases } from './data-folders.js'
 import type { Nodes } from './nodes.js'
-import { currentRoot, releases } from './releases.js'
+import { currentRoot, isSince, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
+import { contentsOf, karstContentsOf, rowsOfScan } from './stored-contents.js'
+import type { Contents } from './stored-contents.js'
 
 async function unpacked(t: Test, release: ReleaseName): Promise<{ home: string; nodes: Nodes }> {
   const home = folder(t)
@@ -27,34 +31,75 @@ async function unpacked(t: Test, release: ReleaseName): Promise<{ home: string; 
   return { home, nodes }
 }
 
-async function textOf(scan: AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): Promise<Rows> {
-  const rows: Rows = []
-  for await (const { key, value } of scan) rows.push([Buffer.from(key).toString(), Buffer.from(value).toString()])
-  return rows
+/** In this process, on the folders in `home`. */
+async function opened(t: Test, home: string): Promise<Cluster> {
+  const storeConfig = { 'server.labels': { zone: 'a' }, 'storage.reserve-space': '0B' }
+  const cluster = await startCluster({ stores: 1, dataDir: home, pdConfig: { 'replication.max-replicas': 1 }, storeConfig, timeoutMs: patienceMs })
+  t.teardown(() => cluster.close())
+  return cluster
 }
+
+const hasTtl = async (cluster: Cluster): Promise<boolean> => (await cluster.client().raw.getTtl('ttl') ?? 0) > ttlSeconds / 10
 
 for (const release of releases) {
   t.test(`the folders of ${release} open whole and take writes`, async t => {
-    const { home, nodes } = await unpacked(t, release)
+    const { home } = await unpacked(t, release)
     const { clusterId, storeId } = JSON.parse(readFileSync(join(home, 'store-1/STORE.json'), 'utf8')) as Record<string, unknown>
-    t.match((await nodes.start(currentRoot))[1], { clusterId, storeId })
-    const options = { pd: [...nodes.pdAddresses], timeoutMs: patienceMs }
-    const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
-    t.teardown(() => Promise.all([client.close(), other.close()]))
-    t.same(await textOf(client.raw.scan({})), expected.raw)
-    t.same(await textOf(other.raw.scan({})), expected.otherKeyspace)
-    const ttl = await client.raw.getTtl('ttl')
-    t.ok(ttl !== undefined && ttl > ttlSeconds / 10, `the TTL is kept: ${ttl} s`)
-    t.same(await client.transact(txn => textOf(txn.scan({}))), release === 'e87673d' ? [] : expected.txn)
-    if (release !== 'e87673d') {
-      const api = async (path: string): Promise<string> => await (await nodes.pd[0]!.fetch(`/pd/api/v1/${path}`)).text()
+    const phases = isSince(release, 'e0780dfb') ? recordedPhases(t, home) : undefined
+    const cluster = await opened(t, home)
+    t.match(await (await fetch(`http://${cluster.stores[0]!.statusAddress}/status`)).json(), { clusterId, storeId })
+    t.same(await karstContentsOf({ connect }, cluster.pdAddresses), { ...expected, ...!isSince(release, '290b2f5') && { txn: [] } })
+    t.ok(await hasTtl(cluster), 'the TTL is kept')
+    if (isSince(release, '290b2f5')) {
+      const api = async (path: string): Promise<string> => await (await fetch(`http://${cluster.pdStatusAddresses[0]}/pd/api/v1/${path}`)).text()
       t.match(await api('labels'), /"r1"/, 'a label set at run time')
       t.match(await api('config/schedule'), /"max-store-down-time": "2h/, 'a setting changed at run time')
     }
+    if (phases !== undefined) t.same(await contentsOf({ connect }, cluster.pdAddresses), phases.second.contents, 'TiDB\'s data and the etcd keys')
+    const client = cluster.client({ timeoutMs: patienceMs })
     await client.raw.put('new', 'raw')
     await client.transact(txn => txn.put('t/01', 'txn'))
     t.same([await client.raw.get('new'), await client.transact(txn => txn.get('t/01'))].map(value => Buffer.from(value!).toString()), ['raw', 'txn'])
+    if (phases !== undefined) await checkBackups(t, home, cluster, phases)
   })
+}
+
+/** Also sets this test's clock to a minute after the recording, when the last backup still held GC. */
+function recordedPhases(t: Test, home: string): RecordedPhases {
+  const phases = JSON.parse(readFileSync(join(home, 'contents.json'), 'utf8')) as RecordedPhases
+  const [now, offsetMs] = [Date.now, phases.second.atMs + 60_000 - Date.now()]
+  Date.now = () => now() + offsetMs
+  t.teardown(() => { Date.now = now })
+  return phases
+}
+
+/** A backup leaves out leased etcd keys and those of running servers, and a restore gives keys new revisions. */
+const asBackedUp = ({ etcd, ...rest }: Contents): object => ({
+  ...rest, etcd: etcd.filter(({ key, lease }) => lease === 0 && !/^\/(tidb|topology)\//.test(key)).map(({ key, value }) => [key, value]),
+})
+
+/** @param source  has changed since the release's last backup */
+async function checkBackups(t: Test, home: string, source: Cluster, { first, second }: RecordedPhases): Promise<void> {
+  const cli = new CliSession(currentRoot, home)
+  t.teardown(() => cli.close())
+  const backup = async (...args: string[]): Promise<Record<string, unknown>> =>
+    JSON.parse(await cli.mustRun(['backup', ...args, '--json'])) as Record<string, unknown>
+  t.match(await backup('verify', 'backups'), { name: second.backup, base: first.backup })
+  const restores = async (what: string, name: string, wanted: Contents): Promise<void> => {
+    const target = await startCluster({ stores: 1, timeoutMs: patienceMs })
+    try {
+      await backup('restore', 'backups', name, '--pd', target.pdAddresses.join())
+      t.same(asBackedUp(await contentsOf({ connect }, target.pdAddresses)), asBackedUp(wanted), what)
+      t.ok(await hasTtl(target), 'the TTL is restored')
+    } finally {
+      await target.close()
+    }
+  }
+  await restores('its full backup', first.backup, first.contents)
+  await restores('its incremental backup', second.backup, second.contents)
+  const third = await backup('create', 'backups', '--incremental', '--pd', source.pdAddresses.join())
+  t.equal(third.base, second.backup)
+  await restores('an incremental backup that this tree added', String(third.name), await contentsOf({ connect }, source.pdAddresses))
 }
 
 /** Names, sizes and modification times of everything in a folder. */
@@ -65,6 +110,8 @@ const tooNew = (what: string): RegExp => new RegExp(`exited with 1: .*"dataDirTo
 
 t.test('a newer folder format or raft log format is refused, and no file is touched', async t => {
   const { home, nodes } = await unpacked(t, '290b2f5')
+  const cli = new CliSession(currentRoot, home)
+  t.teardown(() => cli.close())
   for (const node of nodes.all) {
     const path = join(home, node.name)
     const identity = join(path, node.name === 'pd-1' ? 'PD.json' : 'STORE.json')
@@ -76,7 +123,7 @@ t.test('a newer folder format or raft log format is refused, and no file is touc
       const original = readFileSync(file)
       writeFileSync(file, bump(original))
       const before = fingerprint(path)
-      await t.rejects(node.start(currentRoot), { message: tooNew(what) }, `${node.name}: ${what}`)
+      await t.rejects(cli.mustRun([...node.commandLine, '--json']), { message: tooNew(what) }, `${node.name}: ${what}`)
       t.equal(fingerprint(path), before)
       writeFileSync(file, original)
     }
@@ -123,5 +170,5 @@ t.test('a region record of a newer format stops the store, and its replica is no
   await nodes.stores[0]!.start(currentRoot)
   const client = await connect({ pd: [...nodes.pdAddresses], timeoutMs: patienceMs })
   t.teardown(() => client.close())
-  t.same(await textOf(client.raw.scan({})), expected.raw)
+  t.same(await rowsOfScan(client.raw.scan({})), expected.raw)
 })

@@ -1,11 +1,16 @@
 /** Data folders of released versions: what is written into them, and how they are packed into data/RELEASE.json.gz. */
+import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { patienceMs } from '../../src/verify/waiting.js'
-import { Nodes, runCli } from './nodes.js'
-import { libraryOf, recordedFolder, releases } from './releases.js'
+import { CliSession } from './cli-session.js'
+import { writeEtcdKeys, writeTidbDatabase } from './data-tikv.js'
+import { Nodes } from './nodes.js'
+import { isSince, libraryOf, recordedFolder, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
+import { contentsOf, otherKeyspace } from './stored-contents.js'
+import type { Contents, Rows } from './stored-contents.js'
 
 /** Raft log segments are preallocated, so trailing zeroes are stored as a length. */
 type Archive = Record<string, { readonly size: number; readonly base64: string }>
@@ -17,7 +22,7 @@ const isDisposable = (path: string): boolean => /\/(LOCK|LOG(\.old\.\d+)?|space_
 function pack(home: string, release: ReleaseName): void {
   const archive: Archive = {}
   for (const path of readdirSync(home, { recursive: true, encoding: 'utf8' }).sort()) {
-    if (!/^(pd|store)-/.test(path) || isDisposable(path) || !statSync(join(home, path)).isFile()) continue
+    if (!/^(pd-|store-|backups\/|contents\.json$)/.test(path) || isDisposable(path) || !statSync(join(home, path)).isFile()) continue
     const bytes = readFileSync(join(home, path))
     archive[path] = { size: bytes.length, base64: bytes.toString('base64', 0, bytes.findLastIndex(byte => byte !== 0) + 1) }
   }
@@ -38,13 +43,15 @@ export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> =>
   storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'],
 })
 
-export type Rows = [key: string, value: string][]
+export type Phase = 'first' | 'second'
+
+/** contents.json, from e0780dfb on: the backup that ended each phase, and what the release itself read then. */
+export type RecordedPhases = Record<Phase, { readonly backup: string; readonly atMs: number; readonly contents: Contents }>
 
 const rowsOf = (prefix: string, count: number, value: string): Rows =>
   Array.from({ length: count }, (_, at) => [`${prefix}/${String(at).padStart(2, '0')}`, `${value}-${at}`])
 
 export const ttlSeconds = 30 * 365 * 86_400
-export const otherKeyspace = 7
 
 /** The rows that a folder must still have, in key order. Changing them means recording every release again. */
 export const expected = {
@@ -56,7 +63,7 @@ export const expected = {
   txn: [['long', 'y'.repeat(5_000)], ...rowsOf('t', 10, 'second').slice(1)] as Rows,
 }
 
-async function write(root: string, nodes: Nodes, phase: 'first' | 'second'): Promise<void> {
+async function write(root: string, nodes: Nodes, phase: Phase): Promise<void> {
   const { connect } = await libraryOf(root)
   const options = { pd: [...nodes.pdAddresses], timeoutMs: patienceMs }
   const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
@@ -83,24 +90,36 @@ async function write(root: string, nodes: Nodes, phase: 'first' | 'second'): Pro
 /** Writes in two phases. The first ends with a clean stop and is in RocksDB; the second ends with SIGKILL and is only in the raft log. */
 export async function recordDataFolders(release: ReleaseName, root: string, home: string): Promise<void> {
   const nodes = await planNodes(release, home)
-  const ctl = async (...args: string[]): Promise<void> => {
-    const { code, err } = await runCli(root, home, ['ctl', ...args, '--pd', nodes.pdAddresses.join()])
-    if (code !== 0) throw new Error(`karst ctl ${args.join(' ')} exited with ${code}: ${err}`)
+  const cli = new CliSession(root, home)
+  const karst = (...args: string[]): Promise<string> => cli.mustRun([...args, '--pd', nodes.pdAddresses.join()])
+  const phases: Partial<RecordedPhases> = {}
+  const endPhase = async (phase: Phase, ...flags: string[]): Promise<void> => {
+    if (!isSince(release, 'e0780dfb')) return
+    await writeEtcdKeys(nodes.pdAddresses[0]!, phase)
+    const tables = await writeTidbDatabase(nodes.pdAddresses, join(home, 'tidb'), phase)
+    // The hold lets a later release add an incremental backup.
+    const { name } = JSON.parse(await karst('backup', 'create', 'backups', '--hold', '1h', '--json', ...flags)) as { name: string }
+    const contents = await contentsOf(await libraryOf(root), nodes.pdAddresses)
+    for (const [id, count] of tables) assert.equal(contents.tidb[`table ${id} rows`]?.keys, count, `rows of table ${id}`)
+    phases[phase] = { backup: name, atMs: Date.now(), contents }
+    writeFileSync(join(home, 'contents.json'), JSON.stringify(phases))
   }
   try {
     const [, store] = await nodes.start(root)
     await write(root, nodes, 'first')
-    await ctl('region', 'split', '--key', 'm')
-    if (release !== 'e87673d') {
-      await ctl('store', 'label', String(store!.storeId), 'rack=r1')
+    await karst('ctl', 'region', 'split', '--key', 'm')
+    if (isSince(release, '290b2f5')) {
+      await karst('ctl', 'store', 'label', String(store!.storeId), 'rack=r1')
       await nodes.pd[0]!.fetch('/pd/api/v1/config', { method: 'POST', body: '{"max-store-down-time": "2h", "merge-schedule-limit": 0}' })
     }
+    await endPhase('first')
     for (const node of [...nodes.stores, ...nodes.pd]) await node.stop()
     await nodes.start(root)
-    await ctl('region', 'split', '--key', 'z')
+    await karst('ctl', 'region', 'split', '--key', 'z')
     await write(root, nodes, 'second')
+    await endPhase('second', '--incremental')
   } finally {
-    await nodes.kill()
+    await Promise.all([nodes.kill(), cli.close()])
   }
   pack(home, release)
 }

@@ -6,13 +6,17 @@ import { startCluster } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { CliSession } from './cli-session.js'
 import { runCli } from './nodes.js'
 import { currentRoot } from './releases.js'
 
 useSteadyClock()
 
+const cli = new CliSession(currentRoot, folder(t))
+t.teardown(() => cli.close())
+
 t.test('sim --plant stops at the first failing seed and prints a replay line with the bug', async t => {
-  const { code, out } = await runCli(currentRoot, folder(t), ['sim', '--seeds', '300', '--level', 'raft', '--plant', 'P2,forgetful'])
+  const { code, out } = await cli.run(['sim', '--seeds', '300', '--level', 'raft', '--plant', 'P2,forgetful'])
   t.equal(code, 1)
   t.match(out, /^ {2}replay .* --seed \d+ .* --plant P2,forgetful$/m)
   t.match(out, /runs, 1 failed/)
@@ -20,7 +24,7 @@ t.test('sim --plant stops at the first failing seed and prints a replay line wit
 
 t.test('sim --plant explains an unknown bug, and an installation without the bugs', async t => {
   const home = folder(t)
-  t.match(await runCli(currentRoot, home, ['sim', '--plant', 'P2,P0']), { code: 2, err: /no injected bug is named "P0"; choose from .* P47/ })
+  t.match(await cli.run(['sim', '--plant', 'P2,P0']), { code: 2, err: /no injected bug is named "P0"; choose from .* P47/ })
   for (const path of ['bin', 'dist/src', 'package.json', 'scripts/install']) {
     cpSync(join(currentRoot, path), join(home, path), { recursive: true, filter: name => !name.endsWith('.map') })
   }
@@ -38,7 +42,7 @@ t.test('ctl region add-peer --json has the id of the new replica', async t => {
     () => pd.changeScheduling({ action: 'pause', scheduler: 'all' }).then(() => true, () => undefined))
   const { regionId, peers } = (await pd.getRegion(new Uint8Array(0)))!.region
   const { storeId } = cluster.stores.find(store => store.storeId !== peers[0]!.storeId)!
-  const { out } = await runCli(currentRoot, folder(t),
+  const { out } = await cli.run(
     ['ctl', 'region', 'add-peer', '--region', String(regionId), '--store', String(storeId), '--pd', cluster.pdAddresses.join(), '--json'])
   const added = await waitFor('PD to list the new replica', patienceMs,
     async () => (await pd.getRegionById(regionId))!.region.peers.find(peer => peer.storeId === storeId))

@@ -53,9 +53,11 @@ export class Node {
 
   constructor(readonly name: string, readonly statusAddress: string, readonly home: string, readonly args: readonly string[]) {}
 
+  get commandLine(): string[] { return [...this.args, '--status-addr', this.statusAddress, '--data-dir', join(this.home, this.name)] }
+
   /** @returns its ready line */
   start(root: string): Promise<Record<string, unknown>> {
-    this.#service = startService(root, this.home, [...this.args, '--status-addr', this.statusAddress, '--data-dir', join(this.home, this.name)])
+    this.#service = startService(root, this.home, this.commandLine)
     return this.#service.ready
   }
 

@@ -17,7 +17,7 @@ async function inTemporaryFolder<T>(run: (home: string) => Promise<T>): Promise<
 const probe = (root: string, paths: readonly string[]): Promise<Set<string>> => inTemporaryFolder(async home => {
   const surface = new SurfaceProbe(root, home)
   try {
-    await surface.probeOnce(true)
+    await surface.probeOnce()
     await sleep(2_000)
     await surface.probeCluster(paths)
     return surface.found

@@ -6,9 +6,11 @@ import { pathToFileURL } from 'node:url'
 import { packageRoot } from '#package'
 import type * as karst from '../../src/index.js'
 
-/** Commit ids, oldest first. */
-export const releases = ['e87673d', '290b2f5'] as const
+/** Commit ids, oldest first. README.md has their versions. */
+export const releases = ['e87673d', '290b2f5', 'e0780dfb'] as const
 export type ReleaseName = typeof releases[number]
+
+export const isSince = (release: ReleaseName, first: ReleaseName): boolean => releases.indexOf(release) >= releases.indexOf(first)
 
 /** The root folder of this tree. Any release is addressed by its root folder, through the entry points in its package.json. */
 export const currentRoot = packageRoot

@@ -4,7 +4,15 @@ export const kvCommands: readonly string[] = [
   'put a 1', 'put b 2 --ttl 1000', 'put c 3 --if-absent', 'put c 4 --if-absent', 'get a', 'get absent', 'get a --explain', 'get 61 --hex',
   'ttl b', 'cas a 2 --expect 1', 'cas a 3 --expect 1', 'batch-put d 1 e 2', 'batch-get a d absent', 'scan', 'scan --keys-only --limit 1',
   'del d', 'batch-del d e', 'del-range --prefix e', 'txn put t 1', 'txn get t', 'watch t --state --limit 1',
+  'put u 1 --mode txn', 'get u --mode txn', 'scan --mode txn', 'del u --mode txn', 'put v 1 --mode v1-raw', 'get v --mode v1-raw',
 ]
+
+/** Of `karst backup`. Each runs once. */
+export const backupCommands = {
+  create: ['create backups --hold 1h', 'create backups --incremental'],
+  read: ['list backups', 'verify backups'],
+  restore: ['restore backups'],
+} as const
 
 /** Of `karst ctl`. Runs once. */
 export const splitCommand = 'region split --key m'
@@ -16,6 +24,7 @@ export const ctlCommands: readonly string[] = [
   'explain store STORE', 'hot', 'resolved', 'operator show', 'operator history', 'region transfer-leader --region REGION --to-store STORE',
   'operator add transfer-leader --region REGION --store STORE', 'store label STORE rack=1', 'store limit STORE 20', 'store up STORE',
   'scheduler pause balance-leader-scheduler', 'scheduler resume balance-leader-scheduler', 'region check REGION',
+  'compact --store STORE --no-wait', 'region --key t --mode txn',
 ]
 
 const everyNode = ['/', '/status', '/ready', '/ready?verbose', '/live', '/config', '/metrics']
@@ -35,12 +44,24 @@ const pdApi = [
   'config/replicate', 'config/cluster-version', 'config/replication-mode', 'config/rules', 'config/rules/batch', 'config/rules/group/pd',
   'config/rules/region/REGION', 'config/rules/key/72', 'config/rule', 'config/rule/pd/default', 'config/rule_groups', 'config/rule_group',
   'config/rule_group/pd', 'config/placement-rule', 'config/placement-rule/pd', 'admin/log', 'admin/cache/region/REGION',
-  'region/explain/REGION', 'regions?limit=1',
+  'region/explain/REGION', 'regions?limit=1', 'config/region-label/rules', 'config/region-label/rules/ids', 'config/region-label/rule',
+  'config/region-label/rule/surface', 'region/id/REGION/labels',
+]
+
+export const regionLabelRule = {
+  id: 'surface', index: 1, labels: [{ key: 'owner', value: 'test', ttl: '1h' }], rule_type: 'key-range', data: [{ start_key: '', end_key: '' }],
+}
+
+const dashboardApi = [
+  'overview', 'series?seconds=60', 'heat?measure=writes&seconds=60', 'regions', 'explain?subject=region&name=REGION', 'locate?kind=raw&key=a',
+  'node?role=store&name=STORE', 'member-sample', 'playground',
 ]
 
 const onPd = (api: readonly string[]): string[] => [...everyNode, '/dashboard', ...api.map(path => `/pd/api/v1/${path}`)]
 
-export const pdPaths: readonly string[] = onPd(pdApi)
+export const pdPaths: readonly string[] = [...onPd(pdApi), ...dashboardApi.map(path => `/dashboard/api/${path}`)]
+/** PD's client port has the same routes. These respond differently there. */
+export const clientPortPaths: readonly string[] = ['version', 'status', 'members', 'stores', 'config'].map(path => `/pd/api/v1/${path}`)
 /** e87673d ignored trailing path segments, so it would appear to have routes that it did not have. */
 export const firstReleasePdPaths: readonly string[] = onPd([
   'members', 'version', 'status', 'health', 'cluster', 'stores', 'store/STORE', 'operators', 'regions', 'regions?limit=1', 'region/id/REGION',

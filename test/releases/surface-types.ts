@@ -16,15 +16,21 @@ class TypeWalker {
   readonly lines: string[] = []
   readonly #checker: ts.TypeChecker
   readonly #exported: ReadonlySet<ts.Symbol>
+  readonly #paths: ReadonlySet<string> | undefined
 
-  /** @param exported  the walk ends at these types, which have lines of their own */
-  constructor(checker: ts.TypeChecker, exported: ReadonlySet<ts.Symbol>) {
+  /**
+   * @param exported  the walk ends at these types, which have lines of their own
+   * @param paths  if given, only these are followed
+   */
+  constructor(checker: ts.TypeChecker, exported: ReadonlySet<ts.Symbol>, paths: ReadonlySet<string> | undefined) {
     this.#checker = checker
     this.#exported = exported
+    this.#paths = paths
   }
 
   walk(path: string, type: ts.Type, depth: number, isRoot: boolean): void {
     const checker = this.#checker
+    if (this.#paths?.has(path) === false) return
     if (type.isStringLiteral()) this.lines.push(`${path} = '${type.value}'`)
     if (type.isUnion()) return type.types.forEach(one => { this.walk(path, one, depth, isRoot) })
     if ((type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) === 0) return
@@ -49,7 +55,10 @@ class TypeWalker {
   }
 }
 
-function typeLines(root: string, isRecording: boolean): string[] {
+/** Every path that a line continues. */
+const pathsTo = (line: string): string[] => [...line.matchAll(/[.([]| = /g)].map(({ index }) => line.substring(0, index))
+
+function typeLines(root: string, recorded: readonly string[] | undefined): string[] {
   const entries = [...entryPointsOf(root)].map(([name, { types }]) => ({ name, file: types }))
   const program = ts.createProgram(entries.map(({ file }) => file), {
     strict: true, module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, types: [], lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
@@ -59,7 +68,8 @@ function typeLines(root: string, isRecording: boolean): string[] {
     checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!).map(alias =>
       ({ path: `type ${name} ${alias.name}`, symbol: (alias.flags & ts.SymbolFlags.Alias) === 0 ? alias : checker.getAliasedSymbol(alias) })))
   // A check walks through exported types too: a type may have been exported since the recording.
-  const walker = new TypeWalker(checker, new Set(isRecording ? exports.map(({ symbol }) => symbol) : []))
+  const walker = recorded === undefined ? new TypeWalker(checker, new Set(exports.map(({ symbol }) => symbol)), undefined)
+    : new TypeWalker(checker, new Set(), new Set(recorded.filter(line => line.startsWith('type ')).flatMap(pathsTo)))
   for (const { path, symbol } of exports) {
     walker.lines.push(path)
     const isType = (symbol.flags & ts.SymbolFlags.Type) !== 0
@@ -68,14 +78,15 @@ function typeLines(root: string, isRecording: boolean): string[] {
   return walker.lines
 }
 
-/** The codes of `{"error": {"code": …}}` that the command line raises itself. Those of the library are among its types. */
+/** The codes of `{"error": {"code": …}}` that commands and nodes raise themselves. Those of the library are among its types. */
 function cliErrorCodes(root: string): string[] {
   return readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter(path => path.endsWith('.ts'))
-    .flatMap(path => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(/new CommandError\(\s*'(\w+)'/g)].map(([, code]) => `error ${code}`))
+    .flatMap(path => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(/new (?:Command|Backup|Startup)Error\(\s*'(\w+)'/g)].map(([, code]) => `error ${code}`))
 }
 
-export async function librarySurface(root: string, isRecording: boolean): Promise<string[]> {
-  const lines = [...Object.keys(manifestOf(root).scripts).map(name => `npm ${name}`), ...cliErrorCodes(root), ...typeLines(root, isRecording)]
+/** @param recorded  the lines to look for; undefined for a new recording */
+export async function librarySurface(root: string, recorded: readonly string[] | undefined): Promise<string[]> {
+  const lines = [...Object.keys(manifestOf(root).scripts).map(name => `npm ${name}`), ...cliErrorCodes(root), ...typeLines(root, recorded)]
   for (const [entry, { module }] of entryPointsOf(root)) {
     const exported = await import(pathToFileURL(module).href) as Record<string, unknown>
     lines.push(...Object.entries(exported).map(([name, value]) => `export ${entry} ${name}: ${typeof value}`))

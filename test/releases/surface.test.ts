@@ -7,6 +7,7 @@ import { folder } from '../cli/kit.js'
 import { currentRoot, recordedFolder, releases } from './releases.js'
 import { superseded } from './superseded.js'
 import { SurfaceProbe, missingFrom, shapeOf } from './surface.js'
+import { pdPaths } from './surface-requests.js'
 
 /** For what appears only after a heartbeat. A surface that has shrunk fails after these rounds. */
 const rounds = { max: 20, apartMs: 1_500 } as const
@@ -18,7 +19,7 @@ t.test('a removed or retyped field is noticed, and an added one is not', async t
   t.same(missing({ id: '2', peers: [{}] }), ['$.id: number', '$.leader', '$.peers[].role: string'])
 })
 
-t.test('exports, commands, flags, JSON fields, configuration keys, routes, metrics, npm scripts and error codes', async t => {
+t.test('exports, commands, flags, JSON fields, configuration keys, routes, gRPC methods, schemas, metrics, npm scripts and error codes', async t => {
   const recordings = new Map(readdirSync(join(recordedFolder, 'surface')).map(file => [
     file.replace(/\.txt$/, ''),
     readFileSync(join(recordedFolder, 'surface', file), 'utf8').split('\n').filter(line => line !== '' && !superseded.some(one => one.test(line))),
@@ -27,11 +28,14 @@ t.test('exports, commands, flags, JSON fields, configuration keys, routes, metri
 
   const probe = new SurfaceProbe(currentRoot, folder(t))
   t.teardown(() => probe.close())
-  await probe.probeOnce(false)
+  const recorded = [...recordings.values()].flat()
+  await probe.probeOnce(recorded)
+  await probe.probeCluster()
   for (let round = 0; round < rounds.max; round++) {
+    const missing = missingFrom(probe.found, recorded).filter(line => /^(http|route|metric|json ctl) /.test(line))
+    if (missing.length === 0) break
     await sleep(rounds.apartMs)
-    await probe.probeCluster()
-    if (!missingFrom(probe.found, [...recordings.values()].flat()).some(line => /^(http|route|metric|json ctl) /.test(line))) break
+    await probe.probeCluster(pdPaths, missing)
   }
   for (const [name, lines] of recordings) t.same(missingFrom(probe.found, lines), [], `nothing of ${name} is missing`)
 })

@@ -1,15 +1,19 @@
 /**
  * Lists the public surface of a release as lines of text, by running it: commands and flags, configuration keys, the fields of JSON
- * output, HTTP routes and metrics. A request that a release does not know yields no lines.
+ * output, HTTP routes, gRPC methods and metrics. A request that a release does not know yields no lines.
  */
+import { once } from 'node:events'
+import { request as httpRequest } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { patienceMs } from '../../src/verify/waiting.js'
-import type { CliReport } from './cli-preload.js'
-import { Nodes, runCli, startService } from './nodes.js'
-import type { Node } from './nodes.js'
+import { CliSession } from './cli-session.js'
+import { Nodes, startService } from './nodes.js'
 import { libraryOf } from './releases.js'
-import { ctlCommands, kvCommands, pdPaths, splitCommand, storePaths } from './surface-requests.js'
+import { backupCommands, clientPortPaths, ctlCommands, kvCommands, pdPaths, regionLabelRule, splitCommand, storePaths } from './surface-requests.js'
 import { librarySurface } from './surface-types.js'
+import { grpcMethodsAt, schemaLines } from './surface-wire.js'
 
 /** One line per field, with its type. Keys that are ids or names of stores become `*`. */
 export function shapeOf(path: string, value: unknown): string[] {
@@ -37,37 +41,47 @@ function metricLines(role: string, text: string): string[] {
   })
 }
 
+const topCommands = ['playground', 'kv', 'ctl', 'top', 'backup', 'pd', 'store', 'setup', 'bench', 'verify', 'sim']
+
 /** Runs a release, with a small cluster of its own. */
 export class SurfaceProbe {
   readonly found = new Set<string>()
   readonly #root: string
   readonly #home: string
+  readonly #cli: CliSession
   #nodes: Nodes | undefined
   readonly #ids = new Map<string, string>()
 
   constructor(root: string, home: string) {
     this.#root = root
     this.#home = home
+    this.#cli = new CliSession(root, home)
   }
 
-  async close(): Promise<void> { await this.#nodes?.kill() }
+  async close(): Promise<void> { await Promise.all([this.#nodes?.kill(), this.#cli.close()]) }
 
   #add(lines: readonly string[]): void { for (const line of lines) this.found.add(line) }
   #fill(text: string): string { return text.replace(/[A-Z]{5,}/g, name => this.#ids.get(name) ?? name) }
 
-  /** Everything that does not depend on timing. Starts the cluster. */
-  async probeOnce(isRecording: boolean): Promise<void> {
+  /**
+   * Everything that does not depend on timing. Starts the cluster.
+   * @param recorded  the lines to look for; absent for a new recording
+   */
+  async probeOnce(recorded?: readonly string[]): Promise<void> {
     const [root, home] = [this.#root, this.#home]
-    this.#add(await librarySurface(root, isRecording))
-    for (const command of ['playground', 'top', 'bench', 'verify']) await this.#commands(command, [])
-    await this.#commands('sim', ['--seed 1 --level raft --until 1s', '--seed 1 --level cluster --until 1s'])
+    this.#add([...schemaLines(root), ...await librarySurface(root, recorded)])
+    for (const command of topCommands) this.#add((await this.#cli.tree(command)).map(line => `cli ${line}`))
+    await this.#commands('sim', ['--seed 1 --level raft --until 1s', '--seed 1 --level cluster --until 1s'], [])
+    this.#add(shapeOfLines('json setup $', await this.#output(['setup', '--json'])))
     for (const role of ['pd', 'store']) await this.#configKeys(role)
-    this.#add(shapeOfLines('json usage error $', (await runCli(root, home, ['--no-such-flag', '--json'])).out))
-    const playground = startService(root, home, ['playground', '--in-memory', '--stores', '1', '--pd-port', '0'])
-    this.#add(shapeOf('json playground $', await playground.ready.finally(() => playground.stop('SIGKILL'))))
+    this.#add(shapeOfLines('json usage error $', (await this.#cli.run(['--no-such-flag', '--json'])).out))
 
-    const storeArgs = ['--labels', 'zone=a', '--set', 'raftstore.raft-election-timeout-ticks=50', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
-    const nodes = this.#nodes = await Nodes.plan(home, { pd: 1, stores: 2, storeArgs, pdArgs: ['--set', 'replication.max-replicas=2'] })
+    const grpcArgs = this.found.has('cli karst pd --grpc-addr VALUE') ? ['--grpc-addr', '127.0.0.1:0'] : []
+    const nodes = this.#nodes = await Nodes.plan(home, {
+      pd: 1, stores: 2, pdArgs: [...grpcArgs, '--set', 'replication.max-replicas=2'],
+      storeArgs: [...grpcArgs, '--labels', 'zone=a', '--set', 'raftstore.raft-election-timeout-ticks=50',
+        '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms'],
+    })
     const pd = await nodes.pd[0]!.start(root)
     // Its field `unknown` is a string only until the stores have reported, so it is probed before they start.
     await this.#commands('ctl', ['store progress'])
@@ -79,62 +93,97 @@ export class SurfaceProbe {
     await this.#commands('kv', kvCommands)
     await this.#commands('ctl', [splitCommand])
     await nodes.untilReplicated(2)
+    await this.#grpc(pd, store!)
+    await this.#backupAndPlayground()
   }
 
-  /** What a cluster reports only after a heartbeat or a scheduling round. May be repeated; `found` only grows. */
-  async probeCluster(paths: readonly string[] = pdPaths): Promise<void> {
+  /**
+   * What a cluster reports only after a heartbeat or a scheduling round. May be repeated; `found` only grows.
+   * @param missing  if given, only the requests that can yield these lines are sent
+   */
+  async probeCluster(paths: readonly string[] = pdPaths, missing?: readonly string[]): Promise<void> {
     const nodes = this.#nodes!
+    const wanted = (requests: readonly string[]): readonly string[] => requests.filter(one =>
+      missing?.some(line => `${line} `.includes(` ${one} `) || (one === '/metrics' && line.startsWith('metric '))) ?? true)
     const client = await (await libraryOf(this.#root)).connect({ pd: [...nodes.pdAddresses], timeoutMs: patienceMs })
     try {
       await client.raw.put('library', 'value')
       await client.raw.get('library')
       // An open watch holds a GC barrier, so that there is one to report.
       if ('watch' in client) await client.watch({ key: 't', withState: true, signal: AbortSignal.timeout(patienceMs) })[Symbol.asyncIterator]().next()
-      await this.#commands('ctl', ctlCommands)
-      for (const path of paths) await this.#http('pd', nodes.pd[0]!, path)
-      for (const store of nodes.stores) for (const path of storePaths) await this.#http('store', store, path)
+      await (await nodes.pd[0]!.fetch('/pd/api/v1/config/region-label/rule', { method: 'POST', body: JSON.stringify(regionLabelRule) })).text()
+      await this.#commands('ctl', wanted(ctlCommands))
+      for (const path of wanted(paths)) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
+      if (this.#hasStandardPorts) for (const path of wanted(clientPortPaths)) await this.#http('pd-client', nodes.pdAddresses[0]!, path)
+      for (const store of nodes.stores) for (const path of wanted(storePaths)) await this.#http('store', store.statusAddress, path)
     } finally {
       await client.close()
     }
   }
 
-  async #report(command: string, commandLines: readonly (readonly string[])[]): Promise<CliReport> {
-    const { code, out, err } = await runCli(this.#root, this.#home, [command], {
-      NODE_OPTIONS: `--import ${new URL('cli-preload.js', import.meta.url).href}`, KARST_COMMAND_LINES: JSON.stringify(commandLines),
-    })
-    if (code !== 0) throw new Error(`karst ${command} exited with ${code}: ${out}${err}`)
-    const report = JSON.parse(out) as CliReport
-    this.#add(report.tree.map(line => `cli ${line}`))
-    return report
+  get #hasStandardPorts(): boolean { return this.found.has('json store $.standardGrpcAddress: string') }
+
+  /** Empty if the command printed an error. */
+  async #output(args: readonly string[]): Promise<string> {
+    const { out } = await this.#cli.run(args)
+    return out.startsWith('{"error"') ? '' : out
   }
 
-  async #commands(command: string, lines: readonly string[]): Promise<void> {
-    const common = this.#nodes === undefined ? [] : ['--pd', this.#nodes.pdAddresses.join(), '--timeout', `${patienceMs}ms`]
-    const { outputs } = await this.#report(command, lines.map(line => [command, ...this.#fill(line).split(' '), ...common, '--json']))
-    outputs.forEach((output, at) => { this.#add(shapeOfLines(`json ${command} ${lines[at]} $`, output)) })
+  async #commands(command: string, lines: readonly string[], pd: readonly string[] = this.#nodes!.pdAddresses): Promise<void> {
+    const common = pd.length === 0 ? [] : ['--pd', pd.join(), '--timeout', `${5 * patienceMs}ms`]
+    for (const line of lines) {
+      this.#add(shapeOfLines(`json ${command} ${line} $`, await this.#output([command, ...this.#fill(line).split(' '), ...common, '--json'])))
+    }
+  }
+
+  /** The playground is the empty cluster for the restore. */
+  async #backupAndPlayground(): Promise<void> {
+    await this.#commands('backup', backupCommands.create)
+    await this.#commands('backup', backupCommands.read, [])
+    const playground = startService(this.#root, this.#home, ['playground', '--in-memory', '--stores', '1', '--pd-port', '0'])
+    try {
+      const ready = await playground.ready
+      this.#add(shapeOf('json playground $', ready))
+      await this.#commands('backup', backupCommands.restore, ready.endpoints as string[])
+    } finally {
+      await playground.stop('SIGKILL')
+    }
+  }
+
+  async #grpc(pd: Record<string, unknown>, store: Record<string, unknown>): Promise<void> {
+    const ports = {
+      'pd-client': this.#hasStandardPorts && this.#nodes!.pdAddresses[0], 'store-standard': store.standardGrpcAddress,
+      'pd-extra': pd.grpcAddress, 'store-extra': store.grpcAddress,
+    }
+    for (const [port, address] of Object.entries(ports)) {
+      if (typeof address === 'string') this.#add((await grpcMethodsAt(address)).map(path => `grpc ${port} ${path}`))
+    }
   }
 
   async #configKeys(role: string): Promise<void> {
-    const check = [role, '--config-check', '--data-dir', join(this.#home, 'unused'), '--json']
-    const { outputs: [info = '', checked = ''] } = await this.#report(role, [[role, '--config-info', 'json'], check])
+    const info = await this.#output([role, '--config-info', 'json'])
+    const checked = await this.#output([role, '--config-check', '--data-dir', join(this.#home, 'unused'), '--json'])
     const { keys } = JSON.parse(info) as { keys: { name: string; type: string; choices?: string[] }[] }
     this.#add([...shapeOfLines(`json ${role} --config-info $`, info), ...shapeOfLines(`json ${role} --config-check $`, checked)])
     this.#add(keys.flatMap(({ name, type, choices = [] }) =>
       [`config ${role} ${name}: ${type}`, ...choices.map(choice => `config ${role} ${name} = ${choice}`)]))
   }
 
-  async #http(role: string, node: Node, path: string): Promise<void> {
+  async #http(role: string, address: string, path: string): Promise<void> {
     // No route takes PUT. The refusal lists the methods that the path does take, and nothing is changed.
-    const refusal = await (await node.fetch(this.#fill(path), { method: 'PUT' })).text()
-    this.#add((/ takes (.*), not PUT/.exec(refusal)?.[1]?.split(', ') ?? []).map(method => `route ${role} ${method} ${path}`))
-    const response = await node.fetch(this.#fill(path))
-    const text = await response.text()
-    if (!response.ok) return
+    const refusal = await request(address, this.#fill(path), 'PUT')
+    this.#add((/ takes (.*), not PUT/.exec(refusal.text)?.[1]?.split(', ') ?? []).map(method => `route ${role} ${method} ${path}`))
+    const { isOk, isJson, text } = await request(address, this.#fill(path), 'GET')
+    if (!isOk) return
     this.#add([`route ${role} GET ${path}`])
     if (path === '/metrics') this.#add(metricLines(role, text))
     // The keys of /config are the configuration keys.
-    else if (path !== '/config' && response.headers.get('content-type')?.includes('json') === true) {
-      this.#add(shapeOf(`http ${role} ${path} $`, JSON.parse(text)))
-    }
+    else if (path !== '/config' && isJson) this.#add(shapeOf(`http ${role} ${path} $`, JSON.parse(text)))
   }
+}
+
+/** `fetch` takes several times as much CPU time for these hundreds of requests. */
+async function request(address: string, path: string, method: string): Promise<{ isOk: boolean; isJson: boolean; text: string }> {
+  const [response] = await once(httpRequest(`http://${address}${path}`, { method, agent: false }).end(), 'response') as [IncomingMessage]
+  return { isOk: response.statusCode === 200, isJson: /json/.test(response.headers['content-type'] ?? ''), text: await textOf(response) }
 }

@@ -1,4 +1,4 @@
-/** A rolling upgrade as gRPC clients of `--grpc-addr` see it: etcd keys under load, and data in the keyspace of the V1 view. */
+/** A rolling upgrade as gRPC clients of `--grpc-addr` see it: etcd keys under load, and a transactional key. */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,9 +7,9 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
 import { OpenDoor } from '../gateway/open-endpoint.js'
 import { Node, Nodes, runCli } from './nodes.js'
-import { currentRoot } from './releases.js'
+import { buildRelease, currentRoot } from './releases.js'
+import type { ReleaseName } from './releases.js'
 
-const reservedKey = bytes('x\xff\xff\xfeold')
 const retried = <T>(what: string, run: () => Promise<T>): Promise<T> => waitFor(what, patienceMs, () => run().catch(() => undefined), 100)
 
 /** Each member has a client that adds keys, and overwrites one key that it then reads from the next member. */
@@ -37,17 +37,17 @@ function startLoad(clients: readonly EtcdClient[]) {
   }
 }
 
-async function readReserved(pdAddress: string, isNew: boolean): Promise<string> {
+async function readKept(pdAddress: string, key: Buffer, isNew: boolean): Promise<string> {
   const door = await OpenDoor.at(pdAddress)
   try {
-    const context = await door.contextOf(reservedKey)
+    const context = await door.contextOf(key)
     if (isNew) {
-      const mutations = [{ key: reservedKey, value: bytes('kept') }]
-      await door.tikv.call('KvPrewrite', { context, mutations, primaryLock: reservedKey, startVersion: await door.timestamp(), tryOnePc: true })
+      const mutations = [{ key, value: bytes('kept') }]
+      await door.tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion: await door.timestamp(), tryOnePc: true })
     }
     const version = await door.timestamp()
-    const { value, error, regionError } = await door.tikv.call('KvGet', { context, key: reservedKey, version })
-    const { pairs } = await door.tikv.call('KvScan', { context, startKey: reservedKey.subarray(0, 4), limit: 9, version })
+    const { value, error, regionError } = await door.tikv.call('KvGet', { context, key, version })
+    const { pairs } = await door.tikv.call('KvScan', { context, startKey: key.subarray(0, 4), limit: 9, version })
     if (regionError !== undefined) throw new Error(regionError.message)
     return error?.abort ?? `${text(value)} ${pairs.map(pair => text(pair.value)).join()}`
   } finally {
@@ -55,7 +55,7 @@ async function readReserved(pdAddress: string, isNew: boolean): Promise<string> 
   }
 }
 
-/** That release limited neither the total size of its etcd keys, nor lost them with PD. @param nodes  three members and a store */
+/** 290b2f5 neither limited the total size of its etcd keys, nor lost them with PD. @param nodes  three members and a store */
 async function fillAndRecover(nodes: readonly Node[], clients: readonly EtcdClient[], keys: Map<string, string>, home: string): Promise<void> {
   const [members, [first, , behind, store]] = [nodes.slice(0, 3), nodes as readonly [Node, Node, Node, Node]]
   const checkKeys = async (client: EtcdClient): Promise<void> => {
@@ -82,7 +82,10 @@ async function fillAndRecover(nodes: readonly Node[], clients: readonly EtcdClie
   console.log(`gRPC: all ${keys.size} etcd keys survived the loss of PD`)
 }
 
-export async function upgradeGateway(previous: string, home: string): Promise<void> {
+export async function upgradeGateway(from: ReleaseName, home: string): Promise<void> {
+  const previous = buildRelease(from)
+  // 290b2f5 could use the keyspace that later releases reserve for the V1 view.
+  const keptKey = bytes(from === '290b2f5' ? 'x\xff\xff\xfeold' : 'x\0\0\0old')
   mkdirSync(home)
   const planned = await Nodes.plan(home, { pd: 3, stores: 1 })
   const addresses = (await loopbackPorts(planned.all.map(() => 0))).map(port => `127.0.0.1:${port}`)
@@ -90,7 +93,7 @@ export async function upgradeGateway(previous: string, home: string): Promise<vo
   const clients = planned.pd.map((_, at) => new EtcdClient(addresses[at]!))
   try {
     await Promise.all(nodes.map(node => node.start(previous)))
-    assert.equal(await retried('the store', () => readReserved(addresses[0]!, true)), 'kept kept')
+    assert.equal(await retried('the store', () => readKept(addresses[0]!, keptKey, true)), 'kept kept')
     const load = startLoad(clients)
     // The store goes second, so that the feature is enabled while the last member starts.
     for (const node of [nodes[0]!, nodes[3]!, nodes[1]!, nodes[2]!]) {
@@ -109,9 +112,9 @@ export async function upgradeGateway(previous: string, home: string): Promise<vo
       const { kvs } = await retried('all keys', () => client.kv.call('Range', prefixed('load/')))
       assert.deepEqual(new Map(kvs.map(({ key, value }) => [text(key), text(value)])), load.acknowledged)
     }
-    console.log(`gRPC: all ${load.acknowledged.size} etcd keys are imported, and no read was stale`)
-    assert.equal(await retried('the store', () => readReserved(addresses[0]!, false)), 'kept kept')
-    console.log('gRPC: keyspace 16777214 still has its data')
+    console.log(`gRPC: all ${load.acknowledged.size} etcd keys are there, and no read was stale`)
+    assert.equal(await retried('the store', () => readKept(addresses[0]!, keptKey, false)), 'kept kept')
+    console.log(`gRPC: keyspace ${keptKey.readUIntBE(1, 3)} still has its data`)
     await fillAndRecover(nodes, clients, load.acknowledged, home)
   } finally {
     for (const client of clients) client.close()

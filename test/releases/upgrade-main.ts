@@ -1,6 +1,6 @@
 /**
- * npm run upgrade: a rolling upgrade of three PD members and three stores from 290b2f5 to this tree, under load from 290b2f5's
- * client. Then e87673d's client and both old command lines run against the result. Exits 1 on any error or lost write.
+ * npm run upgrade [-- COMMIT]: a rolling upgrade of three PD members and three stores from a release (default: the newest) to this tree,
+ * under load from that release's client. Then old clients and command lines run against the result. Exits 1 on any error or lost write.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -9,7 +9,8 @@ import { join } from 'node:path'
 import type { KarstClient } from '../../src/index.js'
 import { Nodes, runCli } from './nodes.js'
 import type { Node } from './nodes.js'
-import { buildRelease, currentRoot, libraryOf, manifestOf } from './releases.js'
+import { buildRelease, currentRoot, libraryOf, manifestOf, releases } from './releases.js'
+import type { ReleaseName } from './releases.js'
 import { upgradeGateway } from './upgrade-gateway.js'
 import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
 
@@ -41,8 +42,8 @@ async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promi
   await restart(nodes.stores.at(-1)!, currentRoot, load)
 }
 
-/** That client sends all requests of one event-loop iteration as one WebSocket message. */
-async function useFirstClient({ raw }: KarstClient): Promise<Map<string, string>> {
+/** Many small and large requests at once. e87673d's client sends all those of one event-loop iteration as one WebSocket message. */
+async function writeInBursts({ raw }: KarstClient): Promise<Map<string, string>> {
   const written = new Map<string, string>()
   for (const [count, bytes] of [[1, 17_000], [64, 256], [1, 4 << 20], [48, 1 << 20], [2_000, 100]] as const) {
     const rows = Array.from({ length: count }, (_, at) => [`first/${bytes}/${at}`, `${at}`.padEnd(bytes, '.')] as const)
@@ -57,34 +58,36 @@ async function useFirstClient({ raw }: KarstClient): Promise<Map<string, string>
   return written
 }
 
-async function run(home: string): Promise<void> {
-  const [first, second] = [buildRelease('e87673d'), buildRelease('290b2f5')]
+async function run(from: ReleaseName, home: string): Promise<void> {
+  // No rolling upgrade starts from e87673d, so its client is checked with the release after it.
+  const oldestClient = from === '290b2f5' ? 'e87673d' : from
+  const [first, previous] = [buildRelease(oldestClient), buildRelease(from)]
   const nodes = await Nodes.plan(home, { pd: 3, stores: 3 })
   const connect = async (root: string): Promise<KarstClient> => await (await libraryOf(root)).connect({ pd: [...nodes.pdAddresses], timeoutMs })
   try {
-    await nodes.start(second)
+    await nodes.start(previous)
     await nodes.untilReplicated()
-    for (const key of splitKeys) await cli(second, home, nodes, 'ctl', 'region', 'split', '--key', key)
-    const client = await connect(second)
+    for (const key of splitKeys) await cli(previous, home, nodes, 'ctl', 'region', 'split', '--key', key)
+    const client = await connect(previous)
     const load = await UpgradeLoad.start(client)
     await load.progress()
-    await upgrade(nodes, second, load)
+    await upgrade(nodes, previous, load)
     await cli(currentRoot, home, nodes, 'ctl', 'region', 'split', '--key', 'load/7')
     await load.progress()
     await load.stop()
     await load.check(client)
     await client.close()
-    console.log(`290b2f5's client: ${load.summary}, no error, nothing lost`)
+    console.log(`${from}'s client: ${load.summary}, no error, nothing lost`)
 
     const oldest = await connect(first)
     await checkRawRows(oldest, 'load/', load.rows)
-    const written = await useFirstClient(oldest)
+    const written = await writeInBursts(oldest)
     await checkRawRows(oldest, 'first/', written)
     await oldest.close()
-    for (const root of [first, second]) {
+    for (const root of new Set([first, previous])) {
       for (const args of [['ctl', 'store'], ['ctl', 'region'], ['kv', 'get', 'load/0/0']]) await cli(root, home, nodes, ...args)
     }
-    console.log(`e87673d's client: read ${load.rows.size} rows, wrote and read ${written.size}, no error`)
+    console.log(`${oldestClient}'s client: read ${load.rows.size} rows, wrote and read ${written.size}, no error`)
 
     await nodes.kill()
     await nodes.start(currentRoot)
@@ -98,10 +101,17 @@ async function run(home: string): Promise<void> {
   }
 }
 
+const starts = releases.slice(1)
+const [wanted = starts.at(-1)] = process.argv.slice(2)
+const from = starts.find(name => name === wanted)
+if (from === undefined) {
+  console.error(`no rolling upgrade starts from "${wanted}". Usage: npm run upgrade [-- ${starts.join('|')}]`)
+  process.exit(2)
+}
 const home = mkdtempSync(join(tmpdir(), 'karst-upgrade-'))
 try {
-  await run(home)
-  await upgradeGateway(buildRelease('290b2f5'), join(home, 'gateway'))
+  await run(from, home)
+  await upgradeGateway(from, join(home, 'gateway'))
   rmSync(home, { recursive: true })
 } catch (error) {
   console.error(error, `\nthe upgrade test failed; the data folders are kept in ${home}`)
