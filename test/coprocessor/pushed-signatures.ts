@@ -44,3 +44,8 @@ export const pushedSignatures: readonly string[] = `
   VecAsTextSig VecCosineDistanceSig VecDimsSig VecL1DistanceSig VecL2DistanceSig VecL2NormSig VecNegativeInnerProductSig
   VectorFloat32IsNull WeekOfYear WeekWithMode WeekWithoutMode Year
 `.trim().split(/\s+/)
+
+/** What TiDB's master branch adds to them, as of commit 0a6cfba9f749. */
+export const newerSignatures: readonly string[] = [
+  'FromUnixTime1Arg', 'FromUnixTime2Arg', 'SHA2', 'TimestampDiff', 'UUIDTimestamp', 'UUIDVersion', 'UnixTimestampDec', 'UnixTimestampInt',
+]

@@ -14,7 +14,7 @@ import { OpenDoor } from '../gateway/open-endpoint.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { call, column, int, text, types } from './evaluate.js'
 import { keyOf, numbersOf, numbersPlan, spanOf, writeRows } from './number-table.js'
-import { dagRequest, nestedRequest } from './plans/kit.js'
+import { dagRequest, Fields, nestedRequest } from './plans/kit.js'
 
 useSteadyClock()
 
@@ -127,11 +127,17 @@ void t.test('TiDB\'s cache hits only if nothing is newer than the reader (77)', 
   await tikv.call('KvBatchRollback', { context, keys: [key], startVersion })
 })
 
-void t.test('rows beyond the memory limit need paging (76)', async t => {
+void t.test('rows beyond the memory limit are paged, or get four times the memory in turn (76)', async t => {
   await writeRows(client, 3, range(0, 20), 'x'.repeat(500_000))
   const fields = { context: await endpoint.contextOf(keyOf(3, 0)), data: dagRequest([types.int, types.text], [], [1]).finish() }
-  const whole = await eventually(async () => await send({ ...fields, ranges: [spanOf(3, 0, 20)] }).then(one => !one.locked && one))
-  t.match(whole.otherError, /over its limit of 8388608: enable paging/)
+  const repeated = { ...fields, data: dagRequest([types.int, types.text], [], [1, 1, 1, 1]).finish(), ranges: [spanOf(3, 0, 20)] }
+  const refused = await eventually(async () => await send(repeated).then(one => !one.locked && one))
+  t.match(refused.otherError, /over its limit of 33554432: enable paging/)
+  const counting = dagRequest([types.int, types.text], [
+    { step: 'aggregation', aggregates: [], groupBy: [column(0, types.int), column(1, types.text)], isInputGrouped: false },
+  ], [0]).finish()
+  const wholes = await Promise.all([1, 2, 3].map(() => send({ ...fields, data: counting, ranges: [spanOf(3, 0, 20)] })))
+  t.same(wholes.map(({ otherError, data }) => [otherError, new Fields(data).message(3).bytes(3)[0]!.length]), [['', 40], ['', 40], ['', 40]])
   const pages = await paged({ ...fields, pagingSize: 1_000n }, spanOf(3, 0, 20), () => Promise.resolve())
   t.equal(Math.round(pages.reduce((bytes, { data }) => bytes + data.length, 0) / 1e6), 10)
 })

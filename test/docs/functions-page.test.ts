@@ -4,19 +4,20 @@ import { join } from 'node:path'
 import t from 'tap'
 import { signatures } from '../../src/coprocessor/functions/registry.js'
 import { signatureNames } from '../../src/coprocessor/tipb/signature-names.js'
-import { pushedSignatures } from '../coprocessor/pushed-signatures.js'
+import { newerSignatures, pushedSignatures } from '../coprocessor/pushed-signatures.js'
 import { read, root } from './markdown.js'
 
 const path = 'docs/coprocessor-functions.md'
-const pushed = [...signatureNames].filter(([, name]) => pushedSignatures.includes(name))
-const missing = pushedSignatures.filter(name => !signatures.has(name))
+const names = [...pushedSignatures, ...newerSignatures]
+const pushed = [...signatureNames].filter(([, name]) => names.includes(name))
+const missing = names.filter(name => !signatures.has(name))
 
 const page = `# Functions that TiDB pushes down
 
-TiDB 8.5 can send ${pushed.length} scalar function signatures to a store, and karst evaluates ${pushed.length - missing.length} of them.
+TiDB 8.5 can send ${pushedSignatures.length} scalar function signatures to a store, and its master branch ${newerSignatures.length} more. karst evaluates ${pushed.length - missing.length} of them.
 The names and numbers are those of tipb's \`ScalarFuncSig\`. A plan with an unknown signature fails before it reads a row.
 
-The aggregates are COUNT, SUM, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_OR and BIT_XOR.
+The aggregates are COUNT, SUM, SUM_INT, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_OR and BIT_XOR.
 
 \`node dist/test/docs/functions-page.test.js --rewrite\` generates this page from the function registry.
 
@@ -30,7 +31,7 @@ ${pushed.map(([number, name]) => {
 if (process.argv.includes('--rewrite')) writeFileSync(join(root, path), page)
 
 t.test('every signature that TiDB pushes has a number and an implementation, and the page lists it', t => {
-  t.equal(pushed.length, pushedSignatures.length)
+  t.equal(pushed.length, names.length)
   t.same(missing, [])
   t.equal(read(path), page)
   t.end()

@@ -1,15 +1,15 @@
 import type { Compiler } from '../expr/compile.js'
 import type { Operand } from '../expr/signature.js'
 import type { Aggregate } from '../plan/plan.js'
-import { PlanError } from '../types/errors.js'
-import { FieldFlag, MysqlType, fieldType, kindOf } from '../types/field-type.js'
+import { PlanError, SqlError } from '../types/errors.js'
+import { FieldFlag, MysqlType, fieldType, isUnsigned, kindOf } from '../types/field-type.js'
 import type { FieldType } from '../types/field-type.js'
 import { hybridText } from '../types/hybrid.js'
 import { comparatorOf } from '../types/order.js'
 import type { Comparator } from '../types/order.js'
-import { uint64Max } from '../types/values.js'
+import { toInt, uint64Max, wrapInt } from '../types/values.js'
 import type { Int } from '../types/values.js'
-import { Count, First, IntSum, NullableSum, RealSum, bitFold, decimalSum, extremum } from './accumulators.js'
+import { Count, First, Fold, IntSum, NullableSum, RealSum, bitFold, decimalSum, extremum } from './accumulators.js'
 import type { Accumulator } from './accumulators.js'
 import type { HeldValues } from './held-values.js'
 
@@ -40,8 +40,22 @@ export function compileAggregate(aggregate: Aggregate, schema: readonly FieldTyp
   const argument = compiler.compile(aggregate.argument, schema)
   if (name === 'count') return { argument, outputs: [countType], newAccumulator: held => new Count(held) }
   if (name === 'sum' || name === 'avg') return compileSum(argument, type, name === 'avg', compiler)
+  if (name === 'sumInt') return compileIntSum(argument, type)
   const integers = compiler.cast(argument, fieldType(MysqlType.longLong, { flags: argument.type.flags & FieldFlag.unsigned }))
   return { argument: integers, outputs: [bitsType], newAccumulator: bitOperations[name] }
+}
+
+function compileIntSum(argument: Operand, type: FieldType): CompiledAggregate {
+  if (argument.kind !== 'int' || kindOf(type) !== 'int') {
+    throw new PlanError(`SUM_INT needs an integer argument and result, not the kinds ${argument.kind} and ${kindOf(type)}`)
+  }
+  const unsigned = isUnsigned(type)
+  const add = (sum: Int | null, value: Int): Int => {
+    const total = toInt(BigInt(sum ?? 0) + BigInt(value))
+    if (wrapInt(total, unsigned) === total) return total
+    throw new SqlError(1690, `BIGINT${unsigned ? ' UNSIGNED' : ''} value is out of range in '(${sum ?? 0} + ${value})'`)
+  }
+  return { argument, outputs: [type], newAccumulator: held => new Fold<Int>(null, add, held) }
 }
 
 function compileSum(input: Operand, type: FieldType, withCount: boolean, compiler: Compiler): CompiledAggregate {

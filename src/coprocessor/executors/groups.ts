@@ -1,4 +1,4 @@
-import { batchRowsMax, firstRows } from '../expr/vector.js'
+import { firstRows } from '../expr/vector.js'
 import type { Vector } from '../expr/vector.js'
 import { First } from './accumulators.js'
 import type { Accumulator } from './accumulators.js'
@@ -36,7 +36,7 @@ export class Groups {
   /** @returns the next groups, or undefined after the last */
   take(): Rows | undefined {
     const first = this.#taken
-    const count = Math.min(batchRowsMax, this.count - first)
+    const count = Math.min(this.held.memory.batchRows, this.count - first)
     if (count === 0) {
       this.held.clear()
       return undefined

@@ -22,6 +22,32 @@ export class LimitExecutor implements Executor {
   }
 }
 
+/** Keeps the first rows, and the rest of the run of equal keys in which they end. */
+export class TiesLimitExecutor implements Executor {
+  readonly schema: readonly FieldType[]
+  #remaining: number
+  #isEnded: boolean
+  #batchSize = 0
+
+  constructor(readonly input: Executor, limit: number, readonly ties: Runs) {
+    this.schema = input.schema
+    this.#remaining = limit
+    this.#isEnded = limit === 0
+  }
+
+  next(rowsWanted: number): Rows | undefined {
+    if (this.#isEnded) return undefined
+    const rows = this.input.next(this.#batchSize = grownBatchSize(this.#batchSize, Math.min(rowsWanted, this.#remaining + 1)))
+    if (rows === undefined) return undefined
+    const { count } = rows.selection
+    if (count === 0) return noRows
+    const nextRun = this.ties.find(rows).starts.subarray(0, count).indexOf(1, this.#remaining)
+    this.#remaining = Math.max(0, this.#remaining - count)
+    this.#isEnded = nextRun >= 0
+    return this.#isEnded ? { batch: rows.batch, selection: { rows: rows.selection.rows, count: nextRun } } : rows
+  }
+}
+
 /** Keeps the first rows of each partition. */
 export class PartitionLimitExecutor implements Executor {
   readonly schema: readonly FieldType[]

@@ -12,16 +12,16 @@ import { compileAggregate } from './aggregates.js'
 import { HashAggregationExecutor, StreamAggregationExecutor } from './aggregation.js'
 import type { Executor, Rows } from './executor.js'
 import { FilterExecutor } from './filter.js'
-import { LimitExecutor, PartitionLimitExecutor } from './limit.js'
+import { LimitExecutor, PartitionLimitExecutor, TiesLimitExecutor } from './limit.js'
 import { TaskMemory, newContext } from './memory.js'
+import { sizeOf } from './plan-size.js'
 import { ProjectionExecutor } from './projection.js'
 import { Runs } from './runs.js'
 import { ScanExecutor } from './scan.js'
 import { TopNExecutor } from './top-n.js'
+import { compileTupleList, tupleListOf } from './tuple-list.js'
 
 export const stepsMax = 64
-/** Columns that one step produces, and keys that it sorts or partitions by. */
-export const columnsMax = 8_192
 
 /** Counts the work of an executor. Its time includes that of the executors below it. */
 export class MeasuredExecutor implements Executor {
@@ -55,14 +55,13 @@ export class Pipeline {
   readonly #compiler: Compiler
   readonly #scan: ScanExecutor
 
-  /** Reads no rows. @throws PlanError */
+  /** Reads no rows. @throws PlanError, MemoryLimitError */
   constructor(readonly plan: Plan, readonly environment: TaskEnvironment) {
-    checkCount(plan.steps, stepsMax, 'steps')
-    checkCount(plan.outputOffsets, columnsMax, 'output columns')
-    this.#memory = new TaskMemory(environment.memoryBytesMax)
+    if (plan.steps.length > stepsMax) throw new PlanError(`a plan has ${plan.steps.length} steps, more than the limit of ${stepsMax}`)
+    this.#memory = new TaskMemory(environment.memoryBytesMax, sizeOf(plan, environment.memoryBytesMax))
     this.context = newContext(plan.session, environment, this.#memory)
     this.#compiler = new Compiler(this.context, signatures)
-    this.#scan = new ScanExecutor(plan.scan.columns.map(({ type }) => type))
+    this.#scan = new ScanExecutor(plan.scan.columns.map(({ type }) => type), this.#memory.batchRows)
     this.executors = [new MeasuredExecutor(this.#scan, environment.nowMs)]
     for (const step of plan.steps) this.executors.push(new MeasuredExecutor(this.#build(step, this.executors.at(-1)!), environment.nowMs))
     const { schema } = this.executors.at(-1)!
@@ -100,16 +99,18 @@ export class Pipeline {
   #build(step: Step, input: Executor): Executor {
     const compiler = this.#compiler
     const { schema } = input
-    const outputs = (expressions: readonly Expression[]) =>
-      checkCount(expressions, columnsMax, 'expressions in a step').map(expression => compiler.compileOutput(expression, schema))
+    const outputs = (expressions: readonly Expression[]) => expressions.map(expression => compiler.compileOutput(expression, schema))
     switch (step.step) {
       case 'filter':
-        checkCount(step.conditions, columnsMax, 'conditions')
-        return new FilterExecutor(input, step.conditions.map(condition => compiler.compileCondition(condition, schema)))
+        return new FilterExecutor(input, step.conditions.map(condition => {
+          const list = tupleListOf(condition)
+          return list === undefined ? compiler.compileCondition(condition, schema) : compileTupleList(list, schema, compiler)
+        }))
       case 'projection': return new ProjectionExecutor(input, outputs(step.expressions))
       case 'limit':
-        return step.partitionBy.length === 0 ? new LimitExecutor(input, step.limit)
-          : new PartitionLimitExecutor(input, step.limit, new Runs(outputs(step.partitionBy)))
+        if (step.partitionBy.length > 0) return new PartitionLimitExecutor(input, step.limit, new Runs(outputs(step.partitionBy)))
+        return step.withTiesBy === undefined || step.withTiesBy.length === 0 ? new LimitExecutor(input, step.limit)
+          : new TiesLimitExecutor(input, step.limit, new Runs(outputs(step.withTiesBy)))
       case 'topN': {
         const sortKeys = outputs(step.orderBy.map(({ expression }) => expression))
           .map((operand, at) => ({ operand, sign: step.orderBy[at]!.descending ? -1 : 1 }))
@@ -117,16 +118,11 @@ export class Pipeline {
         return new TopNExecutor(input, sortKeys, step.limit, partitions, this.#memory)
       }
       case 'aggregation': {
-        const aggregates = checkCount(step.aggregates, columnsMax, 'aggregates').map(it => compileAggregate(it, schema, compiler))
+        const aggregates = step.aggregates.map(it => compileAggregate(it, schema, compiler))
         const aggregation = { aggregates, keys: outputs(step.groupBy), memory: this.#memory }
         return step.isInputGrouped && step.groupBy.length > 0 ? new StreamAggregationExecutor(input, aggregation)
           : new HashAggregationExecutor(input, aggregation)
       }
     }
   }
-}
-
-function checkCount<T>(items: readonly T[], countMax: number, name: string): readonly T[] {
-  if (items.length > countMax) throw new PlanError(`a plan has ${items.length} ${name}, more than the limit of ${countMax}`)
-  return items
 }

@@ -10,7 +10,7 @@ export class ScanExecutor implements Executor {
   wasInterrupted = false
   #isPageEnded = false
 
-  constructor(readonly schema: readonly FieldType[]) {}
+  constructor(readonly schema: readonly FieldType[], readonly batchRows: number) {}
 
   endPage(): void { this.#isPageEnded = true }
 
@@ -19,7 +19,7 @@ export class ScanExecutor implements Executor {
       this.wasInterrupted = true
       return undefined
     }
-    const batch = this.source!.next(rowsWanted)
+    const batch = this.source!.next(Math.min(rowsWanted, this.batchRows))
     return batch && { batch, selection: firstRows(batch.count) }
   }
 }

@@ -160,7 +160,7 @@ export class TopNExecutor implements Executor {
   }
 
   #takeReady(): Rows {
-    const entries = this.#ready.slice(this.#readyAt, this.#readyAt += batchRowsMax)
+    const entries = this.#ready.slice(this.#readyAt, this.#readyAt += this.#held.memory.batchRows)
     const columns = this.schema.map((_, offset) => vectorOf(entries.length, row => entries[row]!.values![offset]))
     for (const entry of entries) this.#release(entry)
     return { batch: { column: offset => columns[offset]! }, selection: firstRows(entries.length) }

@@ -1,5 +1,5 @@
 import type { CallExpression, ColumnExpression, ConstantExpression, Expression } from '../plan/expression.js'
-import type { Context, Host } from '../types/context.js'
+import type { Context } from '../types/context.js'
 import { PlanError } from '../types/errors.js'
 import { MysqlType, fieldType, isHybrid, kindOf } from '../types/field-type.js'
 import type { FieldType, Kind } from '../types/field-type.js'
@@ -11,10 +11,9 @@ import type { Operand, Signature } from './signature.js'
 import { batchRowsMax, newVector, setValue, valueAt } from './vector.js'
 import type { Vector } from './vector.js'
 
-/** Compiling and evaluating recurse, so depth is limited. */
+/** Compiling and evaluating recurse, so depth is limited. TiKV has the same limit. */
 export const expressionDepthMax = 1_000
-/** Function calls in one plan. Each owns a vector of about 9 KiB. */
-export const callsMax = 8_192
+const callsPerCheckpoint = 1_024
 
 /** Checks the expressions of one plan and binds them to functions, before any row is read. */
 export class Compiler {
@@ -32,11 +31,11 @@ export class Compiler {
   compile(expression: Expression, schema: readonly FieldType[], wanted: Kind | 'any' = 'any', depth = 1): Operand {
     if (depth > expressionDepthMax) throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
     const operand = expression.node === 'call' ? this.#call(expression, schema, depth)
-      : expression.node === 'column' ? column(expression, schema) : constant(expression, wanted, this.context.host)
+      : expression.node === 'column' ? column(expression, schema) : constant(expression, wanted, this.context)
     if (wanted === 'any' || operand.kind === wanted) return operand
     const stored = expression.node === 'column' ? schema[expression.offset]! : expression.type
     if (wanted === 'string' && operand.kind === 'int' && isHybrid(stored)) {
-      return hybridAsString(operand as Operand<Int>, stored, this.context.host)
+      return hybridAsString(operand as Operand<Int>, stored, this.context)
     }
     throw new PlanError(`an expression of kind ${operand.kind} stands where ${wanted} is required`)
   }
@@ -71,7 +70,7 @@ export class Compiler {
   #call({ signature: name, args, type, inUnion = false }: CallExpression, schema: readonly FieldType[], depth: number): Operand {
     const signature = this.signatures.get(name)
     if (signature === undefined) throw new PlanError(`the function ${name} is not supported`)
-    if (++this.#calls > callsMax) throw new PlanError(`a plan has more than ${callsMax} function calls`)
+    if (++this.#calls % callsPerCheckpoint === 0) this.context.host.checkpoint()
     const kinds = signature.kindsFor(args.length)
     if (kinds === undefined) throw new PlanError(`the function ${name} does not take ${args.length} arguments`)
     this.isVolatile ||= signature.isVolatile === true
@@ -91,24 +90,23 @@ function column({ offset, type }: ColumnExpression, schema: readonly FieldType[]
 const noneNull = new Uint8Array(batchRowsMax)
 const allNull = new Uint8Array(batchRowsMax).fill(1)
 
-function constant({ type, kind, value }: ConstantExpression, wanted: Kind | 'any', host: Host): Operand {
+function constant({ type, kind, value }: ConstantExpression, wanted: Kind | 'any', { batchRows }: Context): Operand {
   // The vector is made on first use, because a long IN list reads its constants without evaluating them.
   let vector: Vector<unknown> | undefined
   const fill = (): Vector<unknown> => {
-    host.allocate(8 * batchRowsMax)
-    const values = typeof value === 'number' ? new Float64Array(batchRowsMax).fill(value) : new Array<unknown>(batchRowsMax).fill(value)
+    const values = typeof value === 'number' ? new Float64Array(batchRows).fill(value) : new Array<unknown>(batchRows).fill(value)
     return { values, nulls: value === null ? allNull : noneNull }
   }
   return { type, kind: value === null && wanted !== 'any' ? wanted : kind, constant: { value }, evaluate: () => vector ??= fill() }
 }
 
-function hybridAsString(input: Operand<Int>, stored: FieldType, host: Host): Operand {
+function hybridAsString(input: Operand<Int>, stored: FieldType, context: Context): Operand {
   const textOf = (value: Int | null): string | null => value === null ? null : hybridText(value, stored)
   if (input.constant !== undefined) {
-    return constant({ node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) }, 'string', host)
+    return constant({ node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) }, 'string', context)
   }
-  host.allocate(9 * batchRowsMax)
-  const out = newVector<string>()
+  context.host.allocate(9 * context.batchRows)
+  const out = newVector<string>(context.batchRows)
   return {
     type: input.type, kind: 'string', evaluate: (batch, selection) => {
       const numbers = input.evaluate(batch, selection)

@@ -56,7 +56,7 @@ export function vectorized<const Kinds extends readonly Kind[], Result extends K
 export function strict<const Kinds extends readonly Kind[], Result extends Kind>(
   kinds: Kinds, result: Result, bind: (call: Call<OperandsOf<Kinds>>) => (...values: ValuesOf<Kinds>) => Values[Result] | null,
 ): Signature {
-  return vectorized(kinds, result, call => strictRows(call.args, bind(call) as RowFunction<Values[Result]>))
+  return vectorized(kinds, result, call => strictRows(call, bind(call) as RowFunction<Values[Result]>))
 }
 
 /** A function of one row, which also receives NULL arguments. */
@@ -65,7 +65,7 @@ export function nullable<const Kinds extends readonly Kind[], Result extends Kin
 ): Signature {
   return vectorized(kinds, result, call => {
     const compute = bind(call) as RowFunction<Values[Result]>
-    return eachRow(call.args, values => compute(...values))
+    return eachRow(call, values => compute(...values))
   })
 }
 
@@ -73,7 +73,7 @@ export function nullable<const Kinds extends readonly Kind[], Result extends Kin
 export function variadic<Result extends Kind>(
   kindsFor: Signature['kindsFor'], result: Result, bind: (call: Call) => (values: readonly unknown[]) => Values[Result] | null,
 ): Signature {
-  return { result, kindsFor, bind: call => eachRow(call.args, bind(call)) }
+  return { result, kindsFor, bind: call => eachRow(call, bind(call)) }
 }
 
 /** Arguments of the `leading` kinds, followed by at least `timesMin` repetitions of `group`. */
@@ -89,8 +89,8 @@ export const optional = (kinds: readonly Kind[], countMin: number): Signature['k
 
 type RowFunction<T> = (...values: unknown[]) => T | null
 
-function eachRow<T>(args: readonly Operand[], compute: (values: unknown[]) => T | null): Evaluate<T> {
-  const out = newVector<T>()
+function eachRow<T>({ context, args }: Call, compute: (values: unknown[]) => T | null): Evaluate<T> {
+  const out = newVector<T>(context.batchRows)
   const values = new Array<unknown>(args.length)
   return (batch, selection) => {
     const inputs = args.map(arg => arg.evaluate(batch, selection))
@@ -103,9 +103,10 @@ function eachRow<T>(args: readonly Operand[], compute: (values: unknown[]) => T 
   }
 }
 
-function strictRows<T>(args: readonly Operand[], compute: RowFunction<T>): Evaluate<T> {
-  if (args.length === 0 || args.length > 2) return eachRow(args, values => values.includes(null) ? null : compute(...values))
-  const out = newVector<T>()
+function strictRows<T>(call: Call, compute: RowFunction<T>): Evaluate<T> {
+  const { context, args } = call
+  if (args.length === 0 || args.length > 2) return eachRow(call, values => values.includes(null) ? null : compute(...values))
+  const out = newVector<T>(context.batchRows)
   const [first, second] = args as [Operand, Operand | undefined]
   return (batch, selection) => {
     const left = first.evaluate(batch, selection)

@@ -21,9 +21,10 @@ export interface Batch {
   column(offset: number, selection: Selection): Vector<unknown>
 }
 
-export const newVector = <T>(): Vector<T> => ({ values: new Array<T>(batchRowsMax), nulls: new Uint8Array(batchRowsMax) })
-export const newNumberVector = (): Vector<number> => ({ values: new Float64Array(batchRowsMax), nulls: new Uint8Array(batchRowsMax) })
-export const newSelection = (): Selection => ({ rows: new Uint16Array(batchRowsMax), count: 0 })
+// A function passes `context.batchRows`, because a plan may have hundreds of thousands of calls.
+export const newVector = <T>(rows = batchRowsMax): Vector<T> => ({ values: new Array<T>(rows), nulls: new Uint8Array(rows) })
+export const newNumberVector = (rows: number): Vector<number> => ({ values: new Float64Array(rows), nulls: new Uint8Array(rows) })
+export const newSelection = (rows = batchRowsMax): Selection => ({ rows: new Uint16Array(rows), count: 0 })
 
 const everyRow = Uint16Array.from({ length: batchRowsMax }, (_, row) => row)
 /** Its `rows` are shared and must not be written. */

@@ -34,9 +34,9 @@ export interface AggregationStep {
 
 export interface Aggregate {
   /** `avg` produces two columns: the count, then the sum. */
-  readonly name: 'count' | 'sum' | 'avg' | 'min' | 'max' | 'first' | 'bitAnd' | 'bitOr' | 'bitXor'
+  readonly name: 'count' | 'sum' | 'sumInt' | 'avg' | 'min' | 'max' | 'first' | 'bitAnd' | 'bitOr' | 'bitXor'
   readonly argument: Expression
-  /** The type of the result. A sum is a decimal or a double. */
+  /** The type of the result. A `sum` is a decimal or a double, and a `sumInt` an integer. */
   readonly type: FieldType
 }
 
@@ -51,4 +51,10 @@ export interface TopNStep {
   readonly partitionBy: readonly Expression[]
 }
 
-export interface LimitStep { readonly step: 'limit'; readonly limit: number; readonly partitionBy: readonly Expression[] }
+export interface LimitStep {
+  readonly step: 'limit'
+  readonly limit: number
+  readonly partitionBy: readonly Expression[]
+  /** If not empty, the rows that follow the last one are kept while they equal it in these expressions. */
+  readonly withTiesBy?: readonly Expression[]
+}

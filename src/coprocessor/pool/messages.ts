@@ -60,8 +60,10 @@ export interface TaskData {
 export type TaskOutcome =
   | TaskData
   | { readonly kind: 'blocked'; readonly error: KeyError }
-  /** The plan is invalid, or it failed on a corrupt row or at the memory limit. */
+  /** The plan is invalid, or it failed on a corrupt row. */
   | { readonly kind: 'invalid' | 'failed'; readonly reason: string }
+  /** The task has reached its memory limit. */
+  | { readonly kind: 'tooLarge'; readonly reason: string }
   | { readonly kind: 'storageError'; readonly code: StorageError['code']; readonly reason: string }
   /** A bug, or the death of the worker. */
   | { readonly kind: 'exception'; readonly reason: string; readonly stack: string }

@@ -136,7 +136,8 @@ function outcomeOf(thrown: unknown): TaskOutcome {
   if (thrown instanceof Interrupted) return { kind: thrown.kind }
   if (thrown instanceof BlockedError) return { kind: 'blocked', error: thrown.keyError }
   if (thrown instanceof PlanError) return { kind: 'invalid', reason: thrown.message }
-  if (thrown instanceof DecodeError || thrown instanceof MemoryLimitError) return { kind: 'failed', reason: thrown.message }
+  if (thrown instanceof DecodeError) return { kind: 'failed', reason: thrown.message }
+  if (thrown instanceof MemoryLimitError) return { kind: 'tooLarge', reason: thrown.message }
   if (thrown instanceof StorageError) return { kind: 'storageError', code: thrown.code, reason: thrown.message }
   return { kind: 'exception', reason: String(thrown), stack: (thrown instanceof Error ? thrown.stack : undefined) ?? '' }
 }

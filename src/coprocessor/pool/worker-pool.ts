@@ -1,12 +1,12 @@
 import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
 import type { CoprocessorSettings } from '../api.js'
-import type { LaneName, TaskOutcome } from './messages.js'
+import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import { PoolWorker } from './pool-worker.js'
 import type { WorkerTask } from './pool-worker.js'
 
 const defaultWorkersMax = 8
-/** The plans and key ranges of all tasks together. */
+/** The pool is full when the plans and key ranges of its tasks have this size together. */
 const taskBytesMax = 128 << 20
 /** An idle worker is stopped after one to two such periods, which frees its heap. */
 const idleMs = 60_000
@@ -14,8 +14,10 @@ const idleMs = 60_000
 const stuckMs = 5_000
 /** A task fails when this many workers have died while it waited in them. */
 const crashesMax = 3
+/** The memory of an oversized task, as a multiple of the usual limit. */
+const oversizedFactor = 4
 
-export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'cancelled' }>
+export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'tooLarge' | 'cancelled' }>
 
 export interface PoolTask extends WorkerTask {
   /** Runs in a later turn, unless the task is cancelled or the pool is closed first. */
@@ -23,6 +25,7 @@ export interface PoolTask extends WorkerTask {
 }
 
 interface Job extends PoolTask {
+  spec: TaskSpec
   lane: Lane
   worker: PoolWorker<Job> | undefined
   crashes: number
@@ -43,6 +46,8 @@ const bytesOf = ({ spec }: PoolTask): number => spec.program.bytes.length + spec
 /**
  * Runs tasks on worker threads, which start on first use. Every task begins in the short lane, at normal priority. One that exceeds the
  * lane's budget starts again in the long lane, whose threads have a low priority.
+ *
+ * TiDB cannot page all its requests. One that exceeds the memory limit starts again with more memory, but only one at a time.
  */
 export class WorkerPool {
   readonly #env: Env
@@ -51,6 +56,8 @@ export class WorkerPool {
   readonly #long: Lane
   /** The tasks whose outcome is still wanted. */
   readonly #jobs = new Set<Job>()
+  /** The first runs, and the others wait for it. */
+  readonly #oversized = new Set<Job>()
   readonly #stopping = new Set<Promise<void>>()
   readonly #usedLately = new Set<PoolWorker<Job>>()
   #idleTimer: Timer | undefined
@@ -71,7 +78,7 @@ export class WorkerPool {
 
   /** @returns a function that cancels the task; undefined if the pool is full */
   submit(task: PoolTask): (() => void) | undefined {
-    if (this.#jobs.size >= this.#tasksMax || (this.#jobs.size > 0 && this.#bytes + bytesOf(task) > taskBytesMax)) return undefined
+    if (this.#jobs.size >= this.#tasksMax || this.#bytes >= taskBytesMax) return undefined
     const job: Job = { ...task, lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined }
     this.#jobs.add(job)
     this.#bytes += bytesOf(job)
@@ -82,6 +89,7 @@ export class WorkerPool {
   /** Drops all tasks. Resolves when no worker is attached to the engine. */
   async close(): Promise<void> {
     this.#idleTimer?.cancel()
+    this.#oversized.clear()
     for (const job of this.#jobs) this.#forget(job)
     for (const lane of [this.#short, this.#long]) for (const worker of lane.workers) this.#retire(lane, worker)
     await Promise.all(this.#stopping)
@@ -139,9 +147,13 @@ export class WorkerPool {
     if (outcome.kind === 'tooLong') {
       this.#longTasks++
       this.#enqueue(job, this.#long)
+    } else if (outcome.kind === 'tooLarge' && job.spec.program.format === 'tipb' && !this.#oversized.has(job)) {
+      job.spec = { ...job.spec, memoryBytesMax: oversizedFactor * job.spec.memoryBytesMax }
+      job.worker = undefined
+      if (this.#oversized.add(job).size === 1) this.#enqueue(job, this.#long)
     } else {
       this.#forget(job)
-      job.done(outcome)
+      job.done(outcome.kind === 'tooLarge' ? { kind: 'failed', reason: outcome.reason } : outcome)
     }
   }
 
@@ -174,6 +186,9 @@ export class WorkerPool {
     this.#jobs.delete(job)
     job.lane.queue.delete(job)
     this.#bytes -= bytesOf(job)
+    const [running, next] = this.#oversized
+    this.#oversized.delete(job)
+    if (job === running && next !== undefined) this.#enqueue(next, this.#long)
   }
 
   #retire(lane: Lane, worker: PoolWorker<Job>): void {

@@ -1,6 +1,7 @@
 import type { ScanColumn, TableScan } from '../plan/scan.js'
 import { decodeColumnInfo } from '../tipb/column-types.js'
 import type { MessageReader } from '../tipb/message-reader.js'
+import { skipField } from '../tipb/unread-fields.js'
 import { PlanError } from '../types/errors.js'
 
 interface Sizes { bucketsMax: number; fmSizeMax: number; readonly cm: { depth: number; width: number } }
@@ -33,6 +34,7 @@ export function decodeIndexRequest(message: MessageReader): IndexRequest {
       case 6: request.fmSizeMax = message.int64(); break
       case 7: request.frequentMax = message.int32(); break
       case 8: request.version = message.int32(); break
+      default: skipField(message, 'AnalyzeIndexReq')
     }
   }
   return request
@@ -56,6 +58,7 @@ export function decodeColumnsRequest(message: MessageReader): ColumnsRequest {
       case 9: message.appendInts(primaryPrefixColumnIds); break
       case 10: groups.push(decodeGroup(message.message())); break
       case 11: request.sampleRate = message.double(); break
+      default: skipField(message, 'AnalyzeColumnsReq')
     }
   }
   if (columns.length === 0) throw new PlanError('the ANALYZE request lists no columns')
@@ -66,6 +69,9 @@ export function decodeColumnsRequest(message: MessageReader): ColumnsRequest {
 
 function decodeGroup(message: MessageReader): number[] {
   const offsets: number[] = []
-  while (message.next()) if (message.field === 1) message.appendInts(offsets)
+  while (message.next()) {
+    if (message.field === 1) message.appendInts(offsets)
+    else skipField(message, 'AnalyzeColumnGroup')
+  }
   return offsets
 }

@@ -1,4 +1,5 @@
 import { MessageReader } from '../tipb/message-reader.js'
+import { skipField } from '../tipb/unread-fields.js'
 import { PlanError } from '../types/errors.js'
 import { decodeColumnsRequest, decodeIndexRequest } from './analyze-request.js'
 import type { ColumnsRequest, IndexRequest } from './analyze-request.js'
@@ -18,6 +19,7 @@ export function analyzeCollector(data: Uint8Array, resources: Resources): Collec
     if (message.field === 1) type = message.int32()
     else if (message.field === 5) index = decodeIndexRequest(message.message())
     else if (message.field === 6) columns = decodeColumnsRequest(message.message())
+    else skipField(message, 'AnalyzeReq')
   }
   const required = <T>(part: T | undefined): T => {
     if (part === undefined) throw new PlanError(`the ANALYZE request of type ${type} lacks its columns or its index`)

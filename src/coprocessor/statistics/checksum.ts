@@ -1,20 +1,28 @@
 import { crc64 } from '../../common/crc64.js'
 import { MessageReader } from '../tipb/message-reader.js'
+import { enumOf, skipField } from '../tipb/unread-fields.js'
 import { PlanError } from '../types/errors.js'
 import { arrayOf } from '../types/values.js'
 import type { Bytes } from '../types/values.js'
 import type { Collector } from './collector.js'
 
+function decodeRule(rule: MessageReader): [oldPrefix: Bytes, newPrefix: Bytes] {
+  const prefixes: [Bytes, Bytes] = ['', '']
+  while (rule.next()) {
+    if (rule.field === 1 || rule.field === 2) prefixes[rule.field - 1] = rule.bytes()
+    else skipField(rule, 'ChecksumRewriteRule')
+  }
+  return prefixes
+}
+
 /** The XOR of the CRC-64 of each pair, for a `tipb.ChecksumRequest`. Its rule replaces a key prefix, as BR does when it restores. */
 export function checksumCollector(data: Uint8Array): Collector {
   let [oldPrefix, newPrefix] = ['', '']
   for (const request = MessageReader.of(data); request.next();) {
-    if (request.field === 3 && request.int32() !== 0) throw new PlanError(`the checksum algorithm ${request.int32()} is not supported`)
-    if (request.field !== 4) continue
-    for (const rule = request.message(); rule.next();) {
-      if (rule.field === 1) oldPrefix = rule.bytes()
-      else if (rule.field === 2) newPrefix = rule.bytes()
-    }
+    if (request.field === 4) [oldPrefix, newPrefix] = decodeRule(request.message())
+    else if (request.field === 2) enumOf(request, 'ChecksumScanOn', 1)
+    else if (request.field !== 3) skipField(request, 'ChecksumRequest')
+    else if (request.int32() !== 0) throw new PlanError(`the checksum algorithm ${request.int32()} is not supported`)
   }
   let [sum, pairCount, byteCount] = [0n, 0, 0]
   return {

@@ -1,19 +1,10 @@
-import type { Expression } from '../plan/expression.js'
-import type { Aggregate, OrderItem, Plan, Step } from '../plan/plan.js'
-import type { IndexScan, ScanColumn, TableScan } from '../plan/scan.js'
+import type { Plan } from '../plan/plan.js'
 import { PlanError } from '../types/errors.js'
 import { zoneOf } from '../types/time-zone.js'
-import type { TimeZone } from '../types/time-zone.js'
-import { decodeColumnInfo } from './column-types.js'
-import { decodeAggregate, decodeExpression } from './expressions.js'
+import { decodeScan, decodeStep, ExecType, openExecutor } from './executors.js'
+import type { OpenedExecutor } from './executors.js'
 import { MessageReader } from './message-reader.js'
-
-export const ExecType = {
-  tableScan: 0, indexScan: 1, selection: 2, aggregation: 3, topN: 4, limit: 5, streamAgg: 6, projection: 11,
-} as const
-
-/** The field of `tipb.Executor` that holds the message of each type. */
-export const bodyFields: Readonly<Record<number, number>> = { 0: 2, 1: 3, 2: 4, 3: 5, 4: 6, 5: 7, 6: 5, 11: 13 }
+import { enumOf, skipField } from './unread-fields.js'
 
 const warningsMax = 1_024
 
@@ -22,6 +13,10 @@ export interface DagRequest {
   readonly usesChunks: boolean
   readonly wantsRangeCounts: boolean
   readonly wantsSummaries: boolean
+  /** Those of the request, which may be more than those of the plan. */
+  readonly executorCount: number
+  /** The plan is the index side of an IndexLookUp, and its rows go to that executor's intermediate channel. */
+  readonly isIndexSide: boolean
 }
 
 /** `tipb.DAGRequest` @throws PlanError */
@@ -30,6 +25,7 @@ export function decodeDagRequest(data: Uint8Array): DagRequest {
   const session = { flags: 0, sqlMode: 0, timeZoneName: '', timeZoneOffset: 0, divPrecisionIncrement: 4, warningsMax: 64 }
   const executors: MessageReader[] = []
   const outputOffsets: number[] = []
+  const channels: Channel[] = []
   let [wantsChunks, isBigEndian, wantsRangeCounts, wantsSummaries] = [false, false, false, false]
   while (message.next()) {
     switch (message.field) {
@@ -39,104 +35,66 @@ export function decodeDagRequest(data: Uint8Array): DagRequest {
       case 5: message.appendInts(outputOffsets); break
       case 6: wantsRangeCounts = message.bool(); break
       case 7: session.warningsMax = Math.min(message.uint64(), warningsMax); break
-      case 8: wantsChunks = message.int32() === 1; break
+      case 8: wantsChunks = enumOf(message, 'EncodeType', 1) === 1; break
       case 9: session.sqlMode = message.uint64(); break
       case 11: session.timeZoneName = message.bytes(); break
       case 12: wantsSummaries = message.bool(); break
-      case 14: {
-        const layout = message.message()
-        isBigEndian = layout.next() && layout.field === 1 && layout.bool()
-        break
-      }
+      case 14: isBigEndian = decodeIsBigEndian(message.message()); break
       case 19: session.divPrecisionIncrement = Math.min(message.uint64(), 30); break
+      case 20: channels.push(decodeChannel(message.message())); break
+      default: skipField(message, 'DAGRequest')
     }
   }
-  const [first, ...rest] = executors.map(openExecutor)
+  const all = executors.map(openExecutor)
+  const indexSide = indexSideOf(all, channels)
+  const [first, ...rest] = indexSide ?? all
   if (first === undefined) throw new PlanError('the plan has no list of executors; a tree of executors is for TiFlash')
   const zone = zoneOf(session)
-  const plan = { session, scan: decodeScan(first), steps: rest.map(executor => decodeStep(executor, zone)), outputOffsets }
-  return { plan, usesChunks: wantsChunks && !isBigEndian, wantsRangeCounts, wantsSummaries }
+  const steps = rest.map(executor => decodeStep(executor, zone))
+  return {
+    plan: { session, scan: decodeScan(first), steps, outputOffsets: channels[0]?.outputOffsets ?? outputOffsets },
+    usesChunks: wantsChunks && !isBigEndian, wantsRangeCounts, wantsSummaries, executorCount: all.length,
+    isIndexSide: indexSide !== undefined,
+  }
 }
 
-interface OpenedExecutor { readonly type: number; readonly body: MessageReader }
+function decodeIsBigEndian(layout: MessageReader): boolean {
+  let isBigEndian = false
+  while (layout.next()) {
+    if (layout.field === 1) isBigEndian = enumOf(layout, 'Endian', 1) === 1
+    else skipField(layout, 'ChunkMemoryLayout')
+  }
+  return isBigEndian
+}
 
-function openExecutor(message: MessageReader): OpenedExecutor {
-  const bodies: MessageReader[] = []
-  let type = 0
+interface Channel { executorAt: number; readonly outputOffsets: number[] }
+
+function decodeChannel(message: MessageReader): Channel {
+  const channel: Channel = { executorAt: 0, outputOffsets: [] }
   while (message.next()) {
-    if (message.field === 1) type = message.int32()
-    else if (message.field <= 7 || message.field === 13) bodies[message.field] = message.message()
+    if (message.field === 1) channel.executorAt = message.int32()
+    else if (message.field === 2) message.appendInts(channel.outputOffsets)
+    else skipField(message, 'IntermediateOutputChannel')
   }
-  const field = bodyFields[type]
-  if (field === undefined) throw new PlanError(`the executor of type ${type} is not supported`)
-  const body = bodies[field]
-  if (body === undefined) throw new PlanError(`the executor of type ${type} has no body`)
-  return { type, body }
+  return channel
 }
 
-function decodeScan({ type, body }: OpenedExecutor): TableScan | IndexScan {
-  const columns: ScanColumn[] = []
-  const primaryColumnIds: number[] = []
-  const primaryPrefixColumnIds: number[] = []
-  let [descending, unique] = [false, false]
-  if (type === ExecType.tableScan) {
-    while (body.next()) {
-      if (body.field === 2) columns.push(decodeColumnInfo(body.message()))
-      else if (body.field === 3) descending = body.bool()
-      else if (body.field === 4) body.appendInts(primaryColumnIds)
-      else if (body.field === 7) body.appendInts(primaryPrefixColumnIds)
-    }
-    return { kind: 'table', columns, descending, primaryColumnIds, primaryPrefixColumnIds }
+/**
+ * An IndexLookUp may return any index entry in place of its row, and TiDB then reads the row itself. karst returns all entries so, and
+ * the table scan and the executors above it get no rows.
+ * @returns the executors that produce the entries; undefined if the plan has no IndexLookUp @throws PlanError
+ */
+function indexSideOf(executors: readonly OpenedExecutor[], channels: readonly Channel[]): readonly OpenedExecutor[] | undefined {
+  const at = executors.findLastIndex(({ type }) => type === ExecType.indexLookUp)
+  const stray = executors.findIndex(({ parentAt }, own) => (parentAt ?? own + 1) !== (own === at - 2 ? at : own + 1))
+  if (stray >= 0) throw new PlanError(`the parent_idx of executor ${stray} is not supported: only an IndexLookUp has two children`)
+  if (at < 0 && channels.length === 0) return undefined
+  if (channels.length !== 1 || channels[0]!.executorAt !== at) {
+    throw new PlanError(`the plan has ${channels.length} intermediate output channels: it needs one for an IndexLookUp, and no others`)
   }
-  if (type !== ExecType.indexScan) throw new PlanError(`the first executor must be a scan, but it has type ${type}`)
-  while (body.next()) {
-    if (body.field === 3) columns.push(decodeColumnInfo(body.message()))
-    else if (body.field === 4) descending = body.bool()
-    else if (body.field === 5) unique = body.bool()
-    else if (body.field === 6) body.appendInts(primaryColumnIds)
+  if (executors[0]?.type !== ExecType.indexScan || executors[at - 1]?.type !== ExecType.tableScan) {
+    throw new PlanError('an IndexLookUp needs an index scan under its first child, and a table scan as its second')
   }
-  return { kind: 'index', columns, descending, unique, primaryColumnIds }
-}
-
-function decodeStep({ type, body }: OpenedExecutor, zone: TimeZone): Step {
-  const expressions: Expression[] = []
-  const aggregates: Aggregate[] = []
-  const orderBy: OrderItem[] = []
-  let limit = 0
-  switch (type) {
-    case ExecType.selection: case ExecType.projection:
-      while (body.next()) if (body.field === 1) expressions.push(decodeExpression(body.message(), zone))
-      return type === ExecType.selection ? { step: 'filter', conditions: expressions } : { step: 'projection', expressions }
-    case ExecType.aggregation: case ExecType.streamAgg:
-      while (body.next()) {
-        if (body.field === 1) expressions.push(decodeExpression(body.message(), zone))
-        else if (body.field === 2) aggregates.push(decodeAggregate(body.message(), zone))
-      }
-      return { step: 'aggregation', aggregates, groupBy: expressions, isInputGrouped: type === ExecType.streamAgg }
-    case ExecType.topN:
-      while (body.next()) {
-        if (body.field === 1) orderBy.push(decodeByItem(body.message(), zone))
-        else if (body.field === 2) limit = body.uint64()
-        else if (body.field === 4) expressions.push(decodeByItem(body.message(), zone).expression)
-      }
-      return { step: 'topN', orderBy, limit, partitionBy: expressions }
-    case ExecType.limit:
-      while (body.next()) {
-        if (body.field === 1) limit = body.uint64()
-        else if (body.field === 3) expressions.push(decodeByItem(body.message(), zone).expression)
-      }
-      return { step: 'limit', limit, partitionBy: expressions }
-    default: throw new PlanError('only the first executor may be a scan')
-  }
-}
-
-function decodeByItem(message: MessageReader, zone: TimeZone): OrderItem {
-  let expression: Expression | undefined
-  let descending = false
-  while (message.next()) {
-    if (message.field === 1) expression = decodeExpression(message.message(), zone)
-    else if (message.field === 2) descending = message.bool()
-  }
-  if (expression === undefined) throw new PlanError('a sort key has no expression')
-  return { expression, descending }
+  for (const { body } = executors[at]!; body.next();) skipField(body, 'IndexLookUp')
+  return executors.slice(0, at - 1)
 }

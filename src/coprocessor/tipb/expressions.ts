@@ -15,6 +15,7 @@ import type { Bytes, Int, Value } from '../types/values.js'
 import { decodeFieldType } from './column-types.js'
 import { MessageReader } from './message-reader.js'
 import { signatureNames } from './signature-names.js'
+import { enumOf, skipField } from './unread-fields.js'
 
 export const ExprType = {
   null: 0, int64: 1, uint64: 2, float32: 3, float64: 4, string: 5, bytes: 6, bit: 101, decimal: 102, duration: 103, enum: 104, set: 106,
@@ -23,16 +24,20 @@ export const ExprType = {
 
 export const aggregateNames: ReadonlyMap<number, Aggregate['name']> = new Map([
   [3001, 'count'], [3002, 'sum'], [3003, 'avg'], [3004, 'min'], [3005, 'max'], [3006, 'first'], [3008, 'bitAnd'], [3009, 'bitOr'],
-  [3010, 'bitXor'],
+  [3010, 'bitXor'], [3021, 'sumInt'],
 ])
 
 /** A `tipb.Expr` whose children are decoded. */
-interface Node { exprType: number; value: Bytes; args: Expression[]; signature: number; type: FieldType; isDistinct: boolean }
+interface Node {
+  exprType: number; value: Bytes; args: Expression[]; signature: number; type: FieldType; isDistinct: boolean; mode: number
+}
+
+const AggregateMode = { complete: 0, final: 1, partial1: 2, partial2: 3 } as const
 
 function decodeNode(message: MessageReader, zone: TimeZone, depth: number): Node {
   if (depth > expressionDepthMax) throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
   const args: Expression[] = []
-  let [exprType, value, signature, isDistinct] = [0, '', 0, false]
+  let [exprType, value, signature, isDistinct, mode] = [0, '', 0, false, 0]
   let type: FieldType | undefined
   while (message.next()) {
     switch (message.field) {
@@ -40,12 +45,14 @@ function decodeNode(message: MessageReader, zone: TimeZone, depth: number): Node
       case 2: value = message.bytes(); break
       case 3: args.push(decodeExpression(message.message(), zone, depth + 1)); break
       case 4: signature = message.int32(); break
-      case 5: type = decodeFieldType(message.message()); break
+      case 5: type = message.shared(decodeFieldType); break
       case 7: isDistinct = message.bool(); break
+      case 9: mode = enumOf(message, 'AggFunctionMode', AggregateMode.partial2); break
+      default: skipField(message, 'Expr')
     }
   }
   if (type === undefined) throw new PlanError(`an expression of type ${exprType} has no field type`)
-  return { exprType, value, args, signature, type, isDistinct }
+  return { exprType, value, args, signature, type, isDistinct, mode }
 }
 
 /** @param zone  the session's, because a TIMESTAMP constant arrives in UTC @throws PlanError */
@@ -67,11 +74,17 @@ export function decodeExpression(message: MessageReader, zone: TimeZone, depth =
 
 /** @throws PlanError */
 export function decodeAggregate(message: MessageReader, zone: TimeZone): Aggregate {
-  const { exprType, args, type, isDistinct } = decodeNode(message, zone, 1)
+  const { exprType, args, type, isDistinct, mode } = decodeNode(message, zone, 1)
   const name = aggregateNames.get(exprType)
   if (name === undefined) throw new PlanError(`the aggregate function of type ${exprType} is not supported`)
   if (args.length !== 1) throw new PlanError(`the aggregate function ${name} takes 1 argument, not ${args.length}`)
-  if (isDistinct && ['count', 'sum', 'avg', 'bitXor'].includes(name)) throw new PlanError(`${name} with DISTINCT is not supported`)
+  if (isDistinct && ['count', 'sum', 'sumInt', 'avg', 'bitXor'].includes(name)) {
+    throw new PlanError(`${name} with DISTINCT is not supported`)
+  }
+  // The other aggregates merge partial results in the same way as rows.
+  if ((name === 'count' || name === 'avg') && (mode === AggregateMode.final || mode === AggregateMode.partial2)) {
+    throw new PlanError(`${name} over partial results (aggFuncMode ${mode}) is not supported`)
+  }
   return { name, argument: args[0]!, type }
 }
 

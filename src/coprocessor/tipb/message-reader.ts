@@ -4,6 +4,19 @@ import type { Bytes } from '../types/values.js'
 
 const WireType = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const
 
+/** Bounds the heap that decoding takes. A node of an expression has about five fields, in 50 bytes. */
+const fieldsMax = 1 << 24
+
+/** What the readers of one request share. */
+class RequestReader extends protobuf.Reader {
+  fieldCount = 0
+  readonly decoded = new Map<unknown, Map<Bytes, unknown>>()
+
+  countField(): void {
+    if (++this.fieldCount > fieldsMax) throw new PlanError(`the request has more than ${fieldsMax} fields: use a shorter statement`)
+  }
+}
+
 /** Walks the fields of one protobuf message. Unlike a generated decoder, it lets the caller limit depth and build the plan in one pass. */
 export class MessageReader {
   /** The number of the current field. */
@@ -13,19 +26,20 @@ export class MessageReader {
   #end: number
 
   private constructor(
-    private readonly reader: protobuf.Reader, private readonly buffer: Buffer, start: number, private readonly limit: number,
+    private readonly reader: RequestReader, private readonly buffer: Buffer, start: number, private readonly limit: number,
   ) {
     this.#end = start
   }
 
   static of(data: Uint8Array): MessageReader {
     const buffer = Buffer.from(data.buffer, data.byteOffset, data.length)
-    return new MessageReader(new protobuf.Reader(buffer), buffer, 0, buffer.length)
+    return new MessageReader(new RequestReader(buffer), buffer, 0, buffer.length)
   }
 
   /** Moves to the next field. @returns false at the end of the message */
   next(): boolean {
     if (this.#end === this.limit) return false
+    this.reader.countField()
     const tagEnd = this.#varintEnd(this.#end, this.limit)
     const tag = this.#uint32(this.#end, tagEnd)
     this.field = tag >>> 3
@@ -43,6 +57,12 @@ export class MessageReader {
     }
     if (this.#end > this.limit) throw this.#malformed()
     return true
+  }
+
+  /** Whether the current field is empty or the number 0. */
+  get isZero(): boolean {
+    if (this.#wireType === WireType.delimited) return this.#start === this.#end
+    return this.buffer.subarray(this.#start, this.#end).every(byte => byte === 0)
   }
 
   int32(): number {
@@ -65,6 +85,7 @@ export class MessageReader {
     }
     for (let at = this.#start; at < this.#end;) {
       const end = this.#varintEnd(at, this.#end)
+      this.reader.countField()
       list.push(numberOf(this.#at(at).int64(), false))
       at = end
     }
@@ -79,6 +100,17 @@ export class MessageReader {
   message(): MessageReader {
     this.#value(WireType.delimited)
     return new MessageReader(this.reader, this.buffer, this.#start, this.#end)
+  }
+
+  /** A reader of the fields that are left. */
+  fork(): MessageReader { return new MessageReader(this.reader, this.buffer, this.#end, this.limit) }
+
+  /** Decodes the current field, or returns what equal bytes of this request were decoded to. */
+  shared<T>(decode: (message: MessageReader) => T): T {
+    const known = this.reader.decoded.get(decode) ?? new Map<Bytes, unknown>()
+    const bytes = this.bytes()
+    if (!known.has(bytes)) this.reader.decoded.set(decode, known.set(bytes, decode(this.message())))
+    return known.get(bytes) as T
   }
 
   #value(wireType: number): protobuf.Reader {

@@ -47,6 +47,7 @@ const runs: readonly (readonly [number, string])[] = [
   [4521, 'Database FoundRows CurrentUser User ConnectionID LastInsertID LastInsertIDWithID Version TiDBVersion RowCount'],
   [4551, 'Sleep Lock ReleaseLock DecimalAnyValue DurationAnyValue IntAnyValue JSONAnyValue RealAnyValue StringAnyValue TimeAnyValue'],
   [4561, 'InetAton InetNtoa Inet6Aton Inet6Ntoa IsIPv4 IsIPv4Compat IsIPv4Mapped IsIPv6 UUID VitessHash IsUUID TiDBShard GroupingSig'],
+  [4574, 'UUIDv4 UUIDv7 UUIDVersion UUIDTimestamp'],
   [5001, 'JsonExtractSig JsonUnquoteSig JsonTypeSig JsonSetSig JsonInsertSig JsonReplaceSig JsonRemoveSig JsonMergeSig JsonObjectSig'],
   [5010, 'JsonArraySig JsonValidJsonSig JsonContainsSig JsonArrayAppendSig JsonArrayInsertSig JsonMergePatchSig JsonMergePreserveSig'],
   [5017, 'JsonContainsPathSig JsonPrettySig JsonQuoteSig JsonSearchSig JsonStorageSizeSig JsonDepthSig JsonKeysSig JsonLengthSig'],

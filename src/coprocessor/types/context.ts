@@ -1,3 +1,4 @@
+import { batchRowsMax } from '../expr/vector.js'
 import { SqlError } from './errors.js'
 
 /** Bits of `Session.flags`: the kind of statement, and which problems it tolerates. */
@@ -49,7 +50,8 @@ export class Context {
   readonly warnings: Warning[] = []
   warningCount = 0
 
-  constructor(readonly session: Session, readonly host: Host) {}
+  /** @param batchRows  the most rows in a batch of this task */
+  constructor(readonly session: Session, readonly host: Host, readonly batchRows = batchRowsMax) {}
 
   hasFlag(flags: number): boolean { return (this.session.flags & flags) !== 0 }
   hasMode(mode: number): boolean { return Math.floor(this.session.sqlMode / mode) % 2 === 1 }

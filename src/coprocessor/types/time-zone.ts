@@ -1,7 +1,9 @@
+import { readZoneFile } from '../libraries.js'
 import { secondsPerDay } from './calendar.js'
 import type { Session } from './context.js'
 import { PlanError } from './errors.js'
 import { Time } from './time.js'
+import { zoneFileOffsets } from './zone-file.js'
 
 /** A time zone. Instants are seconds since the Unix epoch, and offsets are seconds east of UTC. */
 export class TimeZone {
@@ -68,7 +70,6 @@ export function cachedOffsets(lookUp: (instant: number) => number): (instant: nu
 function icuZone(name: string): TimeZone {
   let format: Intl.DateTimeFormat
   try {
-    // TiDB sends "System" if it cannot name its machine's zone. Like TiKV, the store then uses its own.
     const zone = name === 'system' ? {} : { timeZone: name }
     format = new Intl.DateTimeFormat('en-US', { ...zone, timeZoneName: 'longOffset', hour: 'numeric' })
   } catch {
@@ -82,6 +83,16 @@ function icuZone(name: string): TimeZone {
   }))
 }
 
+/** TiDB reads the system's zone files. ICU's rules differ for some zones, so they serve only where there is no file. */
+function namedZone(name: string): TimeZone {
+  const lowerCase = name.toLowerCase()
+  if (lowerCase === 'utc' || lowerCase === 'etc/utc') return utc
+  // TiDB sends "System" if it cannot name its machine's zone. Like TiKV, the store then uses its own.
+  const file = readZoneFile(lowerCase === 'system' ? undefined : name)
+  const offsets = file && zoneFileOffsets(file)
+  return offsets === undefined ? icuZone(lowerCase.replace(/^(posix|right)\//, '')) : new TimeZone(offsets)
+}
+
 const namedZones = new Map<string, TimeZone>()
 
 /** The session's zone. Call it once per plan, not per row. @throws PlanError if the name is unknown or the offset is a day or more */
@@ -90,13 +101,11 @@ export function zoneOf({ timeZoneName, timeZoneOffset }: Pick<Session, 'timeZone
     if (Math.abs(timeZoneOffset) < secondsPerDay) return timeZoneOffset === 0 ? utc : new TimeZone(() => timeZoneOffset)
     throw new PlanError(`the time zone offset is ${timeZoneOffset} seconds: it must be less than ${secondsPerDay} either way`)
   }
-  const name = timeZoneName.toLowerCase().replace(/^(posix|right)\//, '')
-  if (name === 'utc') return utc
-  let zone = namedZones.get(name)
+  let zone = namedZones.get(timeZoneName)
   if (zone === undefined) {
-    zone = icuZone(name)
+    zone = namedZone(timeZoneName)
     if (namedZones.size >= zonesMax) namedZones.clear()
-    namedZones.set(name, zone)
+    namedZones.set(timeZoneName, zone)
   }
   return zone
 }

@@ -86,7 +86,7 @@ t.test('a response larger than the memory limit is paged, or refused without pag
   t.throws(() => run(RequestType.dag, request, source(), { memoryBytesMax: 8 << 20 }), { name: 'MemoryLimitError' })
   const page = run(RequestType.dag, request, source(), { memoryBytesMax: 8 << 20, pagingSize: 128 })
   t.same([page.isComplete, page.data.length < 4 << 20], [false, true])
-  const wide = dagRequest([types.int], [filter(call('Concat', types.text, ...new Array<Expression>(5_000).fill(text('a'))))], [0]).finish()
+  const wide = dagRequest([types.int], [filter(call('Concat', types.text, ...new Array<Expression>(10_000).fill(text('a'))))], [0]).finish()
   t.throws(() => run(RequestType.dag, wide, new ArraySource([[1]]), { memoryBytesMax: 8 << 20 }), { name: 'MemoryLimitError' }, 'constants count')
   t.end()
 })
@@ -101,7 +101,6 @@ t.test('an invalid plan is refused before any row is read', t => {
     [withSteps(filter(column(1, types.int))), /column offset 1/],
     [withSteps(filter(call('PlusInt', types.int, a))), /does not take 1 arguments/],
     [withSteps(filter(call('PlusInt', types.int, a, text('1')))), /kind string stands where int/],
-    [withSteps(filter(...new Array<Expression>(20_000).fill(a))), /20000 conditions/],
     [withSteps(aggregate({ name: 'sum', argument: a, type: types.text })), /decimal or a double/],
     [withSteps(aggregate({ name: 'max', argument: a, type: types.real })), /kind int stands where real/],
     [withSteps(...new Array<Step>(65).fill(filter())), /65 steps/],
@@ -109,7 +108,7 @@ t.test('an invalid plan is refused before any row is read', t => {
     [dagRequest([types.int], [], [0]).bytes(11, 'Nowhere/Town').finish(), /time zone/],
     [dagRequest([types.int], [], [0]).message(2, executor => executor.bytes(2, '')).finish(), /only the first executor/],
     [new MessageWriter().message(2, executor => executor.int(1, 3).bytes(5, '')).finish(), /must be a scan/],
-    [new MessageWriter().message(2, executor => executor.int(1, 20)).finish(), /type 20 is not supported/],
+    [new MessageWriter().message(2, executor => executor.int(1, 7)).finish(), /type 7 is not supported/],
     [new Uint8Array(0), /no list of executors/],
     [withSteps(filter(a)).subarray(0, -9), /not a valid tipb message/],
   ]

@@ -5,7 +5,7 @@ import type { Expression } from '../../../src/coprocessor/plan/expression.js'
 import type { Step } from '../../../src/coprocessor/plan/plan.js'
 import type { RowSource } from '../../../src/coprocessor/plan/scan.js'
 import type { Task, TaskEnvironment, TaskResult } from '../../../src/coprocessor/plan/task.js'
-import { ExecType, bodyFields } from '../../../src/coprocessor/tipb/dag-request.js'
+import { ExecType, bodyFields } from '../../../src/coprocessor/tipb/executors.js'
 import { ExprType, aggregateNames } from '../../../src/coprocessor/tipb/expressions.js'
 import { MessageReader } from '../../../src/coprocessor/tipb/message-reader.js'
 import { MessageWriter } from '../../../src/coprocessor/tipb/message-writer.js'
@@ -102,6 +102,7 @@ function writeStep(out: MessageWriter, step: Step): void {
     }
     out.int(step.step === 'topN' ? 2 : 1, step.limit)
     for (const it of step.partitionBy) out.message(step.step === 'topN' ? 4 : 3, () => writeExpression(out, 1, it))
+    for (const it of step.step === 'limit' ? step.withTiesBy ?? [] : []) writeExpression(out, 4, it)
     for (const it of step.step === 'topN' ? step.orderBy : []) out.message(1, () => writeExpression(out.int(2, +it.descending), 1, it.expression))
   })
 }

@@ -58,16 +58,17 @@ function computeNumbers(
 
 /** Tries a batch in doubles, and repeats it with `exact` if an operand or a result does not fit. */
 function bindOperator<T extends Int>(
-  operator: Operator, [first, second]: readonly [Operand<T>, Operand<T>], range: Range, exact: (left: T, right: T) => T,
+  operator: Operator, call: Call<readonly [Operand<T>, Operand<T>]>, range: Range, exact: (left: T, right: T) => T,
 ): Evaluate<T> {
-  const numbers = newNumberVector()
+  const { context: { batchRows }, args: [first, second] } = call
+  const numbers = newNumberVector(batchRows)
   let mixed = range === realRange ? numbers as Vector<T> : undefined
   return (batch, selection) => {
     const left = first.evaluate(batch, selection)
     const right = second.evaluate(batch, selection)
     if (left.values instanceof Float64Array && right.values instanceof Float64Array
       && computeNumbers(operator, left as Vector<number>, right as Vector<number>, range, selection, numbers)) return numbers as Vector<T>
-    mixed ??= newVector<T>()
+    mixed ??= newVector<T>(batchRows)
     for (let at = 0; at < selection.count; at++) {
       const row = selection.rows[at]!
       setValue(mixed, row, (left.nulls[row]! | right.nulls[row]!) === 1 ? null : exact(left.values[row]!, right.values[row]!))
@@ -90,11 +91,11 @@ function exactInt(operator: Operator, left: Int, right: Int, unsigned: boolean):
 
 const intOperator = (operator: Operator, givesUnsigned: (call: Call) => boolean): Signature => vectorized(['int', 'int'], 'int', call => {
   const unsigned = givesUnsigned(call)
-  return bindOperator<Int>(operator, call.args, unsigned ? unsignedRange : signedRange, (a, b) => exactInt(operator, a, b, unsigned))
+  return bindOperator<Int>(operator, call, unsigned ? unsignedRange : signedRange, (a, b) => exactInt(operator, a, b, unsigned))
 })
 
-const realOperator = (operator: Operator): Signature => vectorized(['real', 'real'], 'real', ({ args }) =>
-  bindOperator<number>(operator, args, realRange, (left, right) => checkedReal(apply(operator, left, right), left, operator, right)))
+const realOperator = (operator: Operator): Signature => vectorized(['real', 'real'], 'real', call =>
+  bindOperator<number>(operator, call, realRange, (left, right) => checkedReal(apply(operator, left, right), left, operator, right)))
 
 function checkedDecimal(value: Decimal, left: Decimal, operator: string, right: Decimal): Decimal {
   const limited = value.limited()

@@ -28,7 +28,7 @@ const fromInt: Family = {
     return value => wrapInt(reinterpreted(call, value), unsigned)
   }),
   CastIntAsReal: vectorized(['int'], 'real', call => {
-    const out = newNumberVector()
+    const out = newNumberVector(call.context.batchRows)
     const keepsSign = !isUnsigned(call.type) || isUnsigned(call.args[0].type)
     return (batch, selection) => {
       const input = call.args[0].evaluate(batch, selection)

@@ -41,9 +41,9 @@ function compareValues(
 
 /** Strings compare in the collation of the call, which TiDB derives from both operands. */
 function comparison(kind: Kind, outcomes: number, nullSafe = false): Signature {
-  return vectorized([kind, kind], 'int', ({ type, args: [first, second] }) => {
+  return vectorized([kind, kind], 'int', ({ context, type, args: [first, second] }) => {
     const compare = comparatorOf(type, kind)
-    const out = newNumberVector()
+    const out = newNumberVector(context.batchRows)
     return (batch, selection) => {
       const left = first.evaluate(batch, selection)
       const right = second.evaluate(batch, selection)
@@ -63,7 +63,7 @@ function comparison(kind: Kind, outcomes: number, nullSafe = false): Signature {
 }
 
 /** Constants go in a hash set, and other items are compared one by one. Without a match, a NULL item makes the result NULL. */
-function bindIn(kind: Kind, { type, args: [subject, ...items] }: Call): Evaluate<number> {
+function bindIn(kind: Kind, { context, type, args: [subject, ...items] }: Call): Evaluate<number> {
   const compare = comparatorOf(type, kind)
   const keyOf = hashKeyOf(type, kind)
   // JSON's equality of an integer and a double has a tolerance, which no hash key can express.
@@ -71,7 +71,7 @@ function bindIn(kind: Kind, { type, args: [subject, ...items] }: Call): Evaluate
   const constants = kind === 'json' ? [] : items.flatMap(item => item.constant === undefined ? [] : [item.constant.value])
   const keys = new Set(constants.filter(value => value !== null).map(keyOf))
   const hasNull = constants.includes(null) ? 1 : 0
-  const out = newNumberVector()
+  const out = newNumberVector(context.batchRows)
   return (batch, selection) => {
     const { rows, count } = selection
     const input = subject!.evaluate(batch, selection)

@@ -40,15 +40,15 @@ function split(truth: Vector<unknown>, { rows, count }: Selection, taken: Select
   }
 }
 
-const newResult = (kind: Kind): Vector<unknown> => kind === 'real' ? newNumberVector() : newVector()
+const newResult = (kind: Kind, rows: number): Vector<unknown> => kind === 'real' ? newNumberVector(rows) : newVector(rows)
 
 /** The operands are pairs of a condition and a value, and then an optional ELSE. */
-function bindCase(kind: Kind, { type, args }: Call): Evaluate<never> {
+function bindCase(kind: Kind, { context: { batchRows }, type, args }: Call): Evaluate<never> {
   const adapt = adapter(kind, type, false)
   const otherwise: Operand | undefined = args.length % 2 === 1 ? args.at(-1) : undefined
-  const out = newResult(kind)
-  const taken = newSelection()
-  const others = newSelection()
+  const out = newResult(kind, batchRows)
+  const taken = newSelection(batchRows)
+  const others = newSelection(batchRows)
   return (batch, selection) => {
     let open = selection
     for (let arg = 0; arg + 1 < args.length && open.count > 0; arg += 2) {
@@ -62,9 +62,9 @@ function bindCase(kind: Kind, { type, args }: Call): Evaluate<never> {
   }
 }
 
-function bindFirstNonNull(kind: Kind, { args }: Call, adapt: Adapt | undefined): Evaluate<never> {
-  const out = newResult(kind)
-  const nullRows = newSelection()
+function bindFirstNonNull(kind: Kind, { context: { batchRows }, args }: Call, adapt: Adapt | undefined): Evaluate<never> {
+  const out = newResult(kind, batchRows)
+  const nullRows = newSelection(batchRows)
   return (batch, selection) => {
     let open = selection
     for (let arg = 0; arg < args.length && open.count > 0; arg++) {

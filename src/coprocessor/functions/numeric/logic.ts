@@ -31,9 +31,9 @@ function takeSecond(input: Vector<Int>, decisive: number, { rows, count }: Selec
 }
 
 /** AND is decided by a 0, and OR by a 1. The second operand is evaluated only for rows that the first leaves open. */
-const shortCircuit = (decisive: 0 | 1): Signature => vectorized(['int', 'int'], 'int', ({ args: [first, second] }) => {
-  const out = newNumberVector()
-  const undecided = newSelection()
+const shortCircuit = (decisive: 0 | 1): Signature => vectorized(['int', 'int'], 'int', ({ context, args: [first, second] }) => {
+  const out = newNumberVector(context.batchRows)
+  const undecided = newSelection(context.batchRows)
   return (batch, selection) => {
     takeFirst(first.evaluate(batch, selection), decisive, selection, out, undecided)
     if (undecided.count > 0) takeSecond(second.evaluate(batch, undecided), decisive, undecided, out)
@@ -44,7 +44,7 @@ const shortCircuit = (decisive: 0 | 1): Signature => vectorized(['int', 'int'], 
 /** Whether the truth of a value is `expected`. A NULL gives NULL if `keepsNull`, and otherwise 0. */
 const truthTest = (kind: Kind, expected: boolean, keepsNull: boolean): Signature => vectorized([kind], 'int', ({ context, args }) => {
   const isTrue = truthOf(context, kind)
-  const out = newNumberVector()
+  const out = newNumberVector(context.batchRows)
   return (batch, selection) => {
     const { values, nulls } = args[0].evaluate(batch, selection)
     for (let at = 0; at < selection.count; at++) {
@@ -56,8 +56,8 @@ const truthTest = (kind: Kind, expected: boolean, keepsNull: boolean): Signature
   }
 })
 
-const isNull = (kind: Kind): Signature => vectorized([kind], 'int', ({ args }) => {
-  const out = newNumberVector()
+const isNull = (kind: Kind): Signature => vectorized([kind], 'int', ({ context, args }) => {
+  const out = newNumberVector(context.batchRows)
   return (batch, selection) => {
     const { nulls } = args[0].evaluate(batch, selection)
     for (let at = 0; at < selection.count; at++) out.values[selection.rows[at]!] = nulls[selection.rows[at]!]!

@@ -1,10 +1,12 @@
-// Hashes, UUID and UNCOMPRESSED_LENGTH.
+// Hashes, UUIDs and UNCOMPRESSED_LENGTH.
 import { strict } from '../../expr/signature.js'
 import type { Family } from '../../expr/signature.js'
 import { hexDigest } from '../../libraries.js'
 import type { Host } from '../../types/context.js'
-import { arrayOf } from '../../types/values.js'
-import type { Bytes } from '../../types/values.js'
+import { Decimal } from '../../types/decimal.js'
+import { SqlError } from '../../types/errors.js'
+import { arrayOf, decodeUtf8 } from '../../types/values.js'
+import type { Bytes, Int } from '../../types/values.js'
 
 /** A UUID counts units of 100 ns from 1582-10-15. */
 const ticksBefore1970 = 0x01b21dd213814000n
@@ -23,13 +25,43 @@ function uuids(host: Host): () => Bytes {
   }
 }
 
+/** Like TiDB, this accepts any two characters in place of the braces. @returns the 32 hexadecimal digits @throws SqlError */
+function uuidDigits(text: Bytes, functionName: string): string {
+  const bare = text.length === 38 ? text.slice(1, -1) : text.length === 45 ? text.replace(/^urn:uuid:/i, '') : text
+  const digits = /^.{8}(-.{4}){3}-.{12}$/.test(bare) ? bare.replaceAll('-', '') : text
+  if (/^[\da-f]{32}$/i.test(digits)) return digits
+  throw new SqlError(1411, `Incorrect string value: '${decodeUtf8(text.slice(0, 128))}' for function ${functionName}`)
+}
+
+/** @returns microseconds since the Unix epoch, or undefined for a version that holds no time */
+function uuidMicros(digits: string): bigint | undefined {
+  const [first, second, third] = [digits.slice(0, 8), digits.slice(8, 12), digits.slice(13, 16)]
+  switch (digits[12]) {
+    case '1': return (BigInt(`0x${third}${second}${first}`) - ticksBefore1970) / 10n
+    case '6': return (BigInt(`0x${first}${second}${third}`) - ticksBefore1970) / 10n
+    case '7': return BigInt(`0x${first}${second}`) * 1_000n
+    default: return undefined
+  }
+}
+
+const sha2Algorithms = new Map<Int, string>([[0, 'sha256'], [224, 'sha224'], [256, 'sha256'], [384, 'sha384'], [512, 'sha512']])
+
 export const digests: Family = {
   MD5: strict(['string'], 'string', () => text => hexDigest('md5', arrayOf(text))),
   SHA1: strict(['string'], 'string', () => text => hexDigest('sha1', arrayOf(text))),
+  SHA2: strict(['string', 'int'], 'string', () => (text, bits) => {
+    const algorithm = sha2Algorithms.get(bits)
+    return algorithm === undefined ? null : hexDigest(algorithm, arrayOf(text))
+  }),
   UncompressedLength: strict(['string'], 'int', ({ context }) => bytes => {
     if (bytes.length > 4) return arrayOf(bytes.slice(0, 4)).readUInt32LE()
     if (bytes !== '') context.warn(1259, 'ZLIB: Input data corrupted')
     return 0
   }),
   UUID: { ...strict([], 'string', ({ context }) => uuids(context.host)), isVolatile: true },
+  UUIDVersion: strict(['string'], 'int', () => text => parseInt(uuidDigits(text, 'uuid_version')[12]!, 16)),
+  UUIDTimestamp: strict(['string'], 'decimal', () => text => {
+    const micros = uuidMicros(uuidDigits(text, 'uuid_timestamp'))
+    return micros === undefined ? null : new Decimal(micros, 6)
+  }),
 }

@@ -66,9 +66,9 @@ function replace(context: Context, text: Bytes, from: Bytes, to: Bytes): Bytes |
 }
 
 /** An argument is evaluated only for the rows that select it. */
-function bindElt({ args }: Call): Evaluate<Bytes> {
-  const out = newVector<Bytes>()
-  const chosen = newSelection()
+function bindElt({ context, args }: Call): Evaluate<Bytes> {
+  const out = newVector<Bytes>(context.batchRows)
+  const chosen = newSelection(context.batchRows)
   return (batch, selection) => {
     const indexes = args[0]!.evaluate(batch, selection)
     const rows = selection.rows.subarray(0, selection.count)

@@ -2,9 +2,11 @@
 import { strict } from '../../expr/signature.js'
 import type { Family } from '../../expr/signature.js'
 import { padded } from '../../types/calendar.js'
+import type { Host } from '../../types/context.js'
 import { reject, wrongValue } from '../../types/time-check.js'
 import type { Time } from '../../types/time.js'
 import { decodeUtf8, encodeUtf8 } from '../../types/values.js'
+import type { Bytes } from '../../types/values.js'
 import { dayOfYear, weekOf, weekday } from './day-count.js'
 
 export const monthNames = [
@@ -55,25 +57,29 @@ const specifiers: Readonly<Record<string, (time: Time) => string | number>> = {
 const growthMax = 6
 const bytesPerCheckpoint = 4096
 
+export function formatTime(time: Time, pattern: Bytes, host: Host): Bytes {
+  host.allocate(pattern.length * growthMax)
+  // Invalid UTF-8 in the pattern becomes U+FFFD.
+  const text = encodeUtf8(decodeUtf8(pattern))
+  let result = ''
+  for (let at = 0, checkedAt = 0; ; at += 2) {
+    const start = at
+    at = text.indexOf('%', start)
+    if (at < 0) return result + text.slice(start)
+    const letter = text[at + 1] ?? ''
+    result += `${text.slice(start, at)}${specifiers[letter]?.(time) ?? letter}`
+    if (at - checkedAt < bytesPerCheckpoint) continue
+    host.checkpoint()
+    checkedAt = at
+  }
+}
+
 export const format: Family = {
   DateFormatSig: strict(['time', 'string'], 'string', ({ context }) => (time, pattern) => {
     if (pattern === '0') return pattern
     if (time.hasZeroInDate) {
       return time.toInteger() === 0 && time.fsp === 0 ? null : reject(context, wrongValue('datetime', time.toString()))
     }
-    context.host.allocate(pattern.length * growthMax)
-    // Invalid UTF-8 in the pattern becomes U+FFFD.
-    const text = encodeUtf8(decodeUtf8(pattern))
-    let result = ''
-    for (let at = 0, checkedAt = 0; ; at += 2) {
-      const start = at
-      at = text.indexOf('%', start)
-      if (at < 0) return result + text.slice(start)
-      const letter = text[at + 1] ?? ''
-      result += `${text.slice(start, at)}${specifiers[letter]?.(time) ?? letter}`
-      if (at - checkedAt < bytesPerCheckpoint) continue
-      context.host.checkpoint()
-      checkedAt = at
-    }
+    return formatTime(time, pattern, context.host)
   }),
 }

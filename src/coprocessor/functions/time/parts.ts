@@ -1,15 +1,13 @@
 // Functions that take a date or a time apart.
 import { nullable, strict, vectorized } from '../../expr/signature.js'
 import type { Family, Signature } from '../../expr/signature.js'
-import { newVector, setValue, valueAt } from '../../expr/vector.js'
-import type { Batch, Selection } from '../../expr/vector.js'
 import type { Context } from '../../types/context.js'
 import type { Duration } from '../../types/duration.js'
-import { SqlError } from '../../types/errors.js'
 import { dateRules, reject, wrongValue } from '../../types/time-check.js'
 import type { Time } from '../../types/time.js'
-import { dayNumber, dayOfYear, weekOf, weekday } from './day-count.js'
+import { dayOfYear, weekOf, weekday } from './day-count.js'
 import { monthNames } from './format.js'
+import { tolerant } from './tolerant.js'
 
 const rejectDate = (context: Context, time: Time): null => reject(context, wrongValue('datetime', time.toString()))
 
@@ -17,31 +15,9 @@ const rejectDate = (context: Context, time: Time): null => reject(context, wrong
 const ofWholeDate = (compute: (time: Time) => number): Signature =>
   strict(['time'], 'int', ({ context }) => time => time.hasZeroInDate ? rejectDate(context, time) : compute(time))
 
-/** As in TiDB, the result is NULL for a row whose argument fails. After a failure the batch is therefore repeated row by row. */
-const clockField = (field: (duration: Duration) => number): Signature => vectorized(['duration'], 'int', ({ args: [input] }) => {
-  const out = newVector<number>()
-  const tryRows = (batch: Batch, selection: Selection): boolean => {
-    try {
-      const durations = input.evaluate(batch, selection)
-      for (const row of selection.rows.subarray(0, selection.count)) {
-        const duration = valueAt(durations, row)
-        setValue(out, row, duration === null ? null : field(duration))
-      }
-      return true
-    } catch (error) {
-      if (error instanceof SqlError) return false
-      throw error
-    }
-  }
-  return (batch, selection) => {
-    if (tryRows(batch, selection)) return out
-    for (const row of selection.rows.subarray(0, selection.count)) {
-      // One row is not repeated, or nested calls would take exponential time.
-      if (selection.count === 1 || !tryRows(batch, { rows: Uint16Array.of(row), count: 1 })) out.nulls[row] = 1
-    }
-    return out
-  }
-})
+/** As in TiDB, the result is NULL for a row whose argument fails. */
+const clockField = (field: (duration: Duration) => number): Signature =>
+  vectorized(['duration'], 'int', ({ context, args: [input] }) => tolerant(context, input, field))
 
 export const parts: Family = {
   Year: strict(['time'], 'int', () => time => time.year),
@@ -63,11 +39,6 @@ export const parts: Family = {
   MonthName: strict(['time'], 'string', ({ context }) => {
     const { allowsZeroDate } = dateRules(context)
     return time => time.isZero && !allowsZeroDate ? rejectDate(context, time) : monthNames[time.month - 1] ?? null
-  }),
-  DateDiff: strict(['time', 'time'], 'int', ({ context }) => (end, start) => {
-    if (!end.hasZeroInDate && !start.hasZeroInDate) return dayNumber(end) - dayNumber(start)
-    for (const time of [end, start]) if (time.hasZeroInDate) rejectDate(context, time)
-    return null
   }),
 
   Hour: clockField(duration => duration.hour),

@@ -1,0 +1,53 @@
+/** Each call and constant of a plan owns a vector with a slot for every row of a batch. A large plan therefore gets smaller batches. */
+import { expressionDepthMax } from '../expr/compile.js'
+import { batchRowsMax } from '../expr/vector.js'
+import type { Expression } from '../plan/expression.js'
+import type { Plan, Step } from '../plan/plan.js'
+import type { PlanSize } from './memory.js'
+import { tupleListOf } from './tuple-list.js'
+
+/** A value, a null flag and a row number. */
+const slotBytes = 11
+/** The objects of one expression node, decoded and compiled, and those of its vector. */
+const nodeBytes = 250
+const vectorBytes = 500
+/** Below this, the cost of a call would outweigh that of its rows many times. */
+const batchRowsMin = 16
+
+/** The expressions whose values a step keeps or returns. */
+function outputsOf(step: Step): readonly Expression[] {
+  switch (step.step) {
+    case 'filter': return []
+    case 'projection': return step.expressions
+    case 'aggregation': return [...step.aggregates.map(({ argument }) => argument), ...step.groupBy]
+    case 'topN': return [...step.orderBy.map(({ expression }) => expression), ...step.partitionBy]
+    case 'limit': return [...step.partitionBy, ...step.withTiesBy ?? []]
+  }
+}
+
+/** The vectors get a quarter of `memoryBytesMax`, if that suffices for the smallest batches. */
+export function sizeOf({ steps, outputOffsets }: Plan, memoryBytesMax: number): PlanSize {
+  let [nodes, vectors] = [outputOffsets.length, 0]
+  const count = (expression: Expression, depth: number, isListed = false): void => {
+    nodes++
+    if (expression.node === 'column' || (isListed && expression.node === 'constant')) return
+    vectors++
+    // The compiler refuses a deeper expression.
+    if (expression.node === 'constant' || depth > expressionDepthMax) return
+    const isList = /^In(Int|Real|Decimal|String|Time|Duration)$/.test(expression.signature)
+    for (const arg of expression.args) count(arg, depth + 1, isList)
+  }
+  for (const step of steps) {
+    for (const output of outputsOf(step)) {
+      vectors++
+      count(output, 1)
+    }
+    for (const condition of step.step === 'filter' ? step.conditions : []) {
+      const list = tupleListOf(condition)
+      if (list === undefined) count(condition, 1)
+      else nodes += 3 * list.tuples.length * list.columns.length
+    }
+  }
+  const batchRows = Math.max(batchRowsMin, Math.min(batchRowsMax, Math.floor(memoryBytesMax / 4 / (vectors * slotBytes))))
+  return { batchRows, bytes: nodes * nodeBytes + vectors * (vectorBytes + batchRows * slotBytes) }
+}
