@@ -50,6 +50,8 @@ export interface RpcHandlerContext {
   readonly takesNoFallback?: boolean
   /** For KvGet: the read waits briefly for an async commit in progress instead of returning its lock. */
   readonly waitsForCommits?: boolean
+  /** The sender is a TiKV client, which cannot split a commit or page a list of lock waits. */
+  readonly isUnpaged?: boolean
   /** For Query. `stop` runs if the client cancels the request or disconnects before the response, and must lead to one. */
   readonly onAbandoned?: (stop: () => void) => void
 }

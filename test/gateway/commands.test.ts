@@ -98,11 +98,20 @@ t.test('a batch get answers all keys', async t => {
   t.equal(namesOf((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs), '0 1 2 3 4 5 6')
 })
 
-t.test('more than an answer holds is refused in words', async t => {
+t.test('a scan and a batch get return 80 MiB whole, and refuse more than a response holds', async t => {
   const { KvScan, KvBatchGet } = readCommands(callsOn(pagedStore(100, 4 << 20)))
-  t.match((await KvScan({ ...scanRequest, limit: 100 }, caller)).error?.abort, /answerBytesMax exceeded/)
+  t.equal((await KvScan({ ...scanRequest, limit: 20 }, caller)).pairs?.length, 20)
   const keys = Array.from({ length: 20 }, (_, at) => key('x', String(at)))
-  t.match((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).error?.abort, /answerBytesMax exceeded/)
+  t.equal((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs?.length, 20)
+  const rows = PackedRows.of([{ key: keys[0]!, value: new Uint8Array(8 << 20) }])
+  const page = { rows, commitTs: [], errors: [], statistics }
+  const endless = readCommands(callsOn({
+    KvScan: ({ start }, respond) => { respond(ok({ ...page, resume: start })) },
+    KvGet: (_request, respond) => { respond(ok({ ...page, keysRead: 1 })) },
+  }))
+  t.match((await endless.KvScan({ ...scanRequest, limit: 200 }, caller)).error?.abort, /answerBytesMax exceeded/)
+  const repeated = { context, keys: new Array<Buffer>(200).fill(keys[0]!), version: 9n, needCommitTs: false }
+  t.match((await endless.KvBatchGet(repeated, caller)).error?.abort, /answerBytesMax exceeded/)
 })
 
 t.test('an error beside which the other keys are not told is an error of the whole answer', async t => {

@@ -10,8 +10,8 @@ export class GrpcClient<Service extends { readonly [Name in keyof Service]: { re
   readonly #client: Client
   readonly #service: string
 
-  constructor(address: string, service: string) {
-    this.#client = new Client(address.replace('http://', ''), credentials.createInsecure())
+  constructor(address: string, service: string, responseBytesMax = 4 << 20) {
+    this.#client = new Client(address.replace('http://', ''), credentials.createInsecure(), { 'grpc.max_receive_message_length': responseBytesMax })
     this.#service = service
   }
 

@@ -33,7 +33,7 @@ export class GrpcCluster {
 
   store(id: number): GrpcClient<TikvService> {
     const { grpcAddress } = this.cluster.stores.find(({ storeId }) => storeId === id)!
-    const client = this.#clients.get(grpcAddress) ?? new GrpcClient<TikvService>(grpcAddress, 'tikvpb.Tikv')
+    const client = this.#clients.get(grpcAddress) ?? new GrpcClient<TikvService>(grpcAddress, 'tikvpb.Tikv', 1 << 30)
     this.#clients.set(grpcAddress, client)
     return client
   }

@@ -1,7 +1,10 @@
 /** Large requests and responses, against a store whose answers are given. */
 import { once } from 'node:events'
+import { connect } from 'node:http2'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
+import { buffer } from 'node:stream/consumers'
+import { deflateSync, gzipSync } from 'node:zlib'
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
@@ -16,6 +19,7 @@ import type { MessageStream } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { counting } from '../../src/gateway/grpc/value-count.js'
 import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
@@ -37,6 +41,10 @@ const mib = Buffer.alloc(1 << 20)
 const puts = { running: 0, mostAtOnce: 0 }
 const handlers: RpcHandlers = {
   RawGet: (_request, respond) => { respond(ok({ value: mib })) },
+  KvGet: ({ keys }, respond) => {
+    const statistics = { processedVersions: keys.length, processedVersionsSize: 0, totalVersions: 0 }
+    respond(ok({ rows: PackedRows.of([]), commitTs: [], errors: [], keysRead: keys.length, statistics }))
+  },
   RawPut: (_request, respond) => {
     puts.mostAtOnce = Math.max(puts.mostAtOnce, ++puts.running)
     setImmediate(() => {
@@ -106,6 +114,45 @@ t.test('a command over the limit fails alone', async t => {
   t.same([before?.RawPut, after?.RawPut], [{}, {}])
   t.match(large?.RawPut?.regionError, { message: /exceeds the limit of 16777216/, raftEntryTooLarge: Object })
   await t.rejects(tikv.call('RawPut', { context, key, value: tooLarge }), /RESOURCE_EXHAUSTED/, 'unary calls keep the limit')
+})
+
+t.test('a batch get may have more than 16 MiB of long keys, but not of short ones', async t => {
+  const request = { context, version: 1n, keys: new Array<Buffer>(5_120).fill(Buffer.from('x\0\0\0'.padEnd(3_400, 'k'))) }
+  const responses = [(await batch([{ BatchGet: request }]))[0]?.BatchGet, await tikv.call('KvBatchGet', request)]
+  t.same(responses.map(response => response?.execDetailsV2?.scanDetailV2?.processedVersions), [5_120n, 5_120n])
+  const emptyKeys = Buffer.alloc(17 << 20, Buffer.of(2 << 3 | 2, 0))
+  const packed = Buffer.concat([Buffer.of(1 << 3 | 2, 0x86, 0x80, 0xc0, 0x08, 13 << 3 | 2, 0x81, 0x80, 0xc0, 0x08), Buffer.alloc((17 << 20) + 1, 1)])
+  const decoder = counting('kvrpcpb.BatchGetRequest', { decode: () => 'decoded' })
+  for (const bytes of [emptyKeys, packed]) t.throws(() => decoder.decode(bytes), /more than 1048576 values/)
+})
+
+t.test('a compressed message may be as large as any other, and keeps its place in the stream', async t => {
+  const codec = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest')
+  const messages = [
+    codec.encode({ requests: new Array<Sent<BatchedRequest>>(4).fill(put(Buffer.alloc(5e6))), requestIds: [0n, 1n, 2n, 3n] }),
+    codec.encode({ requests: [put(key)], requestIds: [4n] }),
+  ]
+  const session = connect(`http://127.0.0.1:${(listener.address() as AddressInfo).port}`)
+  t.teardown(() => { session.destroy() })
+  const send = async (encoding: string, compressed: readonly Buffer[]): Promise<readonly unknown[]> => {
+    const stream = session.request({
+      ':method': 'POST', ':path': '/tikvpb.Tikv/BatchCommands', 'content-type': 'application/grpc', 'grpc-encoding': encoding,
+    })
+    let status: unknown
+    for (const event of ['response', 'trailers']) stream.on(event, (fields: Record<string, string>) => { status = fields['grpc-status'] })
+    stream.end(Buffer.concat(compressed.flatMap(bytes => [Buffer.from(`01${bytes.length.toString(16).padStart(8, '0')}`, 'hex'), bytes])))
+    const ids: bigint[] = []
+    for (let rest = await buffer(stream); rest.length > 0; rest = rest.subarray(5 + rest.readUInt32BE(1))) {
+      const { requestIds, responses } = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(rest.subarray(5, 5 + rest.readUInt32BE(1)))
+      ids.push(...requestIds.filter((_, at) => responses[at]?.RawPut?.regionError === undefined))
+    }
+    return [status, ids.sort().join()]
+  }
+  const zipped = messages.map(message => gzipSync(message, { level: 1 }))
+  t.same(await send('gzip', zipped), ['0', '0,1,2,3,4'])
+  t.same(await send('deflate', messages.map(message => deflateSync(message, { level: 1 }))), ['0', '0,1,2,3,4'])
+  t.same(await send('gzip', [zipped[0]!.subarray(0, -9), zipped[1]!]), ['3', ''], 'a cut-off message ends the stream')
+  t.same([server.requests.oversized.heldBytes, server.requests.usual.heldBytes], [0, 0])
 })
 
 t.test('large responses are spread over several messages', async t => {

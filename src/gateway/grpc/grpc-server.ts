@@ -21,9 +21,17 @@ import { RequestBudget } from './request-budget.js'
 import { ResponseBudget } from './response-budget.js'
 import { serveStream, serveUnary } from './typed-calls.js'
 import type { StreamHandler, UnaryHandler } from './typed-calls.js'
+import { counting } from './value-count.js'
 
 export { CallError, Status } from './call.js'
 export type { Caller, StreamCalls, UnaryCalls } from './call.js'
+
+/** For a unary method whose request may exceed 16 MiB. */
+export interface LargeRequest {
+  /** The name of the message, with its package. */
+  readonly type: string
+  readonly bytesMax: number
+}
 
 export interface GrpcServerOptions {
   readonly responses?: ResponseBudget
@@ -63,19 +71,23 @@ export class GrpcServer {
   }
 
   /** @param name  with its package */
-  add<Service>(name: string, calls: UnaryCalls<Service>, streams: StreamCalls<Service>): void {
+  add<Service>(name: string, calls: UnaryCalls<Service>, streams: StreamCalls<Service>, large: Record<string, LargeRequest> = {}): void {
     this.#services.add(name)
     const handlers: Readonly<Record<string, unknown>> = { ...calls, ...streams }
     for (const method of methodsOf(name)) {
       const handler = handlers[method.name]
-      if (handler !== undefined) this.#handlers.set(method.path, this.#encoded(method, handler))
+      if (handler !== undefined) this.#handlers.set(method.path, this.#encoded(method, handler, large[method.name]))
     }
   }
 
-  #encoded(method: Method, handler: unknown): EncodedHandler {
+  #encoded(method: Method, handler: unknown, large: LargeRequest | undefined): EncodedHandler {
     if (typeof handler !== 'function') return handler as EncodedHandler
-    if (method.kind === 'unary') return { serve: call => { serveUnary(this.#env.clock, method, handler as UnaryHandler, call) } }
-    return { serve: call => { serveStream(method, handler as StreamHandler, call) } }
+    if (method.kind !== 'unary') return { serve: call => { serveStream(method, handler as StreamHandler, call) } }
+    const unary = large === undefined ? method : { ...method, request: { ...method.request, ...counting(large.type, method.request) } }
+    return {
+      messageBytesMax: large?.bytesMax ?? limits.frameBytesMax,
+      serve: call => { serveUnary(this.#env.clock, unary, handler as UnaryHandler, call) },
+    }
   }
 
   /** @param socket  whose next bytes are the HTTP/2 preface */

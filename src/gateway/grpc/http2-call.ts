@@ -58,6 +58,8 @@ export class Http2Call implements MessageStream, StreamListener {
   readonly #queued: { readonly bytes: number; readonly onWritten: (() => void) | undefined }[] = []
   #receiver: MessageReceiver | undefined
   #abort: AbortController | undefined
+  #isPaused = false
+  #isInputHeld = false
 
   constructor(connection: CallConnection, stream: Http2Stream, headers: Fields, messageBytesMax: number) {
     this.#connection = connection
@@ -90,7 +92,8 @@ export class Http2Call implements MessageStream, StreamListener {
   release(): void { this.#reader.release() }
   deliver(message: Buffer): void { this.#receiver?.onMessage(message) }
   receive(receiver: MessageReceiver): void { this.#receiver = receiver }
-  setPaused(isPaused: boolean): void { this.#stream.setPaused(isPaused) }
+  setPaused(isPaused: boolean): void { this.#stream.setPaused((this.#isPaused = isPaused) || this.#isInputHeld) }
+  holdInput(isHeld: boolean): void { this.#stream.setPaused((this.#isInputHeld = isHeld) || this.#isPaused) }
   defer(run: () => void): void { if (!afterDelivery(run)) this.#connection.env.defer(run) }
 
   onData(chunk: Buffer): void {

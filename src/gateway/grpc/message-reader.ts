@@ -1,4 +1,5 @@
-import { gunzipSync, inflateSync } from 'node:zlib'
+import { createGunzip, createInflate, gunzipSync, inflateSync } from 'node:zlib'
+import type { Gunzip, Inflate } from 'node:zlib'
 import { limits } from '../../common/limits.js'
 import { CallError, Status } from './call.js'
 import { smallMessageBytes } from './request-budget.js'
@@ -15,9 +16,12 @@ export interface RequestBudgets {
 }
 
 export interface ReadingCall extends BudgetedCall {
+  finish(error: unknown): void
   readonly isEnded: boolean
   metadata(name: string): string | undefined
   deliver(message: Buffer): void
+  /** While it is held, the reader gets neither bytes nor the end of the request. */
+  holdInput(isHeld: boolean): void
 }
 
 /** Splits the bytes of one call into gRPC messages. A message that lies within one chunk is neither copied nor counted. */
@@ -35,6 +39,8 @@ export class MessageReader {
   /** Delivered and not released. */
   #usualBytes = 0
   #oversizedBytes = 0
+  /** The oversized message that is being decompressed, and the input behind it. */
+  #inflation: { readonly stream: Gunzip | Inflate; bytes: number; rest: Buffer } | undefined
 
   constructor(call: ReadingCall, budgets: RequestBudgets, bytesMax: number) {
     this.#call = call
@@ -50,6 +56,10 @@ export class MessageReader {
     const chunk = this.#prefix.length === 0 ? data : Buffer.concat([this.#prefix, data])
     this.#prefix = noBytes
     for (let at = 0; at < chunk.length && !this.#call.isEnded;) {
+      if (this.#inflation !== undefined) {
+        this.#inflation.rest = Buffer.from(chunk.subarray(at))
+        return
+      }
       if (this.#length >= 0) at = this.#append(chunk, at)
       else if (chunk.length - at >= prefixBytes) at = this.#begin(chunk, at)
       else {
@@ -63,7 +73,7 @@ export class MessageReader {
     const flag = chunk[at]!
     const length = chunk.readUInt32BE(at + 1)
     if (flag > 1) throw new CallError(Status.INVALID_ARGUMENT, `a message has the compression flag ${flag}: gRPC allows 0 and 1`)
-    const max = flag === 1 ? limits.frameBytesMax : this.#bytesMax
+    const max = this.#bytesMax
     if (length > max) {
       throw new CallError(Status.RESOURCE_EXHAUSTED, `a message of ${length} bytes exceeds the limit of ${max}: send less at a time`)
     }
@@ -104,14 +114,54 @@ export class MessageReader {
     return body
   }
 
-  #deliver(message: Buffer): void { this.#call.deliver(this.#isCompressed ? this.#decompress(message) : message) }
-
-  #decompress(compressed: Buffer): Buffer {
-    const message = decompress(this.#call.metadata('grpc-encoding'), compressed)
+  #deliver(received: Buffer): void {
+    if (!this.#isCompressed) return this.#call.deliver(received)
+    const encoding = encodingOf(this.#call.metadata('grpc-encoding'))
+    const message = decompress(encoding, received)
+    if (message === undefined) return this.#inflate(encoding, received)
     this.#budgets.usual.take(this.#call, message.length, message.length)
     this.#budgets.usual.arrived(this.#call)
     this.#usualBytes += message.length
-    return message
+    this.#call.deliver(message)
+  }
+
+  /** Decompresses an oversized message on another thread, because it may take seconds. */
+  #inflate(encoding: Encoding, compressed: Buffer): void {
+    if (this.#bytesMax <= limits.frameBytesMax) throw tooLarge(this.#bytesMax)
+    const stream = (encoding === 'gzip' ? createGunzip : createInflate)({ chunkSize: 1 << 20 })
+    const inflation = this.#inflation = { stream, bytes: 0, rest: noBytes }
+    const pieces: Buffer[] = []
+    const guarded = (step: () => void): void => {
+      try {
+        if (this.#inflation === inflation) step()
+      } catch (error) {
+        this.#call.finish(error)
+      }
+    }
+    this.#call.holdInput(true)
+    stream.on('error', error => { this.#call.finish(undecodable(error)) })
+    stream.on('data', (piece: Buffer) => guarded(() => {
+      const bytes = inflation.bytes + piece.length
+      if (bytes > this.#bytesMax) throw tooLarge(this.#bytesMax)
+      this.#budgets.oversized.take(this.#call, piece.length, bytes)
+      inflation.bytes = bytes
+      pieces.push(piece)
+    }))
+    stream.on('end', () => guarded(() => {
+      this.#endInflation()
+      this.#call.holdInput(false)
+      this.#call.deliver(Buffer.concat(pieces.splice(0)))
+      this.push(inflation.rest)
+    }))
+    stream.end(compressed)
+  }
+
+  #endInflation(): void {
+    if (this.#inflation === undefined) return
+    this.#inflation.stream.destroy()
+    this.#budgets.oversized.arrived(this.#call)
+    this.#oversizedBytes += this.#inflation.bytes
+    this.#inflation = undefined
   }
 
   release(): void {
@@ -122,19 +172,28 @@ export class MessageReader {
 
   close(): void {
     if (this.#length >= 0) this.#takeBody()
+    this.#endInflation()
     this.release()
   }
 }
 
-function decompress(encoding: string | undefined, compressed: Buffer): Buffer {
-  if (encoding !== 'gzip' && encoding !== 'deflate') {
-    throw new CallError(Status.UNIMPLEMENTED, `grpc-encoding "${encoding ?? 'identity'}" cannot be decompressed: use gzip or deflate`)
-  }
+type Encoding = 'gzip' | 'deflate'
+
+function encodingOf(name: string | undefined): Encoding {
+  if (name === 'gzip' || name === 'deflate') return name
+  throw new CallError(Status.UNIMPLEMENTED, `grpc-encoding "${name ?? 'identity'}" cannot be decompressed: use gzip or deflate`)
+}
+
+const undecodable = (error: unknown): CallError => new CallError(Status.INVALID_ARGUMENT, `cannot decompress the request: ${String(error)}`)
+const tooLarge = (max: number): CallError =>
+  new CallError(Status.RESOURCE_EXHAUSTED, `a decompressed message exceeds the limit of ${max} bytes: send less at a time`)
+
+/** @returns undefined: the message is oversized */
+function decompress(encoding: Encoding, compressed: Buffer): Buffer | undefined {
   try {
     return (encoding === 'gzip' ? gunzipSync : inflateSync)(compressed, { maxOutputLength: limits.frameBytesMax })
   } catch (error) {
-    if (!(error instanceof RangeError)) throw new CallError(Status.INVALID_ARGUMENT, `cannot decompress the request: ${String(error)}`)
-    throw new CallError(Status.RESOURCE_EXHAUSTED,
-      `a decompressed message exceeds the limit of ${limits.frameBytesMax} bytes: send less at a time`)
+    if (error instanceof RangeError) return undefined
+    throw undecodable(error)
   }
 }

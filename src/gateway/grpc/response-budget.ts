@@ -7,17 +7,29 @@ const bytesMaxDefault = 256 << 20
 const smallResponseBytes = 1 << 10
 /** When memory runs out, a client that has read nothing for this long is disconnected. */
 const stalledMsMax = 10_000
+/** Only whole messages count as read, so the oversized response gets more time: that of a link of this speed. */
+const slowBytesPerMs = 8 << 10
 
 /**
  * Memory for responses that are being assembled (claimed), and for those that were sent but not read. As in the binary protocol
  * (transport/response-memory.ts), a connection gets more only while it holds less than half of what is free. A stalled client is
  * disconnected when others need memory, because nothing less frees it.
+ *
+ * TiKV's clients cannot ask for a smaller response, so one oversized response at a time is held outside the shared memory. Other large
+ * responses use the shared memory, and get ServerIsBusy if they do not fit.
  */
 export class ResponseBudget {
   readonly memory: ResponseMemory
   readonly accounts = new Set<ResponseAccount>()
+  /** A response above this size is oversized. */
+  readonly usualBytesMax: number
+  /** Holds the oversized response: a claim while it is assembled, and then the account that has to read it. */
+  oversized: ResponseClaim | ResponseAccount | undefined
 
-  constructor(readonly env: Env, bytesMax = bytesMaxDefault) { this.memory = new ResponseMemory({ bytesMax, shareBytesMax: bytesMax / 2 }) }
+  constructor(readonly env: Env, bytesMax = bytesMaxDefault, usualBytesMax = 32 << 20) {
+    this.memory = new ResponseMemory({ bytesMax, shareBytesMax: bytesMax / 2 })
+    this.usualBytesMax = usualBytesMax
+  }
 
   get heldBytes(): number { return this.memory.heldBytes }
 
@@ -28,8 +40,15 @@ export class ResponseBudget {
   }
 
   evictStalled(): void {
-    const sinceMs = this.env.clock.monotonicMs() - stalledMsMax
-    for (const account of this.accounts) if (account.unreadBytes > 0 && account.movedAtMs < sinceMs) account.evict()
+    const nowMs = this.env.clock.monotonicMs()
+    for (const account of this.accounts) if (account.unreadBytes > 0 && account.stallsAtMs < nowMs) account.evict()
+  }
+
+  /** @returns whether `holder` now holds the oversized response */
+  holdOversized(holder: ResponseClaim | ResponseAccount, bytes: number): boolean {
+    if (bytes <= this.usualBytesMax || this.oversized !== undefined) return false
+    this.oversized = holder
+    return true
   }
 
   /** For when responses without a claim have used up the memory. */
@@ -44,7 +63,9 @@ export class ResponseBudget {
 export class ResponseAccount {
   unreadBytes = 0
   /** When the client last read something, or had nothing to read. */
-  movedAtMs = 0
+  #movedAtMs = 0
+  /** Of the unread bytes, those of the oversized response. */
+  #oversizedBytes = 0
   readonly #budget: ResponseBudget
   readonly #remote: string
   readonly #disconnect: () => void
@@ -58,8 +79,10 @@ export class ResponseAccount {
     this.#disconnect = disconnect
   }
 
+  get stallsAtMs(): number { return this.#movedAtMs + stalledMsMax + this.#oversizedBytes / slowBytesPerMs }
+
   /** End the claim when the response is encoded: from then on it counts as sent. */
-  claim(): ResponseClaim { return new ResponseClaim(this) }
+  claim(): ResponseClaim { return new ResponseClaim(this.#budget, this) }
 
   take(bytes: number): boolean {
     // Responses for a closed connection are dropped, not kept.
@@ -81,17 +104,24 @@ export class ResponseAccount {
 
   onSent(bytes: number): void {
     const budget = this.#budget
-    if (this.unreadBytes === 0) this.movedAtMs = budget.env.clock.monotonicMs()
+    if (this.unreadBytes === 0) this.#movedAtMs = budget.env.clock.monotonicMs()
     this.unreadBytes += bytes
-    this.change(bytes)
+    if (!this.#isClosed && budget.holdOversized(this, bytes)) this.#oversizedBytes = bytes
+    else this.change(bytes)
     if (budget.memory.isFull) budget.evictStalled()
     if (budget.memory.isFull) budget.evictLargest()
   }
 
   onRead(bytes: number): void {
     this.unreadBytes -= bytes
-    if (this.unreadBytes > 0) this.movedAtMs = this.#budget.env.clock.monotonicMs()
-    this.change(-bytes)
+    if (this.unreadBytes > 0) this.#movedAtMs = this.#budget.env.clock.monotonicMs()
+    if (bytes === this.#oversizedBytes) this.#dropOversized()
+    else this.change(-bytes)
+  }
+
+  #dropOversized(): void {
+    this.#oversizedBytes = 0
+    if (this.#budget.oversized === this) this.#budget.oversized = undefined
   }
 
   evict(): void {
@@ -102,6 +132,7 @@ export class ResponseAccount {
 
   close(): void {
     this.change(-this.#heldBytes)
+    this.#dropOversized()
     this.#isClosed = true
     this.#budget.accounts.delete(this)
   }
@@ -109,12 +140,14 @@ export class ResponseAccount {
 
 /** The memory of one response while it is assembled. */
 export class ResponseClaim {
+  readonly #budget: ResponseBudget
   readonly #account: ResponseAccount
   #bytes = 0
   /** The client already holds its whole share, so the request must be refused before it runs. */
   readonly isRefused: boolean
 
-  constructor(account: ResponseAccount) {
+  constructor(budget: ResponseBudget, account: ResponseAccount) {
+    this.#budget = budget
     this.#account = account
     this.isRefused = !this.reach(smallResponseBytes)
   }
@@ -125,13 +158,19 @@ export class ResponseClaim {
   reach(bytes: number): boolean {
     const more = bytes - this.#bytes
     if (more <= 0) return true
-    if (!this.#account.take(more)) return false
+    const budget = this.#budget
+    if (budget.oversized !== this) {
+      if (bytes > budget.usualBytesMax) budget.evictStalled()
+      if (budget.holdOversized(this, bytes)) this.#account.change(-this.#bytes)
+      else if (!this.#account.take(more)) return false
+    }
     this.#bytes = bytes
     return true
   }
 
   end(): void {
-    this.#account.change(-this.#bytes)
+    if (this.#budget.oversized === this) this.#budget.oversized = undefined
+    else this.#account.change(-this.#bytes)
     this.#bytes = 0
   }
 }

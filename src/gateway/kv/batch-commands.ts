@@ -7,6 +7,8 @@ import type { ResponseClaim } from '../grpc/response-budget.js'
 import { decoded, Status, statusOf } from '../grpc/call.js'
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
+import { counting } from '../grpc/value-count.js'
+import { largeReads } from './large-reads.js'
 import type { PointCommands } from './point-commands.js'
 import { inRegionError } from './store-calls.js'
 
@@ -29,7 +31,8 @@ const names = {
 
 const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))
 
-const requests = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
+const requests = counting('tikvpb.BatchedRequest', codecOf<BatchedRequest>('tikvpb.BatchedRequest'))
+const bytesMaxOf = new Map(Object.entries(names).map(([cmd, name]) => [cmd, largeReads[name]?.bytesMax]))
 
 /** Of all oversized request messages of a store. client-go packs up to 128 commands into one whatever their size. */
 export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
@@ -109,12 +112,14 @@ class BatchStream implements MessageReceiver {
     const claim = call.claim()
     const caller = { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call }
     this.#running++
-    this.#requestBytes += bytes.length
+    // A large read may run for long, and must not stop the stream's other commands. The store's limit on running requests counts it.
+    const counted = bytes.length > limits.frameBytesMax ? 0 : bytes.length
+    this.#requestBytes += counted
     const done = (response: CommandResponse | undefined): void => {
       if (response === undefined) {
         return void this.#respond(bytes, caller).then(done, (error: unknown) => { done(this.#failure(bytes, error)) })
       }
-      this.#requestBytes -= bytes.length
+      this.#requestBytes -= counted
       this.#answer({ id, response, claim })
     }
     // The fast path serves RawPut and checks no role.
@@ -134,9 +139,10 @@ class BatchStream implements MessageReceiver {
   async #respond(bytes: Uint8Array, caller: Caller): Promise<CommandResponse> {
     if (bytes.length > limits.frameBytesMax) {
       const cmd = firstFieldOf('tikvpb.BatchedRequest', bytes)
-      const message = `a command of ${bytes.length} bytes exceeds the limit of ${limits.frameBytesMax}: send fewer or smaller pairs`
       if (cmd === undefined) return undeclaredResponse(bytes)
-      return { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
+      const max = bytesMaxOf.get(cmd) ?? limits.frameBytesMax
+      const message = `a command of ${bytes.length} bytes exceeds the limit of ${max}: send less at a time`
+      if (bytes.length > max) return { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
     }
     const request = decoded(requests, bytes)
     const { cmd } = request

@@ -12,7 +12,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { txnCodecOf } from '../request-codec.js'
 import { lockOut } from './key-errors.js'
 import { checkTimestamp, refuse, Refused } from './region-errors.js'
-import { answered } from './store-calls.js'
+import { answerBytesMax, answered } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { readTsOf } from './txn-keys.js'
 import { readAt } from './txn-reading.js'
@@ -21,8 +21,6 @@ type Response = Sent<coprocessor.Response>
 
 /** Batched tasks beyond this number get no response, and TiDB sends them again on their own. */
 const batchedTasksMax = 64
-/** Just below a connection's share of the response memory. A larger response would get ServerIsBusy on every retry. */
-const responseBytesMax = 120 << 20
 /** A new leader needs a timestamp from PD before it can read. Waiting here is much shorter than a client's back-off. */
 const syncPauseMs = 5
 const syncPausesMax = 400
@@ -124,10 +122,10 @@ function responseOut(request: coprocessor.Request, codec: KeyCodec, result: Copr
     // TiDB retries the statement if it finds these words.
     return { otherError: `${error.kind === 'WriteConflict' ? 'write conflict: ' : ''}${describeKeyError(error)}` }
   }
-  if (response.data.length > responseBytesMax) {
-    refuse(`the response has ${response.data.length} bytes; the limit is ${responseBytesMax}: enable paging (tidb_enable_paging)`)
-  }
-  if (claim?.reach(claim.bytes + response.data.length) === false) {
+  // Batched tasks share a response.
+  const bytes = (claim?.bytes ?? 0) + response.data.length
+  if (bytes > answerBytesMax) refuse(`the response has ${bytes} bytes; the limit is ${answerBytesMax}: enable paging (tidb_enable_paging)`)
+  if (claim?.reach(bytes) === false) {
     throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: 1_000 })
   }
   const version = request.isCacheEnabled ? response.dataVersion : undefined

@@ -7,7 +7,7 @@ import { answered, inText } from './store-calls.js'
 import type { WithRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
-type Split = Pick<Commands, 'RawBatchPut' | 'RawBatchDelete' | 'KvPessimisticLock' | 'KvCheckSecondaryLocks'>
+type Split = Pick<Commands, 'RawBatchPut' | 'RawBatchDelete' | 'KvCheckSecondaryLocks'>
 
 const { batchKeysMax } = limits
 
@@ -31,7 +31,7 @@ async function inParts<Response extends WithRegionError>(
 const hasError = ({ error }: WithRegionError & { readonly error?: string | undefined }): boolean => error !== undefined
 
 export function withLargeBatches(commands: Split): Split {
-  const { RawBatchPut, RawBatchDelete, KvPessimisticLock, KvCheckSecondaryLocks } = commands
+  const { RawBatchPut, RawBatchDelete, KvCheckSecondaryLocks } = commands
   const parted: Split = {
     RawBatchPut: answered(inText, async (request, caller) => {
       const { pairs, ttls } = request
@@ -42,16 +42,6 @@ export function withLargeBatches(commands: Split): Split {
     }),
     RawBatchDelete: async (request, caller) => (await inParts(request.keys.length,
       (from, to) => RawBatchDelete(changed(request, { keys: request.keys.slice(from, to) }), caller), hasError))[0],
-    // After an error the earlier parts stay locked, as the keys of other regions do, until the client rolls back.
-    KvPessimisticLock: async (request, caller) => {
-      const parts = await inParts(request.mutations.length,
-        (from, to) => KvPessimisticLock(changed(request, { mutations: request.mutations.slice(from, to) }), caller),
-        ({ errors }) => errors !== undefined)
-      return {
-        ...parts[0], values: parts.flatMap(({ values = [] }) => values), notFounds: parts.flatMap(({ notFounds = [] }) => notFounds),
-        results: parts.flatMap(({ results = [] }) => results),
-      }
-    },
     // A part without locks has found the transaction committed or rolled back.
     KvCheckSecondaryLocks: async (request, caller) => {
       const parts = await inParts(request.keys.length,
@@ -64,7 +54,6 @@ export function withLargeBatches(commands: Split): Split {
   return {
     RawBatchPut: (request, caller) => of(request.pairs).RawBatchPut(request, caller),
     RawBatchDelete: (request, caller) => of(request.keys).RawBatchDelete(request, caller),
-    KvPessimisticLock: (request, caller) => of(request.mutations).KvPessimisticLock(request, caller),
     KvCheckSecondaryLocks: (request, caller) => of(request.keys).KvCheckSecondaryLocks(request, caller),
   }
 }

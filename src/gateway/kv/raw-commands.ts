@@ -48,7 +48,7 @@ async function batchGet(
       pairs.push({ key: keys[at]!, value })
       bytes += keys[at]!.length + value.length
     })
-    checkAnswerBytes(bytes, caller)
+    checkAnswerBytes(bytes, caller, pairs.length)
     from += Math.max(1, values.length)
   }
   return { pairs }
@@ -94,7 +94,7 @@ async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0)
   const pairs: Pair[] = []
   for await (const rows of pagesOf(calls, request, caller)) {
     pairs.push(...rows.unpack())
-    checkAnswerBytes(bytes += rows.bytes.length, caller)
+    checkAnswerBytes(bytes += rows.bytes.length, caller, pairs.length)
   }
   return pairs
 }
@@ -139,6 +139,7 @@ async function batchScan(
       bytes += pair.key.length + (pair.value?.length ?? 0)
       kvs.push(pair)
     }
+    checkAnswerBytes(bytes, caller, kvs.length)
   }
   return { kvs }
 }

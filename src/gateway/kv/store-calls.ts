@@ -18,8 +18,10 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { checkTimestamp, finalOut, FutureTimestamp, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
 import type * as errorpb from '../generated/errorpb.js'
 
-/** Bytes of one answer. Clients have no word for "there is more": what does not fit is refused. */
-export const answerBytesMax = 64 << 20
+/** One response, which clients cannot page. It reads one region, and by default a region splits at 384 MiB. */
+export const answerBytesMax = 1 << 30
+/** The heap that one pair of a response takes beside its bytes. */
+const pairOverheadBytes = 192
 /** A client that is told ServerIsBusy sleeps for seconds: short waits are waited out here. */
 const busyMsMax = 2_000
 /** A new leader asks PD for a timestamp first. */
@@ -41,7 +43,7 @@ export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutM
 
 /** No fallback to two-phase commit: not every client checks whether it happened. */
 export const rpcOf = ({ remote, arrivedAtMs }: Caller): RpcHandlerContext =>
-  ({ remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true })
+  ({ remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true, isUnpaged: true })
 
 /** Since the request arrived. */
 export const elapsedNs = ({ clock }: Env, { arrivedAtMs }: Caller): number => Math.round((clock.monotonicMs() - arrivedAtMs) * 1e6)
@@ -152,9 +154,10 @@ export class StoreCalls {
 
 const crowdedMs = 1_000
 
-/** @param bytes  what the answer has come to. @throws Refused */
-export function checkAnswerBytes(bytes: number, { claim }: Caller): void {
-  if (bytes > answerBytesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual: bytes, max: answerBytesMax })
+/** Reserves memory for a response that has grown to `bytes` in `pairs`. @throws Refused */
+export function checkAnswerBytes(bytes: number, { claim }: Caller, pairs = 0): void {
+  const actual = bytes + pairs * pairOverheadBytes
+  if (actual > answerBytesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual, max: answerBytesMax })
   if (claim?.reach(bytes) === false) {
     throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: crowdedMs })
   }

@@ -11,6 +11,7 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { addImportService } from '../import/import-service.js'
 import type { Uploads } from '../import/uploads.js'
 import { withLargeBatches } from './large-batches.js'
+import { largeReads } from './large-reads.js'
 import { lockWaitCommands } from './lock-waits.js'
 import { PointCommands } from './point-commands.js'
 import type { DestroyRange } from './range-deletes.js'
@@ -20,6 +21,7 @@ import { rawCommands } from './raw-commands.js'
 import { regionOut } from '../regions.js'
 import { checkedCommands } from './request-checks.js'
 import { RunningRequests } from './running-requests.js'
+import { splitInParts } from './split-region.js'
 import { answered, inRegionError, StoreCalls } from './store-calls.js'
 import type { StoreCallsOptions, WithRegionError } from './store-calls.js'
 import { boundOf } from './txn-keys.js'
@@ -49,7 +51,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const commands = bounded(checkedCommands(mapped, calls), running)
   const points = new PointCommands(options, running)
   const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
-  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) })
+  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) }, largeReads)
   if (options.uploads !== undefined) addImportService(server, calls, options.uploads)
   addUnsupportedServices(server)
   return server
@@ -82,7 +84,7 @@ const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')
-    const regions = (await calls.ask('SplitRegion', { context: calls.contextOf(context), keys }, caller)).regions.map(regionOut)
+    const regions = (await splitInParts(calls, calls.contextOf(context), keys, caller)).map(regionOut)
     return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
   }),
   /** Nobody counts how slow a store is. */

@@ -85,7 +85,7 @@ async function bufferGet(
     const some = keys.slice(from, from + limits.batchKeysMax)
     const { rows, keysRead } = await calls.ask('KvBufferGet', { context, keys: some, startTs: version as Ts }, caller)
     pairs.push(...rows.unpack())
-    checkAnswerBytes(bytes += rows.bytes.length, caller)
+    checkAnswerBytes(bytes += rows.bytes.length, caller, pairs.length)
     from += Math.max(1, keysRead)
   }
   return { pairs }
@@ -122,7 +122,7 @@ async function batchGet(calls: StoreCalls, request: kvrpcpb.BatchGetRequest, cal
     }
     // An error that belongs to none of the keys that were read has stopped the read.
     if (error < errors.length) return failed(keyErrorOut(errors[error]!))
-    checkAnswerBytes(bytes += rows.bytes.length + errorBytes(errors), caller)
+    checkAnswerBytes(bytes += rows.bytes.length + errorBytes(errors), caller, pairs.length)
     from += Math.max(1, keysRead)
   }
   return { pairs, execDetailsV2: calls.execDetails(caller, read) }
@@ -160,7 +160,7 @@ async function scan(calls: StoreCalls, request: kvrpcpb.ScanRequest, caller: Cal
     seen += rows.length
     pairs.push(...merged(taken, errors, isReverse).slice(0, limit - pairs.length))
     for (const { key, value } of taken) bytes += key.length + value.length + rowHeaderBytes
-    checkAnswerBytes(bytes += errorBytes(errors), caller)
+    checkAnswerBytes(bytes += errorBytes(errors), caller, pairs.length)
     if (resume === undefined) break
     if (isReverse) end = resume
     else start = resume
@@ -181,7 +181,8 @@ function merged(rows: readonly Pair[], errors: readonly KeyError[], isReverse: b
   return [...rows, ...errors.map(errorPair)].sort((left, right) => order * compareBytes(left.key, right.key))
 }
 
-const lockOverheadBytes = 128
+/** The heap that a lock takes in a response, beside its keys. */
+const lockOverheadBytes = 1_536
 const lockBytes = ({ key, primaryLock, secondaries }: LockInfo): number =>
   secondaries.reduce((sum, secondary) => sum + secondary.length, lockOverheadBytes + key.length + primaryLock.length)
 
@@ -202,7 +203,7 @@ async function scanLock(calls: StoreCalls, request: kvrpcpb.ScanLockRequest, cal
     if (error !== undefined) return { error: keyErrorOut(error) }
     locks.push(...page.locks.map(lockOut))
     for (const lock of page.locks) bytes += lockBytes(lock)
-    checkAnswerBytes(bytes, caller)
+    checkAnswerBytes(bytes, caller, locks.length)
     start = page.resume
   }
   return { locks }

@@ -7,6 +7,7 @@ import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut } from './key-errors.js'
+import { lockInParts } from './lock-parts.js'
 import { lockErrorsOut } from './lock-waits.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
@@ -77,7 +78,7 @@ async function lock(
   const allowLockWithConflict = knownValue('wake_up_mode', ['Normal', 'ForceLock'], request.wakeUpMode) === 'ForceLock'
   const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
   if (other !== undefined) refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
-  const { errors, locked } = await calls.ask('KvPessimisticLock', {
+  const { errors, locked } = await lockInParts(calls, {
     context: calls.contextOf(context), primary: request.primaryLock, startTs: request.startVersion as Ts,
     keys: mutations.map(({ key, assertion }) => ({ key, shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist' })),
     forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts, lockTtl, returnValues, checkExistence,
