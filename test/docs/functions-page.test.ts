@@ -14,7 +14,8 @@ const missing = names.filter(name => !signatures.has(name))
 
 const page = `# Functions that TiDB pushes down
 
-TiDB 8.5 can send ${pushedSignatures.length} scalar function signatures to a store, and its master branch ${newerSignatures.length} more. karst evaluates ${pushed.length - missing.length} of them.
+TiDB 8.5 can send ${pushedSignatures.length} scalar function signatures to a store, and its master branch ${newerSignatures.length} more.
+karst evaluates ${pushed.length - missing.length} of them.
 The names and numbers are those of tipb's \`ScalarFuncSig\`. A plan with an unknown signature fails before it reads a row.
 
 The aggregates are COUNT, SUM, SUM_INT, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_OR and BIT_XOR.
