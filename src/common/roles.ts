@@ -32,7 +32,7 @@ const table: Readonly<Record<Role, Routes>> = {
         KvBufferBatchGet Coprocessor MvccGetByKey MvccGetByStartTs ReadIndex GetHealthFeedback GetStoreSafeTS GetLockWaitInfo
         KvScanLock KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KVPessimisticRollback`,
       'pdpb.PD': `Tso GetMembers GetClusterInfo IsBootstrapped GetClusterConfig GetStore GetAllStores GetRegion GetPrevRegion GetRegionByID
-        ScanRegions BatchScanRegions GetOperator GetExternalTimestamp GetGCSafePoint UpdateServiceGCSafePoint GetGCState
+        QueryRegion ScanRegions BatchScanRegions GetOperator GetExternalTimestamp GetGCSafePoint UpdateServiceGCSafePoint GetGCState
         GetAllKeyspacesGCStates SetGCBarrier DeleteGCBarrier SetGlobalGCBarrier DeleteGlobalGCBarrier LoadGlobalConfig WatchGlobalConfig`,
       'keyspacepb.Keyspace': 'LoadKeyspace GetAllKeyspaces',
       'cdcpb.ChangeData': 'EventFeed EventFeedV2',

@@ -79,8 +79,11 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
 /** These commands translate their own keys with `txnCodecOf`. New commands belong here: rewriting by field name is not extended. */
 const takesCodec = (name: string): boolean => name.includes('Coprocessor') || name === 'GetLockWaitInfo'
 
-const regionErrorOnly = (answer: Message, keys: BareKeys): Message =>
-  answer['regionError'] === undefined ? answer : { ...answer, ...answerOut({ regionError: answer['regionError'] }, keys) }
+function regionErrorOnly(answer: Message, keys: BareKeys): Message {
+  const { regionError, batchResponses } = answer as { regionError?: unknown; batchResponses?: readonly Message[] }
+  if (regionError === undefined && batchResponses === undefined) return answer
+  return { ...answer, ...answerOut({ regionError }, keys), batchResponses: batchResponses?.map(one => regionErrorOnly(one, keys)) }
+}
 
 const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
 
@@ -116,7 +119,7 @@ export function answerOut(answer: Message, keys: BareKeys): Message {
         epochNotMatch: { currentRegions: (epochNotMatch.currentRegions ?? []).flatMap(region => seen(region) ?? []) },
       }),
       ...(keyNotInRegion && { keyNotInRegion: {
-        ...keyNotInRegion, ...seen(keyNotInRegion), key: seen({ startKey: keyNotInRegion.key })?.startKey,
+        ...seen(keyNotInRegion) ?? { regionId: keyNotInRegion.regionId }, key: seen({ startKey: keyNotInRegion.key })?.startKey,
       } }),
     },
   }
@@ -135,18 +138,20 @@ export function barePdCalls<Calls extends object>(calls: Calls, keysOf: () => Pr
   return Object.fromEntries(Object.entries(calls).map(([name, run]) => [name, bare(run as Call)])) as Calls
 }
 
-interface PdRegion { readonly region?: Sent<metapb.Region> }
+interface PdRegion { readonly region?: Sent<metapb.Region>; readonly leader?: Sent<metapb.Peer> }
 
 function regionsOut(answer: Message, keys: BareKeys): Message {
   type Regions = PdRegion & { regions?: readonly PdRegion[]; regionMetas?: readonly Sent<metapb.Region>[] }
   const { region, regions, regionMetas } = answer as Regions
-  const seen = (one: PdRegion): PdRegion => ({ ...one, region: keys.region(one.region ?? {}) ?? {} })
+  const seen = (one: PdRegion): readonly PdRegion[] => {
+    const found = keys.region(one.region ?? {})
+    return found === undefined ? [] : [{ ...one, region: found }]
+  }
   if (region !== undefined) {
     const found = keys.region(region)
     return found === undefined ? { header: answer['header'] } : { ...answer, region: found }
   }
-  return {
-    ...answer, ...(regions && { regions: regions.map(seen) }),
-    ...(regionMetas && { regionMetas: regionMetas.map(one => keys.region(one) ?? {}) }),
-  }
+  if (regions === undefined) return answer
+  const shown = regions.flatMap(seen)
+  return { ...answer, regions: shown, ...regionMetas && { regionMetas: shown.map(one => one.region), leaders: shown.map(one => one.leader) } }
 }

@@ -20,6 +20,17 @@ t.test('the bytes are those of protobuf', async t => {
   t.equal(scans.encode({ startKey: Uint8Array.of(1, 2), limit: 300, version: 300n }).toString('hex'), '120201021' + '8ac0220ac02')
 })
 
+t.test('defaults are not written, at any depth, unless the field has presence', async t => {
+  const hexOf = (type: string, message: object): string => codecOf<object>(type).encode(message).toString('hex')
+  const none = new Uint8Array()
+  const region = Object.freeze({ id: 0n, startKey: none, endKey: none, peers: [{ role: 0, isWitness: false }] })
+  t.equal(hexOf('pdpb.GetRegionResponse', { region }), '12022a00', 'an empty message stays')
+  t.equal(hexOf('kvrpcpb.RawGetResponse', { error: '', value: none, notFound: false }), '')
+  t.equal(hexOf('kvrpcpb.PessimisticLockResponse', { values: [none], notFounds: [false] }), '2a00320100', 'items of lists stay')
+  t.equal(hexOf('keyspacepb.KeyspaceMeta', { id: 0, state: 0 }), '0800')
+  t.equal(hexOf('resource_manager.ResourceGroup', { backgroundSettings: none }), '3a00')
+})
+
 t.test('what a message leaves out has its default', async t => {
   const { context, startKey, limit, version, reverse } = scans.decode(new Uint8Array())
   t.same([context, startKey, limit, version, reverse], [undefined, new Uint8Array(), 0, 0n, false])

@@ -42,7 +42,7 @@ const harmless: Readonly<Record<string, string>> = {
   'the kind of write decides what a full disk accepts; the rest gets DiskFull': 'Context.diskFullOpt',
   'the keyspace is the prefix of each key': 'Context.keyspaceName Context.keyspaceId',
   'there are no buckets, as in a TiKV that has them switched off': `Context.bucketsVersion GetRegionRequest.needBuckets
-    GetRegionByIDRequest.needBuckets BatchScanRegionsRequest.needBuckets`,
+    GetRegionByIDRequest.needBuckets BatchScanRegionsRequest.needBuckets QueryRegionRequest.needBuckets`,
   'ids identify a peer': 'Peer.role Peer.isWitness',
   'every raw write is atomic with compare-and-swap': `RawPutRequest.forCas RawBatchPutRequest.forCas RawDeleteRequest.forCas
     RawBatchDeleteRequest.forCas`,

@@ -9,6 +9,7 @@ export interface KeyspaceService {
 export const KeyspaceState = { ENABLED: 0, DISABLED: 1, ARCHIVED: 2, TOMBSTONE: 3 } as const
 
 export interface KeyspaceMeta {
+  readonly _id: 'id' | undefined
   readonly id: number
   readonly name: string
   readonly state: number

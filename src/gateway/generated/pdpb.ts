@@ -12,6 +12,7 @@ export interface PDService {
   GetRegion: { readonly request: GetRegionRequest; readonly response: GetRegionResponse; readonly kind: 'unary' }
   GetPrevRegion: { readonly request: GetRegionRequest; readonly response: GetRegionResponse; readonly kind: 'unary' }
   GetRegionByID: { readonly request: GetRegionByIDRequest; readonly response: GetRegionResponse; readonly kind: 'unary' }
+  QueryRegion: { readonly request: QueryRegionRequest; readonly response: QueryRegionResponse; readonly kind: 'bidiStream' }
   ScanRegions: { readonly request: ScanRegionsRequest; readonly response: ScanRegionsResponse; readonly kind: 'unary' }
   BatchScanRegions: { readonly request: BatchScanRegionsRequest; readonly response: BatchScanRegionsResponse; readonly kind: 'unary' }
   SplitRegions: { readonly request: SplitRegionsRequest; readonly response: SplitRegionsResponse; readonly kind: 'unary' }
@@ -164,6 +165,26 @@ export interface GetRegionResponse {
 export interface Region {
   readonly region: metapb.Region | undefined
   readonly leader: metapb.Peer | undefined
+}
+
+export interface QueryRegionRequest {
+  readonly header: RequestHeader | undefined
+  readonly needBuckets: boolean
+  readonly ids: readonly bigint[]
+  readonly keys: readonly Uint8Array[]
+  readonly prevKeys: readonly Uint8Array[]
+}
+
+export interface QueryRegionResponse {
+  readonly header: ResponseHeader | undefined
+  readonly keyIdMap: readonly bigint[]
+  readonly prevKeyIdMap: readonly bigint[]
+  readonly regionsById: readonly RegionsByIdEntry[]
+}
+
+export interface RegionsByIdEntry {
+  readonly key: bigint
+  readonly value: Region | undefined
 }
 
 export interface ScanRegionsRequest {

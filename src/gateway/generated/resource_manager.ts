@@ -12,6 +12,9 @@ export interface ResourceManagerService {
 export const GroupMode = { Unknown: 0, RUMode: 1, RawMode: 2 } as const
 
 export interface ResourceGroup {
+  readonly _rawResourceSettings: 'rawResourceSettings' | undefined
+  readonly _runawaySettings: 'runawaySettings' | undefined
+  readonly _backgroundSettings: 'backgroundSettings' | undefined
   readonly name: string
   readonly mode: number
   readonly ruSettings: RequestUnitSettings | undefined

@@ -32,7 +32,11 @@ export class BackwardWriter {
     this.#varint(field << 3, 0)
   }
 
-  bytes(field: number, value: Uint8Array): void {
+  /** Like protobuf, it omits empty bytes. */
+  bytes(field: number, value: Uint8Array): void { if (value.length > 0) this.item(field, value) }
+
+  /** An item of a repeated field, which is written even if it is empty. */
+  item(field: number, value: Uint8Array): void {
     const end = this.at
     this.encoded(value)
     this.wrap(field, end)

@@ -89,7 +89,10 @@ export interface Method {
 
 const root = protobuf.Root.fromJSON(definitions as protobuf.INamespace)
 root.resolveAll()
-for (const type of typesOf(root)) setDefaults(type)
+for (const type of typesOf(root)) {
+  setDefaults(type)
+  omitDefaults(type)
+}
 
 function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   return namespace.nestedArray.flatMap(item =>
@@ -104,6 +107,32 @@ function setDefaults({ ctor, fieldsArray }: protobuf.Type): void {
     else if (type === 'bytes') prototype[name] = emptyBytes
     else if (resolvedType instanceof protobuf.Type) prototype[name] = undefined
     else prototype[name] ??= resolvedType === null ? (protobuf.types.defaults as Record<string, unknown>)[type] : 0
+  }
+}
+
+/**
+ * protobufjs writes every field that is set, and proto3 leaves out defaults. Go tells the two apart: bytes of length 0 are not nil, and
+ * client-go takes only a nil `end_key` for the end of all keys. Fields that are `optional` or in a `oneof` keep their presence.
+ */
+function omitDefaults(type: protobuf.Type): void {
+  const names = type.fieldsArray.filter(({ repeated, map, partOf, resolvedType }) =>
+    !repeated && !map && partOf === null && !(resolvedType instanceof protobuf.Type)).map(({ name }) => name)
+  if (names.length === 0) return
+  const setup = type.setup.bind(type)
+  // The library generates the encoder on first use.
+  type.setup = () => {
+    const encode = setup().encode.bind(type) as (message: object, writer?: protobuf.Writer, depth?: number) => protobuf.Writer
+    type.encode = (message: Record<string, unknown>, writer?: protobuf.Writer, depth?: number) => {
+      let sent = message
+      for (const name of names) {
+        const value = message[name]
+        if (value === undefined || (value instanceof Uint8Array ? value.length > 0 : Boolean(value) || Number.isNaN(value))) continue
+        if (sent === message) sent = { ...message }
+        sent[name] = undefined
+      }
+      return encode(sent, writer, depth)
+    }
+    return type
   }
 }
 

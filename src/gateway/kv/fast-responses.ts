@@ -107,14 +107,14 @@ export function locked(request: Requests['KvPessimisticLock'], { locked: keys }:
     if (request.allowLockWithConflict) {
       const end = writer.at
       writer.number(4, lockedWithConflictTs)
-      writer.flag(3, exists)
+      if (exists) writer.flag(3, true)
       if (value !== undefined) writer.bytes(2, value)
       if (lockedWithConflictTs !== 0n) writer.number(1, LockResult.LockResultLockedWithConflict)
       writer.wrap(8, end)
       continue
     }
     if (request.returnValues || request.checkExistence) writer.flag(6, !exists)
-    if (request.returnValues) writer.bytes(5, value ?? new Uint8Array())
+    if (request.returnValues) writer.item(5, value ?? new Uint8Array())
   }
   return finish(writer, TxnCommand.PessimisticLock)
 }

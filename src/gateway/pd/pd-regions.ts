@@ -43,7 +43,8 @@ async function storesOut(pd: PdClient, port: Port): Promise<readonly Sent<metapb
   return stores.map(store => ({ ...storeOut(store, port), ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }) }))
 }
 
-const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({ region: regionOut(region), leader: leader && peerOut(leader) })
+export const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> =>
+  ({ region: regionOut(region), leader: leader && peerOut(leader) })
 
 /** In the result of a scan, PD gives a region without a leader an empty peer. */
 const scannedOut = (route: RegionRoute): Sent<pdpb.Region> => ({ ...routeOut(route), ...(route.leader === undefined && { leader: {} }) })
@@ -101,7 +102,7 @@ function rangesMistake(ranges: readonly Range[]): string | undefined {
 }
 
 /** The one before the region of `key`. */
-async function previousRegion(pd: PdClient, key: Uint8Array): Promise<RegionRoute | undefined> {
+export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<RegionRoute | undefined> {
   const route = await pd.getRegion(key)
   return route === undefined || route.region.startKey.length === 0 ? undefined : await pd.getPreviousRegion(route.region.startKey)
 }

@@ -26,6 +26,7 @@ import { safePointCalls } from './pd-safe-points.js'
 import { scatterCalls, scatterRegions } from './pd-scatter.js'
 import { splitRegions } from './pd-split.js'
 import { regionQueries } from './pd-regions.js'
+import { queryRegionStream } from './query-region.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { tsoStream } from './tso-stream.js'
 
@@ -60,11 +61,11 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
   const access = new EtcdAccess(etcdOptions)
   const server = new GrpcServer(env)
   server.add<PDService>('pdpb.PD', {
-    ...memberCalls(options), ...safePointCalls(pd), ...externalTsCalls(pd, kept), ...scatterCalls(env, pd),
-    ...barePdCalls(regionCalls(options, port), () => api.keys()),
+    ...memberCalls(options), ...safePointCalls(pd), ...externalTsCalls(pd, kept),
+    ...scatterCalls(env, pd, () => api.keys()), ...barePdCalls(regionCalls(options, port), () => api.keys()),
     ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
   }, {
-    Tso: tsoStream({ env, pd, ownTso: options.ownTso }), ...globalConfigStreams(access),
+    Tso: tsoStream({ env, pd, ownTso: options.ownTso }), QueryRegion: queryRegionStream(pd, () => api.keys()), ...globalConfigStreams(access),
   })
   const noNamespaces = (): { readonly header: Header } =>
     ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })
@@ -88,13 +89,22 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
 
 type Splits = Pick<UnaryCalls<PDService>, 'SplitRegions' | 'SplitAndScatterRegions'>
 
+const splitHeader = ({ client }: PdGrpcOptions, header: Header, refusal: string | undefined): Header =>
+  refusal === undefined ? header : refusedHeader(client.pd.clusterId, 'INVALID_VALUE', refusal)
+
 const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regionQueries> & Splits => ({
   ...regionQueries(options.client.pd, port),
-  SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => ({ header, ...await splitRegions(options, splitKeys) })),
+  SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => {
+    const { refusal, ...split } = await splitRegions(options, splitKeys)
+    return { header: splitHeader(options, header, refusal), ...split }
+  }),
   SplitAndScatterRegions: pdCall(options.client.pd, async ({ splitKeys, group }, header) => {
-    const { finishedPercentage, regionsId = [] } = await splitRegions(options, splitKeys)
+    const { finishedPercentage, regionsId, refusal } = await splitRegions(options, splitKeys)
     const scattered = await scatterRegions(options.env, options.client.pd, regionsId, group)
-    return { header, splitFinishedPercentage: finishedPercentage, scatterFinishedPercentage: scattered.finishedPercentage, regionsId }
+    return {
+      header: splitHeader(options, header, refusal), splitFinishedPercentage: finishedPercentage,
+      scatterFinishedPercentage: scattered.finishedPercentage, regionsId,
+    }
   }),
 })
 

@@ -5,13 +5,14 @@ import type { KarstClient } from '../../client/client.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type * as pdpb from '../generated/pdpb.js'
-import type { Sent } from '../grpc/proto-codec.js'
 
 interface SplitPlace {
   readonly env: Env
   readonly client: Pick<KarstClient, 'pd'>
   readonly channel: (address: string) => RpcChannel
 }
+
+type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'> & { readonly refusal: string | undefined }
 
 /** Clients wait for three seconds. */
 const waitMsMax = 2_500
@@ -22,9 +23,9 @@ const splitKeysMax = 1_024
 
 /**
  * Sends splits to the leaders, and retries while those move. Keys are engine keys, in any order.
- * @returns the regions that start at the keys, as far as it got in time
+ * @returns the regions that start at the keys, as far as it got in time or until a store refused a key
  */
-export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array[]): Promise<Sent<pdpb.SplitRegionsResponse>> {
+export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array[]): Promise<Split> {
   const { env, client: { pd } } = place
   const untilMs = env.clock.monotonicMs() + waitMsMax
   const keys = [...asked].sort(compareBytes).filter((key, at, all) => at === 0 || !equalBytes(key, all[at - 1]!))
@@ -36,29 +37,35 @@ export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array
       if (key !== undefined && equalBytes(startKey, key)) regionsId.push(BigInt(regionId))
     }
   }
-  while (regionsId.length < keys.length && env.clock.monotonicMs() < untilMs) {
+  let refusal: string | undefined
+  while (refusal === undefined && regionsId.length < keys.length && env.clock.monotonicMs() < untilMs) {
     const done = regionsId.length
     const route = await pd.getRegion(keys[done]!)
     if (route !== undefined) {
       const inside = keys.slice(done, done + splitKeysMax).filter(key => isInside(route.region, key))
       const isSplit = equalBytes(route.region.startKey, keys[done]!)
-      take(isSplit ? [route.region] : await splitAt(place, route, inside, untilMs - env.clock.monotonicMs()))
+      const parts = isSplit ? [route.region] : await splitAt(place, route, inside, untilMs - env.clock.monotonicMs())
+      if (typeof parts === 'string') refusal = parts
+      else take(parts)
     }
     if (regionsId.length === done) await new Promise<void>(resolve => { env.setTimer(pauseMs, resolve) })
   }
-  return { finishedPercentage: BigInt(keys.length === 0 ? 100 : Math.floor(100 * regionsId.length / keys.length)), regionsId }
+  return { finishedPercentage: BigInt(keys.length === 0 ? 100 : Math.floor(100 * regionsId.length / keys.length)), regionsId, refusal }
 }
 
 const isInside = ({ startKey, endKey }: Region, key: Uint8Array): boolean =>
   compareBytes(key, startKey) > 0 && (endKey.length === 0 || compareBytes(key, endKey) < 0)
 
+/** @returns the parts, none if it may work later, or why it never will */
 async function splitAt(
   { client: { pd }, channel }: SplitPlace, { region, leader }: RegionRoute, keys: readonly Uint8Array[], timeoutMs: number,
-): Promise<readonly Region[]> {
+): Promise<readonly Region[] | string> {
   const store = leader && (await pd.getStores()).find(one => one.storeId === leader.storeId)
   if (leader === undefined || store === undefined || timeoutMs <= 0) return []
   const { regionId, epoch } = region
   const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: Math.ceil(timeoutMs) }
   const answer = await channel(store.address).call('SplitRegion', { context, keys }, { timeoutMs: Math.ceil(timeoutMs) })
-  return answer.answered && answer.result.ok ? answer.result.value.regions : []
+  if (!answer.answered) return []
+  const { result } = answer
+  return result.ok ? result.value.regions : result.error.kind === 'InvalidArgument' ? result.error.reason : []
 }
