@@ -1,5 +1,7 @@
+import { concatBytes } from './bytes.js'
 import { limits } from './limits.js'
-import { decodeBytes } from './memcomparable.js'
+import { ceilDecoded, decodeBytes, encodeBytes } from './memcomparable.js'
+import { isInSharedSpace, sharedSpace } from './row-kinds.js'
 
 /** Mode bytes of API v2: `r` raw keys, `x` keys of transactions; a keyspace of 3 bytes follows. */
 const modes: ReadonlySet<number> = new Set([0x72, 0x78])
@@ -32,3 +34,24 @@ export function boundaryMistake(engineKey: Uint8Array, allowsTidb = false): stri
   if (plain.length > prefixBytes + limits.keyBytesMax) return `it is longer than a key may be (${limits.keyBytesMax} bytes)`
   return undefined
 }
+
+/** A repaired boundary is cut to this length, so that it stays a valid key when it is encoded twice. */
+const repairedKeyBytesMax = 4_096
+
+/**
+ * Transactional API V1 clients decode each boundary of their view. They fail on one that is not memcomparable, and take the encoded
+ * empty key for "no bound".
+ * @returns `engineKey` itself if they can use it or never see it, else the next boundary that they can use
+ */
+export function txnBoundaryOf(engineKey: Uint8Array): Uint8Array {
+  if (!isInSharedSpace(engineKey)) return engineKey
+  const seen = ceilDecoded(engineKey).subarray(sharedSpace.length)
+  const decoded = decodeBytes(seen)
+  if (seen.length === 0 || (decoded?.taken === seen.length && decoded.plain.length > 0)) return engineKey
+  const key = ceilDecoded(seen).subarray(0, repairedKeyBytesMax)
+  return encodeBytes(concatBytes(sharedSpace, encodeBytes(key.length === 0 ? Uint8Array.of(0) : key)))
+}
+
+/** Applies only while the V1 view holds transactional data. @returns what is wrong with the boundary */
+export const txnBoundaryMistake = (engineKey: Uint8Array): string | undefined => txnBoundaryOf(engineKey) === engineKey ? undefined
+  : 'the API V1 key space holds transactional data, whose clients fail on such a boundary: use a non-empty key in memcomparable encoding'

@@ -1,3 +1,4 @@
+import { txnBoundaryMistake } from '../common/boundary.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { peerId, regionId } from '../common/ids.js'
@@ -8,6 +9,7 @@ import type { Result } from '../common/result.js'
 import { describeFeatures, hasFeature } from '../wire/features.js'
 import type { Operator, Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
+import { BoundaryRepair } from './scheduling/boundary-repair.js'
 import { Coordinator } from './scheduling/coordinator.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
@@ -86,6 +88,7 @@ export class Leadership {
   readonly #port: LeadershipPort
   /** The member's own, with what was set at run time over it. */
   readonly config: PdConfig
+  readonly #repair: BoundaryRepair
   readonly #ids: IdAllocator
   readonly #tso: TsoOracle
   readonly #waitingTso: WaitQueue<Waiting<TsoBatch>>
@@ -100,7 +103,7 @@ export class Leadership {
     const nowMs = this.#nowMs
     const { env, state, notLeader, propose } = port
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceHeardMs === undefined)
-    this.placement = new PlacementKeeper({ config: port.config, state, notLeader, propose })
+    this.placement = new PlacementKeeper({ env, config: port.config, state, notLeader, propose, keyMistake: this.keyMistake })
     const config = this.config = this.placement.config
     this.liveness = new StoreLiveness(config, nowMs)
     const { tree, liveness } = this
@@ -121,6 +124,7 @@ export class Leadership {
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
+    this.#repair = new BoundaryRepair({ env, tree, operators: this.operators, placement: this.placement, merger: this.merger })
     this.health = new Health({
       config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs,
       circumstances: this.#circumstances, isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
@@ -161,6 +165,9 @@ export class Leadership {
   get operators(): Operators { return this.scheduler.operators }
   get tso(): TsoOracle { return this.#tso }
 
+  /** Why the data that the cluster holds now rules out a new boundary at this engine key. */
+  readonly keyMistake = (key: Uint8Array): string | undefined => this.liveness.hasV1Transactions ? txnBoundaryMistake(key) : undefined
+
   #nameCluster(): void {
     if (this.#port.state().clusterId !== 0n) return
     const bytes = this.#port.env.random.bytes(8)
@@ -195,6 +202,7 @@ export class Leadership {
     if (nowMs < this.#patrolAtMs || !this.guard.isOpen) return
     this.#patrolAtMs = nowMs + this.config.patrolMs
     this.scheduler.patrol(nowMs)
+    if (this.liveness.hasV1Transactions && !this.#port.state().scheduling.isPaused) this.#repair.patrol(nowMs)
     this.merger.patrol(nowMs, this.#port.state().scheduling.isPaused)
     this.routes.patrol()
     this.#forgetStores()
@@ -405,7 +413,9 @@ export class Leadership {
     const isForced = 'isForced' in asked && asked.isForced === true
     const refusal = !isCurrent ? undefined
       : asked.kind === 'mergeRegion' ? this.merger.refusal(record, asked) : this.scheduler.refusal(asked, record, isForced)
+    const mistake = asked.kind === 'splitRegion' ? asked.keys.map(this.keyMistake).find(text => text !== undefined) : undefined
     if (!isCurrent) done(err({ kind: 'EpochNotMatch', currentRegions: [record.region()] }))
+    else if (mistake !== undefined) done(err(invalid(`a split key is not a valid region boundary: ${mistake}`)))
     else if (refusal !== undefined) done(err(refusal))
     else {
       const isMerge = asked.kind === 'mergeRegion'

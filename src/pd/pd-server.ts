@@ -303,7 +303,7 @@ export class PdServer {
     const { features, tsoBoundMs, position } = this.#node.state
     return {
       stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, position, safePoint: gc.enforced(),
-      pollMs: dispatch.pollMs,
+      pollMs: dispatch.pollMs, hasV1Transactions: liveness.hasV1Transactions,
     }
   }
 

@@ -360,6 +360,8 @@ export interface StoreDependencies {
   }
   /** Returns why a key is not a valid region boundary. Default: every key is valid. */
   readonly boundaryMistake?: (key: Uint8Array) => string | undefined
+  /** Returns why a valid boundary may not be created now. Unsafe recovery, which keeps existing boundaries, does not call it. */
+  readonly splitKeyMistake?: (key: Uint8Array) => string | undefined
   /** Converts a row's key to a region boundary by removing its timestamp; undefined if it cannot be one. Default: the key itself. */
   readonly boundaryOf?: (row: Uint8Array) => Uint8Array | undefined
 }

@@ -99,6 +99,8 @@ export interface StoreStats {
   readonly heldBy: HoldingLock | undefined
   readonly load?: StoreLoad | undefined
   readonly traffic?: Traffic | undefined
+  /** It has a lock or a commit record in the V1 key view. */
+  readonly hasV1Transactions?: boolean
 }
 
 export interface RegionBeat {
@@ -373,6 +375,8 @@ export interface Responses extends TxnResponses, BulkResponses, MemberResponses,
     /** While regions are being moved: the delay after which the store should poll for operators. 0: no need to poll. */
     readonly pollMs: number
     readonly position?: PdPosition | undefined
+    /** Some store has reported transactional data in the V1 key view. */
+    readonly hasV1Transactions?: boolean
   }
   PollOperators: { readonly operators: readonly ReceivedOperator[]; readonly pollMs: number }
   /** `knowsAll`: PD's digest matches, so unchanged regions may skip heartbeats. A PD without digest support never sets it. */

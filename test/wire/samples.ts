@@ -112,7 +112,7 @@ const range = { context, start: utf8('a'), end: emptyBytes }
 const stats = {
   storeId: storeId(1), capacityBytes: 2 ** 50, availableBytes: 2 ** 49, usedBytes: 17, regionCount: 3, leaderCount: 2, isBusy: true,
   snapshotsReceiving: 4, snapshotsSending: 2, isDiskFull: true, reserveBytes: 2 ** 28, wallMs: 1_790_000_000_123.5,
-  regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000,
+  regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000, hasV1Transactions: true,
   resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) }, load,
   traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300] },
 }
@@ -229,7 +229,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   GetStores: [{ stores: [store, bareStore] }],
   StoreHeartbeat: [{
     stores: [], fullStoreIds: [storeId(2)], lowStoreIds: [storeId(2), storeId(3)], features: 2n ** 63n + 1n, tsoBoundMs: 1_790_000_000_123,
-    safePoint: ts(2n ** 60n), pollMs: 100, position,
+    safePoint: ts(2n ** 60n), pollMs: 100, position, hasV1Transactions: true,
   }],
   PollOperators: [{ operators, pollMs: 100 }],
   ...scheduleResponses,

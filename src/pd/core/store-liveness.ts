@@ -48,6 +48,12 @@ export class StoreLiveness {
 
   statsOf(storeId: StoreId): StoreStats | undefined { return this.#heard.get(storeId)?.stats }
 
+  /** Whether any store's last report says that the V1 key view holds transactional data. */
+  get hasV1Transactions(): boolean {
+    for (const { stats } of this.#heard.values()) if (stats.hasV1Transactions === true) return true
+    return false
+  }
+
   /** Negative: behind ours, which takes some beats to tell. */
   clockAheadMs(storeId: StoreId): number {
     const aheadMs = this.#heard.get(storeId)?.aheadMs ?? []

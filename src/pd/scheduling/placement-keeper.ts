@@ -1,4 +1,6 @@
 import { assert } from '../../common/assert.js'
+import { txnBoundaryOf } from '../../common/boundary.js'
+import type { Env } from '../../common/env.js'
 import { listText, noStoreText } from '../../common/error-text.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
@@ -8,6 +10,7 @@ import type { Requests } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
+import { keyBytes, keyText } from '../core/key-text.js'
 import { Layout } from '../core/rules/layout.js'
 import { bundlesJson, parsePlacement } from '../core/rules/placement-json.js'
 import type { PlacementChange, PlacementState } from '../core/rules/placement-state.js'
@@ -15,7 +18,10 @@ import { defaultRule, ruleName } from '../core/rules/rule.js'
 import { changedLabels, labelsMistake, strictMistake } from '../core/store-labels.js'
 
 export interface PlacementPorts {
+  readonly env: Env
   readonly config: PdConfig
+  /** Why regions may not meet at this engine key now. */
+  readonly keyMistake: (key: Uint8Array) => string | undefined
   readonly state: () => ClusterState
   readonly notLeader: () => ServerError
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
@@ -34,6 +40,10 @@ export class PlacementKeeper {
   /** With the settings and rules that hold at the moment. */
   readonly config: PdConfig
   #settings: object | undefined
+  /** Proposals that have not been applied yet. */
+  #pending = 0
+  /** The last state in which `repairKeys` found nothing to repair. */
+  #sound: PlacementState | undefined
   #known: { readonly state: PlacementState; readonly layout: Layout } | undefined
 
   constructor(ports: PlacementPorts) {
@@ -75,9 +85,43 @@ export class PlacementKeeper {
       return done(err({ kind: 'LimitExceeded', limit: 'textLengthMax', actual: rules.length, max: textLengthMax }))
     }
     const parsed = parsePlacement(rules)
-    const mistake = parsed.ok ? this.#missing(parsed.value) : parsed.error
+    const mistake = parsed.ok ? this.#missing(parsed.value) ?? this.#keyMistake(parsed.value) : parsed.error
     if (mistake !== undefined || !parsed.ok) return done(err(invalid(mistake ?? '')))
     this.#propose({ kind: 'changePlacement', changes: parsed.value }, done)
+  }
+
+  #keyMistake(changes: readonly PlacementChange[]): string | undefined {
+    for (const change of changes) {
+      if (change.kind !== 'putRule') continue
+      for (const bound of ['start', 'end'] as const) {
+        const mistake = this.#ports.keyMistake(keyBytes(change.rule[bound]))
+        if (mistake !== undefined) return `rule ${ruleName(change.rule)}: ${bound}_key cannot be a region boundary: ${mistake}`
+      }
+    }
+    return undefined
+  }
+
+  /**
+   * Moves each rule key that transactional API V1 clients cannot decode to the next one that they can. A rule then covers the same
+   * transactional keys, and is removed if there are none.
+   * @returns true when no rule has such a key
+   */
+  repairKeys(): boolean {
+    const state = this.#state
+    if (state === this.#sound) return true
+    // The repair must not overwrite a change that it has not seen.
+    if (this.#pending > 0) return false
+    const repaired = (key: string): string => keyText(txnBoundaryOf(keyBytes(key)))
+    const changes = [...state.rules.values()].flatMap((rule): PlacementChange[] => {
+      const [start, end] = [repaired(rule.start), repaired(rule.end)]
+      if (start === rule.start && end === rule.end) return []
+      const isEmpty = end !== '' && end <= start
+      this.#ports.env.log('warn', 'pd.rule-repair', { rule: ruleName(rule), change: isEmpty ? 'removed' : 'keys encoded' })
+      return [isEmpty ? { kind: 'removeRule', group: rule.group, id: rule.id } : { kind: 'putRule', rule: { ...rule, start, end } }]
+    })
+    if (changes.length === 0) this.#sound = state
+    else this.#propose({ kind: 'changePlacement', changes }, () => {})
+    return changes.length === 0
   }
 
   /** Whoever takes away what is not there has misspelt it. */
@@ -106,7 +150,9 @@ export class PlacementKeeper {
 
   #propose(command: PdCommand, done: Done): void {
     if (!hasFeature(this.#ports.state().features, 'placement')) return done(err(off))
+    this.#pending++
     this.#ports.propose(command, result => {
+      this.#pending--
       if (result === undefined) done(err(this.#ports.notLeader()))
       else done(result.ok ? ok({}) : result)
     })

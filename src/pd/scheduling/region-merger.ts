@@ -36,6 +36,9 @@ const regionsPerPatrol = 4_096
 /** Per second. A region that serves more stays as it is: load may have cut it, and would again. */
 const requestsMax = 500
 
+/** A forced merge of a source above the first size must not result in a region above the second. */
+const forcedBytesMax = { source: 16 << 20, result: 1 << 30 }
+
 const offText = 'region merge is disabled (schedule.enable-region-merge)'
 
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
@@ -109,6 +112,25 @@ export class RegionMerger {
     return this.#silence(source) ?? (typeof target === 'string' ? target : `it will merge into region ${target.regionId}`)
   }
 
+  /** Starts a merge that PD needs, whatever the merge settings and region labels say. @returns why it cannot start now */
+  force(source: RegionRecord, target: RegionRecord | undefined, reason: string, nowMs: number): string | undefined {
+    if (!this.#port.isPossible()) return 'a node of the cluster is too old for merges'
+    const mistake = this.#mistake(source, target)
+    if (mistake !== undefined || target === undefined) return mistake
+    if (source.term === 0 || target.term === 0) return 'a region has not reported yet'
+    const { approximateBytes: bytes } = source
+    if (bytes > forcedBytesMax.source && bytes + target.approximateBytes > forcedBytesMax.result) {
+      return `a merge into region ${target.regionId} would exceed ${forcedBytesMax.result >> 20} MiB: move the raw keys to another cluster`
+    }
+    const merging = this.#reconsider()
+    if ([source, target].some(({ regionId }) => merging.has(regionId) || this.#port.operators.of(regionId) !== undefined)) {
+      return 'another operator is under way'
+    }
+    if (this.#triedAtMs.has(source.regionId) || !this.#merge(source, target, nowMs, reason)) return 'the merge will be tried again'
+    this.#triedAtMs.set(source.regionId, nowMs)
+    return undefined
+  }
+
   /** @param isPaused  no merge is begun */
   patrol(nowMs: number, isPaused = false): void {
     const { operators, tree, config } = this.#port
@@ -158,7 +180,8 @@ export class RegionMerger {
       if (room <= 0) return
       if (!this.#isFree(source, merging) || this.#triedAtMs.has(source.regionId)) continue
       const target = targetFor(source, this.#neighbours(source, merging), this.#port.config, bounds)
-      if (typeof target === 'string' || !this.#merge(source, target, nowMs)) continue
+      const reason = `it holds ${Math.round(source.approximateBytes / 1024)} KiB`
+      if (typeof target === 'string' || !this.#merge(source, target, nowMs, reason)) continue
       merging.add(source.regionId).add(target.regionId)
       this.#triedAtMs.set(source.regionId, nowMs)
       room--
@@ -176,7 +199,7 @@ export class RegionMerger {
     return this.#port.tree.neighboursOf(region).filter(one => this.#isFree(one, merging))
   }
 
-  #merge(source: RegionRecord, target: RegionRecord, nowMs: number): boolean {
+  #merge(source: RegionRecord, target: RegionRecord, nowMs: number, reason: string): boolean {
     const { operators, takeId, env } = this.#port
     const ids: number[] = []
     for (const _peer of missingStores(source, target)) {
@@ -184,7 +207,6 @@ export class RegionMerger {
       if (id === undefined) return false
       ids.push(id)
     }
-    const reason = `it holds ${Math.round(source.approximateBytes / 1024)} KiB`
     if (!operators.add(mergePlan(source, target, ids), 'checker', nowMs, reason)) return false
     env.log('info', 'pd.operator', { region: source.regionId, kind: 'mergeRegion', target: target.regionId, source: 'checker', reason })
     return true

@@ -17,8 +17,7 @@ export const coprocessorFields: readonly Field[] = [
   },
   {
     key: 'coprocessor.task-memory-limit', kind: 'size', default: initial.taskMemoryBytesMax, min: 4 * sizes.mib, max: sizes.gib,
-    doc: 'Memory for the state and the response of one push-down request. A paged request ends its page before the limit. '
-      + 'Beyond it, a table query fails, and the requests of TiDB run one at a time with four times as much.',
+    doc: 'Memory for the state and the response of one push-down request. At the limit, a paged request ends its page and any other fails.',
   },
   {
     key: 'coprocessor.column-cache-capacity', kind: 'size', default: initial.cacheBytes, min: sizes.mib, max: 1_024 * sizes.gib,

@@ -1,4 +1,4 @@
-import { boundaryMistake, boundaryOf } from '../../common/boundary.js'
+import { boundaryMistake, boundaryOf, txnBoundaryMistake, txnBoundaryOf } from '../../common/boundary.js'
 import { logging } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
 import { mergeFigures } from '../../common/figures.js'
@@ -42,6 +42,7 @@ import { joinCluster } from './store-join.js'
 import type { JoinOptions } from './store-join.js'
 import { StorePdAdapter } from './store-pd.js'
 import { storeHandlers } from './store-services.js'
+import { V1Transactions } from './v1-transactions.js'
 import { VitalsRecorder } from '../metrics/store-vitals.js'
 
 /** What the place has to give in which a store lives: a machine, a test, the simulator. */
@@ -86,6 +87,7 @@ export class StoreAssembly {
   readonly #door: RpcEndpoint
   readonly #bearers = new Incarnations()
   readonly #closers = new Closers()
+  readonly #v1: V1Transactions
   #links: ReturnType<typeof createRaftLinks> | undefined
   #checks: RegionChecks | undefined
   identity: StoreIdentity | undefined
@@ -106,6 +108,7 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
+    this.#v1 = new V1Transactions(place.engine, () => { this.adapter?.repeatHeartbeat() })
     this.vitals = new VitalsRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
     this.#door = new RpcEndpoint(storeRequests, (name, handler) => this.vitals.timed(name, containedHandler(place.env, name, handler)))
   }
@@ -166,8 +169,8 @@ export class StoreAssembly {
     const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
     store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
     this.#door.open({
-      ...storeHandlers(store, serviceEnv, this.txns, clock), ...checks.handlers, StoreVitals: this.vitals.answer,
-      CompactRange: compactRange(this.#place.engine),
+      ...storeHandlers(store, serviceEnv, this.txns, clock), ...this.#v1.watching(this.txns.handlers), ...checks.handlers,
+      StoreVitals: this.vitals.answer, CompactRange: compactRange(this.#place.engine),
     })
     onServing?.()
     // Durable behind the region that it speaks of: the log is durable in order.
@@ -219,7 +222,7 @@ export class StoreAssembly {
   #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory, clock: ClusterClock): StoreApi {
     const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
     const adapter = this.adapter = new StorePdAdapter({
-      env, pd, storeId, incarnation, raftLog, onNewStore: () => { this.store?.onPdForgot() },
+      env, pd, storeId, incarnation, raftLog, v1Transactions: this.#v1, onNewStore: () => { this.store?.onPdForgot() },
       onStores: stores => {
         this.pdHeardAtMs = env.clock.monotonicMs()
         directory.learn(stores)
@@ -244,6 +247,7 @@ export class StoreAssembly {
     })
     this.#closers.add(() => {
       adapter.close()
+      this.#v1.close()
       links.close()
     })
     const allowsTidb = (): boolean => this.store?.supports('tidbBoundaries') === true
@@ -251,7 +255,12 @@ export class StoreAssembly {
       env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, checksum,
       bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
       versions: { versionsAt, garbageOf }, config, onFatal,
-      boundaryMistake: key => boundaryMistake(key, allowsTidb()), boundaryOf: row => boundaryOf(row, allowsTidb()),
+      boundaryMistake: key => boundaryMistake(key, allowsTidb()),
+      splitKeyMistake: key => this.#v1.exist ? txnBoundaryMistake(key) : undefined,
+      boundaryOf: row => {
+        const key = boundaryOf(row, allowsTidb())
+        return key !== undefined && this.#v1.exist ? txnBoundaryOf(key) : key
+      },
       diskTimes: this.vitals,
       ...(diskSpace !== undefined && { diskSpace }),
     })

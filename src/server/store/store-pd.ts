@@ -10,6 +10,7 @@ import type { PdClient } from '../../pd/api.js'
 import type { BeatsDone, StorePd } from '../../store/api.js'
 import type { RegionBeat, RegionRoute, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
 import { loadPdPosition, savePdPosition } from './pd-position.js'
+import type { V1Transactions } from './v1-transactions.js'
 
 /**
  * A cluster that starts comes together store by store: for so long after its own start a store asks often who else is there,
@@ -44,6 +45,7 @@ export interface StorePdOptions {
   readonly resolved?: () => Pick<StoreStats, 'resolvedTs' | 'heldBy'> | undefined
   /** Taken when a heartbeat leaves, so that one that is skipped or repeated changes no count. */
   readonly takeTraffic?: () => StoreStats['traffic']
+  readonly v1Transactions?: Pick<V1Transactions, 'probe' | 'isHere' | 'isInCluster'>
   readonly storeId: StoreId
   /** As it registered with; 0: not told. */
   readonly incarnation?: number
@@ -159,7 +161,9 @@ export class StorePdAdapter implements StorePd {
   }
 
   /** A PD that has just started serves only after store heartbeats have confirmed its state, so one is sent at once. */
-  onLeaderFound(): void {
+  onLeaderFound(): void { this.repeatHeartbeat() }
+
+  repeatHeartbeat(): void {
     if (this.#lastStats !== undefined) this.storeHeartbeat(this.#lastStats)
   }
 
@@ -172,8 +176,11 @@ export class StorePdAdapter implements StorePd {
     if (this.#isReporting || this.#isClosed) return
     this.#isReporting = true
     this.#stats = undefined
-    const told = { ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.() }
-    const { incarnation = 0, raftLog } = this.#options
+    const { incarnation = 0, raftLog, v1Transactions } = this.#options
+    v1Transactions?.probe()
+    const told = {
+      ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.(), hasV1Transactions: v1Transactions?.isHere === true,
+    }
     const position = raftLog && loadPdPosition(raftLog)
     this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(told, incarnation, this.#tsoBound?.boundMs ?? 0, position), answer => {
       this.#isReporting = false
@@ -184,6 +191,7 @@ export class StorePdAdapter implements StorePd {
         this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)
         this.#options.onSafePoint(answer.safePoint)
         this.#options.onFeatures(answer.features)
+        if (v1Transactions !== undefined) v1Transactions.isInCluster = answer.hasV1Transactions === true
         this.#poll(answer.pollMs)
       }
       const newer = this.#stats
@@ -217,7 +225,7 @@ export class StorePdAdapter implements StorePd {
     const { env } = this.#options
     if (this.#isClosed || env.clock.monotonicMs() - (this.#bornAtMs ?? 0) > youngMs) return
     env.setTimer(youngBeatMs, () => {
-      if (this.#lastStats !== undefined) this.storeHeartbeat(this.#lastStats)
+      this.repeatHeartbeat()
       this.#whileYoung()
     })
   }

@@ -43,5 +43,6 @@ function middleOf({ engine, boundaryOf = row => row }: BorderPorts, startKey: Ui
   const row = engine.middleKey(cf, startKey, endKey)
   const border = row && boundaryOf(row)
   if (border === undefined || compareBytes(border, startKey) <= 0) return undefined
+  if (endKey.length > 0 && compareBytes(border, endKey) >= 0) return undefined
   return engine.approximateBytes(cf, startKey, border) > 0 ? border : undefined
 }

@@ -73,7 +73,7 @@ export class Splits {
   /** Whoever asks, PD or an operator: a boundary is for ever. */
   #boundaryMistake(keys: readonly Uint8Array[]): ServerError | undefined {
     for (const key of keys) {
-      const mistake = this.#shared.deps.boundaryMistake?.(key)
+      const mistake = this.#shared.deps.boundaryMistake?.(key) ?? this.#shared.deps.splitKeyMistake?.(key)
       if (mistake !== undefined) return invalid(`invalid split key ${toHex(key.subarray(0, 32))}: ${mistake}`)
     }
     return undefined

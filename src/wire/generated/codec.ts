@@ -1009,6 +1009,7 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
+  w.setU8(t + 122, v.hasV1Transactions ? 1 : 0)
   return t
 }
 
@@ -1034,6 +1035,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     regionSplitKeys: r.fieldU64(t, vt, 36) as never,
     load: r.tableOrNone(t, vt, 38, readStoreLoad),
     traffic: r.tableOrNone(t, vt, 40, readTraffic),
+    hasV1Transactions: r.fieldU8(t, vt, 42) !== 0,
   }
 }
 
@@ -1328,6 +1330,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 44, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 48, writePdPosition(w, v.position))
+  w.setU8(t + 52, v.hasV1Transactions ? 1 : 0)
   return t
 }
 
@@ -1342,6 +1345,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     safePoint: r.fieldBig(t, vt, 16) as never,
     pollMs: r.fieldU32(t, vt, 18),
     position: r.tableOrNone(t, vt, 20, readPdPosition),
+    hasV1Transactions: r.fieldU8(t, vt, 22) !== 0,
   }
 }
 

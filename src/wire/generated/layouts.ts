@@ -698,7 +698,7 @@ export const trafficLayout: Layout = {
 }
 
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 124, vtable: [42, 124, 4, 12, 20, 28, 36, 44, 120, 100, 104, 121, 52, 60, 68, 76, 108, 84, 92, 112, 116],
+  name: 'StoreStats', isResponse: false, tableBytes: 124, vtable: [44, 124, 4, 12, 20, 28, 36, 44, 120, 100, 104, 121, 52, 60, 68, 76, 108, 84, 92, 112, 116, 122],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -719,6 +719,7 @@ export const storeStatsLayout: Layout = {
     { path: 'regionSplitKeys', slot: 36, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'load', slot: 38, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => storeLoadLayout },
     { path: 'traffic', slot: 40, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => trafficLayout },
+    { path: 'hasV1Transactions', slot: 42, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -852,7 +853,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 52, vtable: [22, 52, 28, 32, 36, 40, 4, 12, 20, 44, 48],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 56, vtable: [24, 56, 28, 32, 36, 40, 4, 12, 20, 44, 48, 52],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -863,6 +864,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'safePoint', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'pollMs', slot: 18, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'position', slot: 20, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
+    { path: 'hasV1Transactions', slot: 22, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

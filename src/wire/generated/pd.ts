@@ -752,8 +752,13 @@ traffic(obj?:Traffic):Traffic|null {
   return offset ? (obj || new Traffic()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+hasV1Transactions():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 42);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(19);
+  builder.startObject(20);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -830,6 +835,10 @@ static addLoad(builder:flatbuffers.Builder, loadOffset:flatbuffers.Offset) {
 
 static addTraffic(builder:flatbuffers.Builder, trafficOffset:flatbuffers.Offset) {
   builder.addFieldOffset(18, trafficOffset, 0);
+}
+
+static addHasV1Transactions(builder:flatbuffers.Builder, hasV1Transactions:boolean) {
+  builder.addFieldInt8(19, +hasV1Transactions, +false);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -2145,8 +2154,13 @@ position(obj?:PdPosition):PdPosition|null {
   return offset ? (obj || new PdPosition()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+hasV1Transactions():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 22);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
 static startStoreHeartbeatResponse(builder:flatbuffers.Builder) {
-  builder.startObject(9);
+  builder.startObject(10);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -2219,6 +2233,10 @@ static addPollMs(builder:flatbuffers.Builder, pollMs:number) {
 
 static addPosition(builder:flatbuffers.Builder, positionOffset:flatbuffers.Offset) {
   builder.addFieldOffset(8, positionOffset, 0);
+}
+
+static addHasV1Transactions(builder:flatbuffers.Builder, hasV1Transactions:boolean) {
+  builder.addFieldInt8(9, +hasV1Transactions, +false);
 }
 
 static endStoreHeartbeatResponse(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -16,7 +16,8 @@ import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../../.
 import type { StatusRequest } from '../status-http.js'
 import { ApiError, apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'
 import { Input, unescaped } from '../../../common/http/input.js'
-import { ClientKeys } from './keys.js'
+import { allKeys, ClientKeys, overlaps } from './keys.js'
+import type { KeyRange } from './keys.js'
 
 /** What the API needs of the member that serves it. */
 export interface ApiHost {
@@ -58,6 +59,20 @@ export class Call {
   get wallMs(): number { return this.host.env.clock.wallMs() }
   get keys(): ClientKeys { return this.#keys ??= new ClientKeys(this.node.state.stores, this.port) }
   get port(): Port { return this.request.port ?? 'extra' }
+  /** The keys whose regions, rules and labels this port shows. The other ports show all of them. */
+  get shown(): KeyRange { return this.port === 'standard' ? this.keys.view : allKeys }
+  shows(range: KeyRange): boolean { return overlaps(range, this.shown) }
+
+  /** The region of an operator may have been merged away since. */
+  showsRegion(id: number): boolean { return this.shows(this.tree.byId(regionId(id)) ?? allKeys) }
+
+  get regionCount(): number {
+    const { shown: { start, end }, tree } = this
+    if (end === '' || tree.size === 0) return tree.size
+    const [run] = tree.sample(start, end, 1)
+    return run === undefined ? 0 : run.count - Number(!this.shows(run.first))
+  }
+
   /** With the regions that a new leader has inherited. */
   get tree(): RegionTree { return this.leader.routes.tree }
 
@@ -106,9 +121,12 @@ export class Call {
     return store
   }
 
-  region(input = this.param('id')): RegionRecord {
+  region(input = this.param('id'), within = this.shown): RegionRecord {
     const region = this.tree.byId(regionId(input.id()))
     if (region === undefined) throw notFound(noRegionText(input.id()))
+    if (!overlaps(region, within)) {
+      throw notFound(`region ${region.regionId} holds keys that this port does not serve: use PD's status port, or karst ctl`)
+    }
     return region
   }
 

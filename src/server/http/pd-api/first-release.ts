@@ -3,10 +3,11 @@ import { toHex } from '../../../common/bytes.js'
 import { keyText } from '../../../pd/core/key-text.js'
 import type { Operator } from '../../../wire/messages.js'
 import type { Call, Handler, Piece } from './call.js'
+import { allKeys } from './keys.js'
 import { listRegions, peerJson, regionJson } from './region-walk.js'
 
-export const clusterFields = ({ node, tree }: Call): object =>
-  ({ is_bootstrapped: node.state.isBootstrapped, region_count: tree.size, store_count: node.state.stores.size })
+export const clusterFields = ({ node, regionCount }: Call): object =>
+  ({ is_bootstrapped: node.state.isBootstrapped, region_count: regionCount, store_count: node.state.stores.size })
 
 function operatorJson(operator: Operator): object {
   const { kind, regionId, epoch } = operator
@@ -19,7 +20,7 @@ function operatorJson(operator: Operator): object {
 }
 
 export const explainRegion: Handler = call => {
-  const [region, { operators, scheduler }] = [call.region(), call.leader]
+  const [region, { operators, scheduler }] = [call.region(call.param('id'), allKeys), call.leader]
   const operator = operators.of(region.regionId)
   return { region: regionJson(call, region), replicas: scheduler.explain(region), operator: operator ? operatorJson(operator) : null }
 }
@@ -28,5 +29,5 @@ export const explainRegion: Handler = call => {
 export function regionsPage(call: Call): Piece {
   const start = keyText(call.keys.engineKey(call.query('key').or('').hex()))
   const limit = call.query('limit').or(0).integer(-1)
-  return listRegions(call, { range: { start, end: '' }, limit: limit > 0 ? limit : Infinity, total: call.tree.size })
+  return listRegions(call, { range: { start, end: call.shown.end }, limit: limit > 0 ? limit : Infinity, total: call.regionCount })
 }

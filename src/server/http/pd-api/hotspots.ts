@@ -19,9 +19,10 @@ interface Hot {
 const hotRegionsMax = 512
 
 /** What a store serves most of, the busiest first. */
-function hotOn({ leader, tree, node }: Call, { storeId }: StoreMeta, kind: Kind): readonly Hot[] {
+function hotOn(call: Call, { storeId }: StoreMeta, kind: Kind): readonly Hot[] {
+  const { leader, tree, node } = call
   const { bytes, queries } = measures[kind]
-  const busiest = [...leader.flows.busiestOn(storeId)].filter(([, rates]) => rates[queries] > 0)
+  const busiest = [...leader.flows.busiestOn(storeId)].filter(([id, rates]) => rates[queries] > 0 && call.showsRegion(id))
     .sort(([, left], [, right]) => right[bytes] - left[bytes]).slice(0, Math.ceil(hotRegionsMax / node.state.stores.size))
   return busiest.flatMap(([id, rates]) => {
     const region = tree.byId(id)

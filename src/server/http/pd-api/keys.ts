@@ -1,3 +1,4 @@
+import { emptyBytes } from '../../../common/bytes.js'
 import type { StoreId } from '../../../common/ids.js'
 import type { BareKeys } from '../../../gateway/bare-keys.js'
 import { bareKeysOf, viewOf } from '../../../gateway/key-view.js'
@@ -13,21 +14,25 @@ export interface KeyRange {
 
 export const allKeys: KeyRange = { start: '', end: '' }
 
+export const overlaps = (left: KeyRange, right: KeyRange): boolean =>
+  (left.end === '' || left.end > right.start) && (right.end === '' || right.end > left.start)
+
 export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
 
 /** Borders of regions as TiKV's clients see them over gRPC: engine keys, but for API version 1 (gateway/bare-keys.ts). */
 export class ClientKeys {
   readonly #bare: BareKeys | undefined
+  /** All keys of the view. */
+  readonly view: KeyRange
 
   constructor(stores: ReadonlyMap<StoreId, StoreMeta>, port: Port = 'extra') {
     this.#bare = bareKeysOf(viewOf(port, [...stores.values()]))
+    this.view = this.range(emptyBytes, emptyBytes)
   }
 
   get isTranslated(): boolean { return this.#bare !== undefined }
 
-  isVisible({ start, end }: KeyRange): boolean {
-    return this.#bare === undefined || this.#bare.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) !== undefined
-  }
+  isVisible(range: KeyRange): boolean { return overlaps(range, this.view) }
 
   engineKey(key: Uint8Array): Uint8Array { return this.#bare?.boundary(key) ?? key }
 

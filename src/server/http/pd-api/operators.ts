@@ -36,19 +36,22 @@ export const list: Handler = call => {
   const isWanted = ({ source, steps }: PendingOperator): boolean => kinds.length === 0 || (source === 'manual' && kinds.includes('admin'))
     || steps.some(step => kinds.includes(step.kind === 'transferLeader' ? 'leader' : 'region'))
   const running = operators.all().filter(isWanted).map(one => noteOf(one, 'running'))
-  return [...running, ...kinds.includes('waiting') ? scatterer.waiting : []].map(note => lineOf(call, recordOf(note, nowMs)))
+  return [...running, ...kinds.includes('waiting') ? scatterer.waiting : []].map(note => recordOf(note, nowMs))
+    .filter(record => call.showsRegion(record.regionId)).map(record => lineOf(call, record))
 }
 
 export const ofRegion: Handler = call => {
   const [record] = operatorRecords(call.leader, [regionId(call.param('id').id())])
-  if (record === undefined) throw notFound(`region ${call.region().regionId} has no operator, running or recent`)
+  if (record === undefined || !call.showsRegion(record.regionId)) {
+    throw notFound(`region ${call.region().regionId} has no operator, running or recent`)
+  }
   return statusLine(call, record)
 }
 
 export const records: Handler = call => {
   const { history, nowMs } = call.leader.coordinator
   const fromMs = 1_000 * call.query('from').or(0).integer(0)
-  return history.list(() => true, nowMs).flatMap(record => {
+  return history.list(() => true, nowMs).filter(record => call.showsRegion(record.regionId)).flatMap(record => {
     const endMs = call.wallMs - record.startedMsAgo + record.tookMs
     return endMs < fromMs ? [] : `${statusLine(call, record)} (finishAt:${timeText(endMs)}, duration:${durationText(record.tookMs)})`
   })
@@ -61,8 +64,9 @@ export const cancel: Handler = call => {
   return 'The operator is cancelled.'
 }
 
-export const cancelAll: Handler = ({ leader: { operators } }) => {
-  for (const { operator } of operators.all()) operators.cancel(operator.regionId, withdrawn)
+export const cancelAll: Handler = call => {
+  const { operators } = call.leader
+  for (const { operator } of operators.all()) if (call.showsRegion(operator.regionId)) operators.cancel(operator.regionId, withdrawn)
   return 'All operators are cancelled.'
 }
 

@@ -57,14 +57,23 @@ function ruleOf(call: Call, input: Input): LabelRule {
 
 const ruleJson = (call: Call, { id, index, labels, ranges }: LabelRule): object => ({
   id, index, labels: labels.map(({ key, value, ttl, startAt }) => ({ key, value, ttl, start_at: startAt })), rule_type: 'key-range',
-  data: ranges.map(range => call.keys.hex(range)).map(([start, end]) => ({ start_key: start.toLowerCase(), end_key: end.toLowerCase() })),
+  data: ranges.filter(range => call.shows(range)).map(range => call.keys.hex(range))
+    .map(([start, end]) => ({ start_key: start.toLowerCase(), end_key: end.toLowerCase() })),
 })
+
+function shownRule(call: Call, id: string): LabelRule | undefined {
+  const rule = call.leader.labels.rules.get(id)
+  return rule?.ranges.some(range => call.shows(range)) === true ? rule : undefined
+}
+
+const rulesJson = (call: Call, ids: Iterable<string>): object[] =>
+  [...ids].flatMap(id => shownRule(call, id) ?? []).map(rule => ruleJson(call, rule))
 
 /** Also deletes expired rules. As in PD, a change of more than 128 rules takes several transactions. */
 async function change(call: Call, sets: readonly LabelRule[], deletes: readonly string[]): Promise<void> {
   const { rules, expiredIds } = call.leader.labels
   const added = new Map(sets.map(rule => [rule.id, rule]))
-  const removed = new Set([...deletes.filter(id => rules.has(id)), ...expiredIds].filter(id => !added.has(id)))
+  const removed = new Set([...deletes.filter(id => shownRule(call, id) !== undefined), ...expiredIds].filter(id => !added.has(id)))
   const count = new Set([...rules.keys(), ...added.keys()].filter(id => !removed.has(id))).size
   if (count > Math.max(labelLimits.rulesMax, rules.size)) {
     throw invalid(`there would be ${count} region label rules, and the limit is ${labelLimits.rulesMax}: delete some`)
@@ -84,22 +93,21 @@ async function change(call: Call, sets: readonly LabelRule[], deletes: readonly 
 
 function knownRule(call: Call): LabelRule {
   const id = call.param('id').text()
-  const rule = call.leader.labels.rules.get(id)
+  const rule = shownRule(call, id)
   if (rule === undefined) throw notFound(`there is no region label rule ${quoted(id)}`)
   return rule
 }
 
 const idsOf = (input: Input): string[] => input.or([]).list(2 * labelLimits.rulesMax).map(id => id.text())
 
-export const all: Handler = call => [...call.leader.labels.rules.values()].map(rule => ruleJson(call, rule))
+export const all: Handler = call => rulesJson(call, call.leader.labels.rules.keys())
 export const one: Handler = call => ruleJson(call, knownRule(call))
 
 export const byIds: Handler = call => {
   if (call.request.trust === 'none') {
     throw new ApiError('PermissionDenied', 'a GET with a body is accepted from loopback and security.tidb-hosts only')
   }
-  const { rules } = call.leader.labels
-  return [...new Set(idsOf(call.body))].filter(id => rules.has(id)).map(id => ruleJson(call, rules.get(id)!))
+  return rulesJson(call, new Set(idsOf(call.body)))
 }
 
 export const set: Handler = async call => {

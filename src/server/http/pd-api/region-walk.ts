@@ -5,7 +5,6 @@ import type { RegionRecord } from '../../../pd/core/region-record.js'
 import { Piece } from './call.js'
 import type { Call } from './call.js'
 import { mibOf } from './go-json.js'
-import { allKeys } from './keys.js'
 import type { KeyRange } from './keys.js'
 
 /** Either is a millisecond or two. */
@@ -61,7 +60,7 @@ interface Listing {
 }
 
 /** The next piece of `{"regions": […], "count": n}`. Its cursor is the count so far and the next key, so PD remembers nothing. */
-export function listRegions(call: Call, { range = allKeys, limit = Infinity, isWanted = () => true, total }: Listing): Piece {
+export function listRegions(call: Call, { range = call.shown, limit = Infinity, isWanted = () => true, total }: Listing): Piece {
   const { request: { cursor }, keys, leader } = call
   const [before, start] = cursor === undefined ? [0, range.start] : JSON.parse(cursor) as [number, string]
   let count = before

@@ -6,7 +6,6 @@ import type { Call, Handler } from './call.js'
 import { invalid, notFound } from '../../../common/http/api-error.js'
 import { regionsPage } from './first-release.js'
 import { mebibyte, mibOf } from './go-json.js'
-import { allKeys } from './keys.js'
 import type { KeyRange } from './keys.js'
 import { listRegions, regionJson, walk } from './region-walk.js'
 
@@ -18,7 +17,7 @@ const regionsJson = (call: Call, regions: readonly RegionRecord[]): object =>
   ({ count: regions.length, regions: regions.map(region => regionJson(call, region)) })
 
 export const all: Handler = call => call.query('key').isGiven || call.query('limit').isGiven ? regionsPage(call) : listRegions(call, {})
-export const count: Handler = call => ({ count: call.tree.size })
+export const count: Handler = call => ({ count: call.regionCount })
 export const byId: Handler = call => regionJson(call, call.region())
 
 export const byKey: Handler = call => {
@@ -44,7 +43,7 @@ export const ofStore: Handler = call => {
   return listRegions(call, { isWanted })
 }
 
-export const siblings: Handler = call => regionsJson(call, call.tree.neighboursOf(call.region()))
+export const siblings: Handler = call => regionsJson(call, call.tree.neighboursOf(call.region()).filter(one => call.shows(one)))
 
 type Of<T> = (region: RegionRecord, leader: Leadership) => T
 
@@ -57,7 +56,7 @@ export const top = (measure: Of<number | undefined>): Handler => async call => {
     best = best.sort((left, right) => right.value - left.value).slice(0, limit)
     bar = best.at(-1)?.value ?? bar
   }
-  await walk(call, allKeys, region => {
+  await walk(call, call.shown, region => {
     const value = measure(region, leader) ?? 0
     if (value > bar && best.push({ region, value }) === 2 * limit) trim()
   })
@@ -90,7 +89,7 @@ export const check: Handler = call => {
 export const histogram = (measure: (region: RegionRecord) => number, defaultBound: number): Handler => async call => {
   const bound = call.query('bound').or(defaultBound).integer(1)
   const counts = new Map<number, number>()
-  await walk(call, allKeys, region => {
+  await walk(call, call.shown, region => {
     const start = Math.floor(measure(region) / bound) * bound
     if (counts.set(start, (counts.get(start) ?? 0) + 1).size > entriesMax) throw invalid(`more than ${entriesMax} buckets: raise bound`)
   })
@@ -109,7 +108,7 @@ async function holesIn(call: Call, range: KeyRange, visit?: (region: RegionRecor
   return start !== undefined && (range.end === '' || start < range.end) ? [...found, { start, end: range.end }] : found
 }
 
-export const holes: Handler = async call => (await holesIn(call, allKeys)).map(hole => call.keys.hex(hole))
+export const holes: Handler = async call => (await holesIn(call, call.shown)).map(hole => call.keys.hex(hole))
 
 export const replicated: Handler = async call => {
   const { scheduler, config, placement, operators } = call.informedLeader()

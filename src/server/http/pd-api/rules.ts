@@ -10,14 +10,18 @@ import { ruleKey, withClientKeys, withEngineKeys } from './rule-keys.js'
 import { invalid, notFound } from '../../../common/http/api-error.js'
 import type { Input } from '../../../common/http/input.js'
 
-const rulesOf = ({ node, leader }: Call): readonly PlacementRule[] => node.state.placement.effective(leader.config)
+const allRules = ({ node, leader }: Call): readonly PlacementRule[] => node.state.placement.effective(leader.config)
+const rulesOf = (call: Call): readonly PlacementRule[] => allRules(call).filter(rule => call.shows(rule))
 const emptyBundle = (id: string): BundleJson => ({ group_id: id, group_index: 0, group_override: false, rules: [] })
 const groupJson = (of: BundleJson): object => ({ id: of.group_id, index: of.group_index, override: of.group_override })
 const removal = ({ group, id }: PlacementRule): object => ({ action: 'del', group_id: group, id })
 const addition = (rule: Input): object => ({ ...rule.object(), action: 'add', delete_by_id_prefix: undefined })
 
-export const bundles = (call: Call): readonly BundleJson[] => bundlesJson(rulesOf(call), call.node.state.placement.groups)
-  .map(one => ({ ...one, rules: withClientKeys(call, one.rules) }))
+/** Leaves out the groups that have rules for other key views only. */
+export const bundles = (call: Call): readonly BundleJson[] => bundlesJson(allRules(call), call.node.state.placement.groups).flatMap(one => {
+  const rules = withClientKeys(call, one.rules)
+  return rules.length === 0 && one.rules.length > 0 ? [] : { ...one, rules }
+})
 
 export function bundle(call: Call): BundleJson {
   const id = call.param('group').text()
@@ -32,17 +36,14 @@ function knownBundle(call: Call): BundleJson {
 
 function knownRule(call: Call): PlacementRule {
   const name = { group: call.param('group').text(), id: call.param('id').text() }
-  const found = rulesOf(call).find(({ group, id }) => group === name.group && id === name.id)
+  const found = allRules(call).find(({ group, id }) => group === name.group && id === name.id)
   if (found === undefined) throw notFound(`there is no rule ${quoted(ruleName(name))}; there are ${listText(rulesOf(call).map(ruleName))}`)
+  if (!call.shows(found)) throw notFound('the rule applies to keys that this port does not serve: use PD\'s status port')
   return found
 }
 
 export const all: Handler = call => bundles(call).flatMap(({ rules }) => rules)
-export const one: Handler = call => {
-  const [rule] = withClientKeys(call, [ruleJson(knownRule(call))])
-  if (rule === undefined) throw notFound('the rule applies to keys that this port does not serve: use PD\'s status port')
-  return rule
-}
+export const one: Handler = call => withClientKeys(call, [ruleJson(knownRule(call))])[0]
 export const ofGroup: Handler = call => bundle(call).rules
 export const ofRegion: Handler = call => withClientKeys(call, call.leader.placement.rules.at(call.region().start).rules.map(ruleJson))
 export const ofKey: Handler = call =>
@@ -51,7 +52,11 @@ export const groups: Handler = call => bundles(call).map(groupJson)
 export const group: Handler = call => groupJson(knownBundle(call))
 
 async function apply(call: Call, changes: readonly object[]): Promise<string> {
-  if (changes.length > 0) await call.ask('SetPlacement', { rules: JSON.stringify(changes.map(one => withEngineKeys(call, one))) })
+  // A bundle replaces its whole group, and its sender has not seen the rules of other key views.
+  const replaced = new Set(changes.flatMap(one => 'rules' in one && 'group_id' in one ? [one.group_id] : []))
+  const kept = allRules(call).filter(rule => replaced.has(rule.group) && !call.shows(rule)).map(ruleJson)
+  const rules = JSON.stringify([...changes.map(one => withEngineKeys(call, one)), ...kept])
+  if (changes.length > 0) await call.ask('SetPlacement', { rules })
   return 'The rules are updated.'
 }
 

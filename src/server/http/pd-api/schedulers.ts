@@ -20,7 +20,7 @@ const kindsByName: Readonly<Record<string, SchedulerKind>> =
 const isOfStores = (kind: SchedulerKind): boolean => kind === 'evict-leader' || kind === 'grant-leader'
 const fullName = ({ kind, name }: SchedulerEntry): string => `${kind}-scheduler${name.substring(kind.length)}`
 const pdName = (entry: SchedulerEntry): string => isOfStores(entry.kind) ? `${entry.kind}-scheduler` : fullName(entry)
-const entriesOf = ({ node }: Call): readonly SchedulerEntry[] => node.state.scheduling.schedulers
+const entriesOf = (call: Call): readonly SchedulerEntry[] => call.node.state.scheduling.schedulers.filter(entry => call.shows(entry))
 
 function named(call: Call, name = call.param('name').text()): readonly [SchedulerEntry, ...SchedulerEntry[]] {
   const [first, ...rest] = entriesOf(call).filter(entry => [pdName(entry), fullName(entry), entry.name].includes(name))
@@ -68,7 +68,7 @@ export const pause: Handler = async call => {
   const delay = call.body.field('delay').integer(0, delaySecondsMax)
   const untilMs = call.leader.coordinator.wallMs + 1_000 * delay
   // Here `all` leaves the checkers running, as in PD.
-  const entries = call.param('name').value === everything ? entriesOf(call) : named(call)
+  const entries = call.param('name').value === everything ? call.node.state.scheduling.schedulers : named(call)
   const changeOf = ({ name }: SchedulerEntry): SchedulingChange =>
     delay === 0 ? { kind: 'resume', name } : { kind: 'pauseUntil', name, untilMs }
   await call.change(...entries.map(changeOf))

@@ -22,7 +22,7 @@ const pauseMs = 100
 export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
-    const mistake = boundaryMistake(key, hasFeature(call.node.state.features, 'tidbBoundaries'))
+    const mistake = boundaryMistake(key, hasFeature(call.node.state.features, 'tidbBoundaries')) ?? call.leader.keyMistake(key)
     if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })
@@ -72,6 +72,8 @@ function regionsToScatter({ body, keys, tree }: Call): readonly RegionId[] {
 
 export const scatter: Handler = async call => {
   const regionIds = regionsToScatter(call)
-  const { refused } = await call.ask('ScatterRegions', { regionIds, group: call.body.field('group').or('').text() })
-  return { 'processed-percentage': Math.floor(100 - 100 * refused.length / Math.max(1, regionIds.length)) }
+  const shown = regionIds.filter(id => call.showsRegion(id))
+  const { refused } = await call.ask('ScatterRegions', { regionIds: shown, group: call.body.field('group').or('').text() })
+  const failed = refused.length + regionIds.length - shown.length
+  return { 'processed-percentage': Math.floor(100 - 100 * failed / Math.max(1, regionIds.length)) }
 }
