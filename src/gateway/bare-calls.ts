@@ -153,5 +153,6 @@ function regionsOut(answer: Message, keys: BareKeys): Message {
   }
   if (regions === undefined) return answer
   const shown = regions.flatMap(seen)
-  return { ...answer, regions: shown, ...regionMetas && { regionMetas: shown.map(one => one.region), leaders: shown.map(one => one.leader) } }
+  const forOldClients = regionMetas && { regionMetas: shown.map(one => one.region), leaders: shown.map(one => one.leader) }
+  return { ...answer, regions: shown, ...forOldClients }
 }

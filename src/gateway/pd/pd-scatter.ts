@@ -30,7 +30,8 @@ const regionIdsMax = 4_096
 async function hiddenIds(pd: PdClient, keys: BareKeys | undefined, ids: readonly bigint[]): Promise<ReadonlySet<bigint>> {
   if (keys === undefined) return new Set()
   const routes = await lookUpAll(ids.filter(isId), id => pd.getRegionById(regionId(Number(id))))
-  return new Set(routes.flatMap(route => route === undefined || keys.region(regionOut(route.region)) !== undefined ? [] : BigInt(route.region.regionId)))
+  return new Set(routes.flatMap(route =>
+    route === undefined || keys.region(regionOut(route.region)) !== undefined ? [] : BigInt(route.region.regionId)))
 }
 
 interface Scattered {
@@ -59,7 +60,7 @@ export const scatterCalls = (
   ScatterRegion: pdCall(pd, async ({ regionId: id, regionsId, group }, header) => {
     const ids = regionsId.length > 0 ? regionsId : [id]
     if (ids.length > regionIdsMax) {
-      throw new CallError(Status.FAILED_PRECONDITION, `regionIdsMax exceeded: ${ids.length}, at most ${regionIdsMax}: scatter them in parts`)
+      throw new CallError(Status.FAILED_PRECONDITION, `regionIdsMax exceeded: ${ids.length}, at most ${regionIdsMax}: send fewer`)
     }
     const scattered = await scatterRegions(env, pd, ids, group, await hiddenIds(pd, await keysOf(), ids))
     // Who names a single region in the old field reads only the header.

@@ -65,7 +65,8 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
     ...scatterCalls(env, pd, () => api.keys()), ...barePdCalls(regionCalls(options, port), () => api.keys()),
     ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
   }, {
-    Tso: tsoStream({ env, pd, ownTso: options.ownTso }), QueryRegion: queryRegionStream(pd, () => api.keys()), ...globalConfigStreams(access),
+    Tso: tsoStream({ env, pd, ownTso: options.ownTso }), QueryRegion: queryRegionStream(pd, () => api.keys()),
+    ...globalConfigStreams(access),
   })
   const noNamespaces = (): { readonly header: Header } =>
     ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })
