@@ -7,7 +7,7 @@ import { isAddress, withoutScheme } from '../server/config/fields.js'
 import { parseDurationMs } from '../server/config/units.js'
 import { usageError } from './output.js'
 
-/** Parsers of commander: what they throw becomes a usage error, exit code 2. */
+/** Option parsers for commander. An error that they throw becomes a usage error with exit code 2. */
 export function durationOption(text: string): number {
   const ms = parseDurationMs(text)
   if (ms === undefined || ms <= 0) throw new InvalidArgumentError('Expected a duration such as 500ms, 10s or 2m.')

@@ -13,7 +13,7 @@ import { CommandError, exitCodes } from './output.js'
 import { startTimeLimit, timeLeftMs, timeoutError } from './time-limit.js'
 
 const probeMsMax = 1_000
-/** When PD has not answered after this long, the given addresses are probed for a store. */
+/** If PD has not responded after this long, check whether one of the given addresses belongs to a store. */
 const probeAfterMs = 200
 /** Requests that time out together with the command get this long to report their own, more exact error. */
 const graceMs = 200
@@ -21,13 +21,13 @@ const graceMs = 200
 export interface ConnectOptions {
   readonly pd: readonly string[]
   readonly timeoutMs: number
-  /** `timeoutMs` limits the whole command, and not only each request. */
+  /** If true, `timeoutMs` limits the whole command as well as each request. */
   readonly isTotal?: boolean
   readonly keyspace?: number
   readonly secret?: ClusterSecret
 }
 
-/** Opens a connection for one command, closes it whatever happens. */
+/** Opens a connection for one command and always closes it afterwards. */
 export async function withConnection<T>(options: ConnectOptions, run: (connection: Connection) => Promise<T>): Promise<T> {
   const { keyspace, timeoutMs, secret } = options
   const connection = openConnection({ name: 'cli', log: quietLog(), pdAddresses: options.pd, timeoutMs, tls: commandTls(),
@@ -86,7 +86,7 @@ export function withinTimeLimit(channel: RpcChannel): RpcChannel {
   }
 }
 
-/** @returns the first of `addresses` at which a store answers */
+/** @returns the first of `addresses` at which a store responds */
 async function findStore(connection: Connection, addresses: readonly string[]): Promise<string | undefined> {
   const answers = await Promise.all(addresses.map(address =>
     connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, { timeoutMs: probeMsMax })))
@@ -98,7 +98,7 @@ const notPd = (address: string): CommandError => new CommandError('NotPd',
 
 export async function withClient<T>(options: ConnectOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
   return await withConnection(options, async ({ client }) => {
-    // Where PD is not reached, that is what is said: not that a key was not answered for.
+    // Connect first, so that an unreachable PD is reported as such and not as a timeout on a key.
     await client.warmUp()
     return await run(client)
   })

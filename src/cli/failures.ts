@@ -15,7 +15,7 @@ interface Failure {
   readonly details?: Readonly<Record<string, unknown>>
 }
 
-/** Every error that people may meet, in words and with its exit code. The rest is a bug and keeps its stack. */
+/** Maps an expected error to its message and exit code. Any other error is a bug and is reported with its stack. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof CommandError) {
     const { code, message, exitCode, details } = error
@@ -49,7 +49,7 @@ export function failureOf(error: unknown): Failure {
   return { code: 'Internal', message: `internal error (this is a bug in karst): ${bug}`, exitCode: exitCodes.failed }
 }
 
-/** Prints a failure where it belongs: JSON on stdout for machines, one line on stderr for people. */
+/** Prints a failure as JSON on stdout or as one line on stderr, and returns the exit code. */
 export function reportFailure(error: unknown, isJson: boolean): number {
   const { code, message, exitCode, details } = failureOf(error)
   if (isJson) printJson({ error: { code, message, ...(details && { details }) } })

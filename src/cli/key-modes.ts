@@ -50,7 +50,7 @@ export const storedTxnKey = (codec: KeyCodec, key: Uint8Array): Uint8Array =>
 const rawPrefixOf = async ({ mode, keyspace }: KeyOptions, pd: PdClient): Promise<Uint8Array> =>
   mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
 
-/** @returns what turns a key of this mode into an engine key, which is what regions are bounded by */
+/** @returns a function that converts a key of this mode to an engine key, the form that region boundaries use */
 export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(key: Uint8Array) => Uint8Array> {
   const { mode } = options
   if (mode === 'engine') return key => key
@@ -59,7 +59,7 @@ export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(
   return key => encodeBytes(concatBytes(prefix, key))
 }
 
-/** All keys of this mode, in engine keys. */
+/** The range of engine keys that covers this mode. */
 export async function engineSpaceOf(options: KeyOptions, pd: PdClient): Promise<{ readonly start: Uint8Array; readonly end: Uint8Array }> {
   if (options.mode === 'engine') return { start: emptyBytes, end: emptyBytes }
   if (options.mode !== 'raw' && options.mode !== 'v1-raw') return txnCodecOf(options).space
@@ -79,8 +79,8 @@ function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace:
 }
 
 /**
- * A stored key as its client knows it, followed by the mode and keyspace that select it: `a (txn, keyspace 5)`.
- * @param implied  modes that are not worth naming
+ * Formats a stored key as the client sees it, followed by its mode and keyspace: `a (txn, keyspace 5)`.
+ * @param implied  modes that are left out of the text
  */
 export function storedKeyText(stored: Uint8Array, implied: readonly KeyMode[] = ['raw', 'txn']): string {
   const { mode, keyspace, key } = parts(stored)
@@ -88,7 +88,7 @@ export function storedKeyText(stored: Uint8Array, implied: readonly KeyMode[] = 
   return notes.length === 0 ? showKey(key) : `${showKey(key)} (${notes.join(', ')})`
 }
 
-/** A region boundary. @param open  stands for the empty one */
+/** Formats a region boundary. @param open  the text for an unbounded end */
 export function boundText(engine: Uint8Array, open: string): string {
   if (engine.length === 0) return open
   const decoded = decodeBytes(engine)

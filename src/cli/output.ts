@@ -2,10 +2,10 @@ import { printable } from '../dashboard/format.js'
 import { toJson } from '../server/http/json.js'
 import { withConnectionFlags } from './pasting.js'
 
-/** What a command ends with. 3: a write may or may not have happened. */
+/** The exit codes of the CLI. `undetermined` means that a write may or may not have been applied. */
 export const exitCodes = { ok: 0, failed: 1, usage: 2, undetermined: 3 } as const
 
-/** Ends a command with a message for people and a code for machines; nothing else is printed. */
+/** Ends a command with a message and a machine-readable code. No stack is printed. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
   constructor(readonly code: string, message: string, readonly exitCode: number = exitCodes.failed,
@@ -22,19 +22,19 @@ export const safe = (text: string): string => process.stdout.isTTY ? printable(t
 const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string => isTTY ? text.replace(/[^\n\t]+/g, printable) : text
 
 export const printLine = (text: string): void => { process.stdout.write(`${safeLines(text, process.stdout)}\n`) }
-/** A line that may advise a `karst ctl` command. */
+/** Prints a line that may suggest a `karst ctl` command, adding the current connection flags to it. */
 export const printAdvice = (text: string): void => { printLine(withConnectionFlags(safe(text))) }
-/** To standard error. */
+/** Prints a line on standard error. */
 export const printNote = (text: string): void => { process.stderr.write(`karst: ${safeLines(text, process.stderr)}\n`) }
 
 /**
- * Writes at the pace of the reader, for output without bounds. The caller escapes the text.
- * @returns false if the reader has gone, as `head` does
+ * Writes with backpressure, for output of unbounded size. The caller escapes the text.
+ * @returns false if the reader has closed the output, as `head` does
  */
 export const writeSlowly = (text: string): Promise<boolean> =>
   new Promise(resolve => { process.stdout.write(text, error => { resolve(!error) }) })
 
-/** JSON.stringify leaves DEL, C1 controls and format characters as they are. */
+/** On a terminal, also escapes DEL, C1 controls and format characters, which JSON.stringify leaves as they are. */
 export function jsonText(value: unknown): string {
   const escaped = (sign: string): string => sign.replace(/[^]/g, unit => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
   return process.stdout.isTTY ? toJson(value).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, escaped) : toJson(value)
@@ -43,7 +43,7 @@ export const printJson = (value: unknown): void => { process.stdout.write(`${jso
 
 const wide = /[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}]/gu
 
-/** Columns on a terminal. */
+/** The number of terminal columns that the text occupies. */
 export const widthOf = (text: string): number =>
   /^[ -~]*$/.test(text) ? text.length : [...text.replace(/\p{M}/gu, '').replace(wide, '  ')].length
 export const padded = (text: string, width: number): string => text + ' '.repeat(Math.max(0, width - widthOf(text)))

@@ -7,7 +7,7 @@ export const timeoutHelp = 'time limit for the whole command; without this flag,
 /** A process runs one command, so there is one limit. */
 let limit: { readonly timeoutMs: number; readonly endMs: number } | undefined
 
-/** Was --timeout given, before or after the subcommand's name? */
+/** Whether --timeout was given, before or after the subcommand's name. */
 export function hasTimeout(command: Command): boolean {
   return command.getOptionValueSource('timeout') === 'cli' || (command.parent !== null && hasTimeout(command.parent))
 }

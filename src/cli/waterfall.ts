@@ -4,7 +4,7 @@ const barWidth = 40
 
 export const msText = (ms: number): string => `${ms.toFixed(ms < 10 ? 3 : 0)} ms`
 
-/** On one line: the stages that took a twentieth of the time or more. */
+/** Summarises on one line the stages that took at least 5% of the time. */
 export function waterfallSummary({ totalMs, stages, blocksRead, versionsSkipped }: Waterfall): string {
   return [
     ...stages.filter(({ ms }) => ms >= totalMs / 20).map(({ name, ms }) => `${name} ${msText(ms)}`),
@@ -12,7 +12,7 @@ export function waterfallSummary({ totalMs, stages, blocksRead, versionsSkipped 
   ].join(', ')
 }
 
-/** On standard error: standard output is for the value. */
+/** Prints on standard error, because standard output carries the value. */
 export function printWaterfall(waterfall: Waterfall | undefined): void {
   const lines = waterfall === undefined ? ['karst: request timing is off on this store (server.time-requests)'] : chart(waterfall)
   process.stderr.write(`${lines.join('\n')}\n`)

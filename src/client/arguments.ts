@@ -24,31 +24,31 @@ export type KeyRangeInput<K extends Bytes = Bytes> =
   | { readonly start?: K; readonly end?: K; readonly prefix?: undefined }
   | { readonly prefix: K; readonly start?: undefined; readonly end?: undefined }
 
-/** What a timer takes: about 24 days. More would fire at once. */
+/** The longest delay that a timer accepts, about 24 days. A longer one would fire at once. */
 export const timeoutMsMax = 2 ** 31 - 1
 
-/** How a value that is none of ours is told: `an ArrayBuffer`, `a number`, `null`. */
+/** Names a value's type for an error message: `an ArrayBuffer`, `a number`, `null`. */
 function told(input: unknown): string {
   if (input === null || input === undefined) return String(input)
   const name = typeof input === 'object' ? Object.prototype.toString.call(input).slice('[object '.length, -1) : typeof input
   return `${/^[AEIOUaeiou]/.test(name) ? 'an' : 'a'} ${name}`
 }
 
-/** Buffers are Uint8Arrays; those of another realm are too. Nothing else has one byte an element. */
+/** Accepts Buffers, and Uint8Arrays from another realm, but no other typed arrays. */
 const isByteArray = (input: unknown): input is Uint8Array =>
   input instanceof Uint8Array || (ArrayBuffer.isView(input) && Object.prototype.toString.call(input) === '[object Uint8Array]')
 
 function checkText(text: string, what: string): void {
-  // TextEncoder would write U+FFFD for a lone surrogate: two texts would become one key.
+  // TextEncoder writes U+FFFD for a lone surrogate, so two different strings would become the same key.
   if (!isWellFormed(text)) throw new InvalidArgumentError(`${what} contains half of a surrogate pair, which UTF-8 cannot encode`)
 }
 
-/** Of every engine since Node 20, where the language's types do not know it yet. Texts of one byte a character cost nothing. */
+/** `isWellFormed` exists since Node 20, but not in this project's TypeScript lib. It costs nothing for one-byte strings. */
 const isWellFormed = (text: string): boolean => (text as string & { isWellFormed(): boolean }).isWellFormed()
 
 /**
- * @returns owned bytes: a request may be encoded, or encoded again, long after the call returned
- * @throws InvalidArgumentError for what is neither text nor bytes
+ * @returns owned bytes, because a request may be encoded or re-encoded long after the call has returned
+ * @throws InvalidArgumentError if the input is neither a string nor bytes
  */
 export function toBytes(input: Bytes, what: string, slab?: ByteSlab): Uint8Array {
   if (typeof input === 'string') {
@@ -68,24 +68,24 @@ function notBytes(input: unknown, what: string): InvalidArgumentError {
 function checkKeyInput(input: Bytes, what: string): void {
   if (typeof input !== 'string' && !isByteArray(input)) throw notBytes(input, what)
   if (input.length === 0) throw new InvalidArgumentError('the empty key cannot be stored')
-  // A text has at most three bytes a character: one far too long is not encoded to find that out.
+  // A string has at least one byte per character, so one that is too long is rejected without encoding it.
   if (input.length <= limits.keyBytesMax) return
   const start = input.slice(0, limits.keyBytesMax)
   throw new LimitExceededError('keyBytesMax', input.length, limits.keyBytesMax, typeof start === 'string' ? utf8(start) : start)
 }
 
-/** @throws InvalidArgumentError, LimitExceededError. The servers check the same again. */
+/** @throws InvalidArgumentError, LimitExceededError. The servers repeat these checks. */
 export function toWireKey(keyspace: number, input: Bytes, what = 'a key'): Uint8Array {
   checkKeyInput(input, what)
   if (typeof input !== 'string') return wireKey(keyspace, input)
   checkText(input, what)
   const key = wireKeyOfText(keyspace, input)
-  // A view of a short array moves its bytes out of V8's heap, which costs more than all else here.
+  // Check the length first: a view of a short array moves its bytes off V8's heap, which costs more than everything else here.
   if (key.length > limits.keyBytesMax) checkKeyBytes(key.subarray(wirePrefixBytes), limits.keyBytesMax)
   return key
 }
 
-/** All in one piece of memory, where they are written once. @throws as toWireKey */
+/** Writes all keys directly into one buffer. @throws like `toWireKey` */
 // hot path: bench client-batch-get
 export function toWireKeys(keyspace: number, inputs: readonly Bytes[]): PackedKeys {
   let size = 0
@@ -99,7 +99,7 @@ export function toWireKeys(keyspace: number, inputs: readonly Bytes[]): PackedKe
     writeKeyLength(bytes, at, wirePrefixBytes + input.length)
     at = writeWirePrefix(bytes, at + keyHeaderBytes, keyspace)
     if (typeof input !== 'string') bytes.set(input, at)
-    // Text of more than a byte a character takes more room than there is.
+    // Non-ASCII text needs more bytes than were allocated, so it takes the slow path.
     else if (!writeAscii(bytes, at, input)) return PackedKeys.of(inputs.map(one => toWireKey(keyspace, one)))
     at += input.length
   }
@@ -121,7 +121,7 @@ function checkKeyBytes(key: Uint8Array, max: number): void {
 
 const rangeFields: ReadonlySet<string> = new Set(['start', 'end', 'prefix'])
 
-/** A misspelt bound must not become "no bound": that may delete everything. */
+/** A misspelt bound must not be read as "unbounded", which could delete everything. */
 function checkRangeShape(range: KeyRangeInput): void {
   if (typeof range !== 'object' || range === null || Array.isArray(range) || ArrayBuffer.isView(range)) {
     throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${told(range)}`)
@@ -133,7 +133,7 @@ function checkRangeShape(range: KeyRangeInput): void {
   }
 }
 
-/** @returns wire keys, both set */
+/** @returns both bounds as wire keys */
 export function toWireRange(keyspace: number, range: KeyRangeInput): { start: Uint8Array; end: Uint8Array } {
   checkRangeShape(range)
   const whole = keyspaceBounds(keyspace)
@@ -151,13 +151,13 @@ export function toWireRange(keyspace: number, range: KeyRangeInput): { start: Ui
   return { start, end: equalBytes(end, whole.start) ? whole.end : end }
 }
 
-/** A prefix of nothing but 0xff has no successor within its keyspace. */
+/** A prefix of only 0xff bytes has no successor within its keyspace. */
 function prefixEndOf(start: Uint8Array, wholeEnd: Uint8Array): Uint8Array {
   const userKey = start.subarray(wirePrefixBytes)
   return userKey.every(byte => byte === 0xff) ? wholeEnd : prefixEnd(start)
 }
 
-/** A list, and really one: a text has a length and parts too. */
+/** Requires a real array, because a string also has a length and elements. */
 export function checkList(list: readonly unknown[], what: string): void {
   if (!Array.isArray(list)) throw new InvalidArgumentError(`${what} must be an array, not ${told(list)}`)
   // `map` would skip the holes of a sparse array.
@@ -171,7 +171,7 @@ export function checkTtl(ttlSeconds: number): void {
   if (ttlSeconds > ttlSecondsMax) throw new LimitExceededError('ttlSecondsMax', ttlSeconds, ttlSecondsMax)
 }
 
-/** Whole milliseconds. */
+/** Validates a timeout and rounds it up to whole milliseconds. */
 export function toTimeoutMs(timeoutMs: number, name = 'timeoutMs'): number {
   if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= timeoutMsMax)) {
     throw new InvalidArgumentError(`${name} must be a number of milliseconds above 0, up to ${timeoutMsMax}`)
@@ -195,7 +195,7 @@ export function checkPriority(priority: unknown): void {
 export type ReadFrom = 'leader' | 'follower' | 'nearest'
 const readFroms: readonly unknown[] = [undefined, 'leader', 'follower', 'nearest'] satisfies readonly (ReadFrom | undefined)[]
 
-/** @param labels  where the client stands */
+/** @param labels  the client's location */
 export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): ReadFrom | undefined {
   if (!readFroms.includes(readFrom)) throw new InvalidArgumentError(`readFrom must be leader, follower or nearest, not ${told(readFrom)}`)
   if (readFrom === 'nearest' && Object.keys(labels).length === 0) {
@@ -204,7 +204,7 @@ export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): Read
   return readFrom
 }
 
-/** Owned. */
+/** Validates the labels and returns a copy. */
 export function toLabels(labels: Labels): Labels {
   const isObject = typeof labels === 'object' && (labels as unknown) !== null && !Array.isArray(labels)
   if (isObject && Object.values(labels).every(value => typeof value === 'string' && value !== '')) return { ...labels }
@@ -216,13 +216,13 @@ export function checkSignal(signal: AbortSignal | undefined): void {
   throw new InvalidArgumentError(`signal must be an AbortSignal, not ${told(signal)}`)
 }
 
-/** Options that are no object would be read as none. */
+/** Without this check, options that are not an object would be silently ignored. */
 export function checkOptions(options: object | undefined): void {
   if (options === undefined || (typeof options === 'object' && (options as object | null) !== null)) return
   throw new InvalidArgumentError(`options must be an object, not ${told(options)}`)
 }
 
-/** What a raw write's record holds besides its key and values (rawkv/records.ts). test/client/limits.test.ts compares it with a store. */
+/** The overhead of a raw write's record (rawkv/records.ts). test/client/limits.test.ts checks it against a store. */
 const rawRecordBytes = { put: 13, putWithTtl: 16, compareAndSwap: 21 } as const
 
 /** Applies the store's limit on a raft entry to one raw write, so that a batch fails before any of it is sent. */
@@ -232,7 +232,7 @@ export function checkEntry(key: Uint8Array, valueBytes: number, kind: keyof type
   throw new LimitExceededError('entryBytesMax', bytes, limits.entryBytesMax, key.subarray(wirePrefixBytes))
 }
 
-/** The key just behind a key. */
+/** The smallest key that is greater than `key`. */
 export function nextKey(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1)
   next.set(key)

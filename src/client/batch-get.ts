@@ -18,8 +18,8 @@ export async function getBatch(router: Router, keys: PackedKeys, settings: CallS
 }
 
 /**
- * The usual batch: one region holds its keys, and their values fit into one answer. Nothing is sorted, and no key is an object.
- * @returns the values of the first keys: all of them, or none where it is not so
+ * The fast path for a batch in one cached region. It neither sorts nor allocates an object per key.
+ * @returns the values of the first keys: all that fit in one response, or none if the fast path does not apply
  */
 // hot path: bench client-batch-get
 function getTogether(router: Router, keys: PackedKeys, settings: CallSettings): Promise<Values> {

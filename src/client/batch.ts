@@ -36,14 +36,14 @@ interface Plan {
   readonly done: () => void
 }
 
-/** One request of a batch: large enough to be cheap, small enough not to hold up what shares the connection. */
+/** Limits per request: large enough to amortize its overhead, and small enough not to delay others on the connection. */
 export const requestKeysMax = 1024
 export const requestBytesMax = 512 << 10
 
 /**
- * Splits keys by region, asks all regions at once, and splits again what a region no longer holds: one region's trouble
- * never repeats another's part. Order between keys is not kept, so a key must not come twice in a write.
- * It uses callbacks: promises for each part would cost a small batch more than encoding its requests.
+ * Groups keys by region, sends to all regions concurrently, and regroups the keys of a region that has changed. A retry in one
+ * region never repeats another's part. Keys are not kept in order, so a write must not contain a key twice. It uses callbacks,
+ * because promises for each part would cost a small batch more than encoding its requests.
  */
 // hot path: bench txn
 export class Batch<N extends RpcName> {
@@ -52,7 +52,7 @@ export class Batch<N extends RpcName> {
   readonly #settings: CallSettings
   readonly #deadlineMs: number
   readonly #failures: KarstError[] = []
-  /** An attempt that was planned anew has an open outcome. */
+  /** An attempt that was rerouted has an unknown outcome. */
   #mayHaveHappened = false
   #succeeded = 0
   #failed = 0
@@ -66,7 +66,7 @@ export class Batch<N extends RpcName> {
     this.#deadlineMs = router.nowMs + settings.timeoutMs
   }
 
-  /** @throws KarstError; of writes PartialWriteError or UndeterminedError when some parts succeeded */
+  /** @throws KarstError. If some parts of a write succeeded, it is a PartialWriteError or an UndeterminedError. */
   run(): Promise<void> {
     return new Promise((resolve, reject) => {
       const { keys } = this.#shape
@@ -99,7 +99,7 @@ export class Batch<N extends RpcName> {
     this.#plan({ sorted: isSorted ? part : [...part].sort(order), groups: [], done }, 0, undefined)
   }
 
-  /** The usual case, for which nothing is sorted. */
+  /** The fast path for keys in one cached region, which needs no sorting. */
   #inOneRegion(part: Part): Group | undefined {
     if (part.length > requestKeysMax) return undefined
     const { keys } = this.#shape

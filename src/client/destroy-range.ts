@@ -15,11 +15,11 @@ export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Ar
 interface Progress {
   readonly timeoutMs: number
   readonly deadlineMs: number
-  /** Regions emptied so far. */
+  /** The number of regions emptied so far. */
   regions: number
 }
 
-/** Requests under way. Each is a write that costs its store little: those of one turn share a sync. */
+/** Concurrent requests. Each is cheap for its store, because the writes of one turn share a sync. */
 const regionsAtOnceMax = 32
 
 /** The longest engine key that a store accepts as a bound. */
@@ -57,7 +57,7 @@ export async function destroyRange(router: Router, pd: PdClient, given: EngineRa
   throw new PartialWriteError(progress.regions, failures.length, 'regions', { cause: failure })
 }
 
-/** Where regions begin inside of it, as PD knows them. */
+/** The region boundaries inside the range, according to PD. */
 async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<readonly Uint8Array[]> {
   const cuts: Uint8Array[] = []
   for (let from = start; ;) {
@@ -69,7 +69,7 @@ async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<
   }
 }
 
-/** A part is one region, unless that was split meanwhile. @returns the failure, if any */
+/** A part is one region, unless it has split in the meantime. @returns the failure, if any */
 async function destroyPart(router: Router, { start, end }: EngineRange, progress: Progress): Promise<KarstError | undefined> {
   for (let from = start; end.length === 0 || compareBytes(from, end) < 0;) {
     const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)

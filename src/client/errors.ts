@@ -45,7 +45,7 @@ export class AbortedError extends KarstError {
 
 const shownBytesMax = 64
 
-/** A key for a message: its beginning if it is long. */
+/** Formats a key for a message, truncated if it is long. */
 export function keyText(key: Uint8Array): string {
   const start = key.subarray(0, shownBytesMax)
   const text = start.every(byte => byte >= 0x20 && byte < 0x7f) ? `"${fromUtf8(start)}"` : `x'${toHex(start)}'`

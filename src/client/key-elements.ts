@@ -24,7 +24,7 @@ const codes = { bytes: 0x01, text: 0x02, zero: 0x14, double: 0x21, false: 0x26, 
 const integerBytesMax = 8
 const escaped = 0xff
 
-/** Ends in a zero byte, so that `a` comes before `ab` whatever follows; zeros inside are followed by 0xff. */
+/** A zero byte ends the element, so that `a` sorts before `ab` whatever follows. Zeros inside it are escaped with 0xff. */
 function pushTerminated(code: number, bytes: Uint8Array, into: number[]): void {
   into.push(code)
   for (const byte of bytes) {
@@ -54,7 +54,7 @@ function readTerminated(code: number, from: KeyCursor): Uint8Array | undefined {
 
 const scratch = new DataView(new ArrayBuffer(8))
 
-/** Fewest bytes first; of negative numbers all bits are turned, so that more of them come earlier. */
+/** The type code holds the length, so shorter magnitudes are nearer to zero. Negative numbers are inverted to reverse their order. */
 function pushInteger(value: bigint, into: number[]): void {
   scratch.setBigUint64(0, value < 0n ? -value : value)
   let from = 0
@@ -123,7 +123,7 @@ export const double: KeyElement<number> = {
   noun: 'a number',
   encode: (value, into) => {
     if (typeof value !== 'number' || Number.isNaN(value)) refuse(double.noun, value)
-    // Zero is zero: -0 would be another key.
+    // Normalize -0, which would otherwise be a different key from 0.
     scratch.setFloat64(0, value === 0 ? 0 : value)
     into.push(codes.double)
     const isNegative = value < 0

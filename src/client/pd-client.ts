@@ -17,7 +17,7 @@ import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
 
 export interface PdClientOptions extends PdLeaderOptions {
-  /** How long a call tries before it rejects. Default 15 s. */
+  /** How long a call retries before it rejects. Default 15 s. */
   readonly deadlineMs?: number
 }
 
@@ -25,7 +25,7 @@ const defaultDeadlineMs = 15_000
 const defaultAttemptMs = 3_000
 const backoffMsMin = 20
 const backoffMsMax = 120
-/** As TiKV's clients: more per request gains nothing. */
+/** The same limit as TiKV's clients. Larger batches gain nothing. */
 const tsoBatchMax = 10_000
 
 type Attempt<N extends RpcName> =
@@ -42,9 +42,8 @@ interface TsoWaiter {
 export function createPdClient(options: PdClientOptions): PdClient { return new RemotePdClient(options) }
 
 /**
- * PD over RPC. Every request of PdClient may be repeated safely, so whatever fails is tried again, at the leader
- * that the
- * members name, with jittered back-off, until the deadline.
+ * A PdClient over RPC. Every request is safe to repeat, so failures are retried at the current leader, with jittered back-off,
+ * until the deadline.
  */
 class RemotePdClient implements PdClient {
   readonly #env: Env
@@ -70,7 +69,7 @@ class RemotePdClient implements PdClient {
 
   get #nowMs(): number { return this.#env.clock.monotonicMs() }
 
-  // —— one request
+  // --- retries -----------------------------------------------------------------------------------------------------
 
   async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
     const deadlineMs = this.#nowMs + this.#deadlineMs
@@ -141,7 +140,7 @@ class RemotePdClient implements PdClient {
     })
   }
 
-  // —— timestamps
+  // --- timestamps --------------------------------------------------------------------------------------------------
 
   tso(count: number): Promise<Ts> {
     if (!Number.isSafeInteger(count) || count < 1 || count > tsoBatchMax) {
@@ -160,7 +159,7 @@ class RemotePdClient implements PdClient {
     })
   }
 
-  /** All that waits, in as few requests as fit; earlier requests may still be under way. */
+  /** Sends all waiting requests in as few batches as possible, without waiting for earlier batches. */
   #sendTso(): void {
     const waiting = this.#tsoWaiting
     this.#tsoWaiting = []
@@ -183,7 +182,7 @@ class RemotePdClient implements PdClient {
     if (answer.count !== count) throw new PdUnavailableError(`Tso: requested ${count} timestamps, got ${answer.count}`)
     let next = composeTs(answer.physicalMs, answer.logical - count + 1)
     if (next <= above) {
-      // Whoever got one of these would read the past. Nothing above us could know.
+      // A caller would read stale data with these timestamps, and could not detect it.
       this.#env.log('error', 'pd-client.tso-went-back', { before: above, now: next })
       throw new PdUnavailableError(`Tso: went back from ${above} to ${next}`)
     }
@@ -194,7 +193,7 @@ class RemotePdClient implements PdClient {
     if (next - 1n > this.#lastTs) this.#lastTs = (next - 1n) as Ts
   }
 
-  // —— the rest of PdClient
+  // --- other requests ----------------------------------------------------------------------------------------------
 
   async getMembers(): Promise<readonly Member[]> {
     return (await this.#call('GetMembers', {})).members
@@ -287,7 +286,7 @@ class RemotePdClient implements PdClient {
   }
   async raiseSafePoint(safePoint: Ts): Promise<GcStatus> { return await this.#call('RaiseSafePoint', { safePoint }) }
 
-  /** Calls under way reject. Idempotent. */
+  /** Rejects the calls in progress. Idempotent. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -5,55 +5,60 @@ import type { Member, Responses } from '../wire/messages.js'
 
 export interface PdLeaderOptions {
   readonly env: Env
-  /** Any members' client addresses, `host:port` or URLs; the rest is learnt from them. */
+  /** The client addresses of any members, as `host:port` or URLs. The others are discovered. */
   readonly addresses: readonly string[]
-  /** What `onMembers` told in an earlier life. Asked when nobody answers at `addresses`, and believed for this cluster alone. */
+  /**
+   * Addresses from `onMembers` in an earlier run. They are tried if `addresses` yields no cluster, and trusted only for this cluster id.
+   */
   readonly remembered?: { readonly clusterId: bigint; readonly addresses: readonly string[] } | undefined
-  /** The leader has listed the client addresses of all members. */
+  /** Called with the client addresses of all members whenever the leader lists them. */
   readonly onMembers?: (addresses: readonly string[]) => void
-  /** One channel per address; the client closes those that it asked for. */
+  /** Called once per address. The client closes the channels that it opened. */
   readonly channelFor: (address: string) => RpcChannel
-  /** How long one attempt waits for its answer. Default 3 s. */
+  /** The timeout of one attempt. Default 3 s. */
   readonly attemptMs?: number
   /**
-   * A leader was found, for the first time or after one was lost, also when it is the same as before: it may have
-   * restarted and know nothing of regions and of who lives. Stores then send all heartbeats.
+   * Called whenever a leader is found, even the same one as before: it may have restarted and lost its region and liveness
+   * state. Stores then send all their heartbeats.
    */
   readonly onLeaderFound?: (address: string) => void
-  /** How often an idle client checks its connection to the leader, and looks for a leader without one. Absent: every 5 s, by a request. */
+  /** How often an idle client checks its connection, and searches for the leader if it is down. Default: only a request every 5 s. */
   readonly reconnectMs?: number
-  /** The highest generation of PD that was obeyed before; a lower one is no PD of this cluster any more. */
+  /** The highest PD generation seen so far. A PD with a lower one has been replaced, and is ignored. */
   readonly generation?: number
-  /** PD was made anew since. */
+  /** Called when a higher generation is seen, i.e. PD has been rebuilt. */
   readonly onGeneration?: (generation: number) => void
 }
 
 export const searchMsMax = 1_000
-/** After the first answer of a search, for the others: a dead member must not hold up the next search. Later answers still count. */
+/**
+ * How long a search waits for the other members after the first response, so that a dead one does not delay it. Later responses
+ * still count.
+ */
 const searchGraceMs = 20
-/** When requests wait and the leader has answered none for so long, the other members are asked whether it still leads. */
+/** If requests are pending and the leader has not responded for this long, the other members are asked who leads. */
 const silentMsMax = 500
 const silentAgainMs = 200
-/** What goes on happening is said again after so long. */
+/** A recurring warning is logged at most this often. */
 const warnAgainMs = 30_000
 
 /** `http://host:port/` → `host:port` */
 export const addressOf = (url: string): string => url.replace(/^[a-z]+:\/\//, '').replace(/\/.*$/, '')
 
-/** A client's picture of PD: where its members are, and which of them leads. */
+/** A client's view of PD: the members' addresses, and the current leader. */
 export class PdLeader {
   readonly #env: Env
   readonly #options: PdLeaderOptions
   readonly #channels = new Map<string, RpcChannel>()
   #addresses: readonly string[]
   #leader: string | undefined
-  /** Believed on its own word only: the others go on naming a dead leader until they elect. */
+  /** Accepted again only if it names itself, because the others keep naming a dead leader until they elect a new one. */
   #failedLeader: string | undefined
   #clusterId = 0n
   #generation: number
   #warnedOtherAtMs = Number.NEGATIVE_INFINITY
   #search: Promise<boolean> | undefined
-  /** Members that answered the last search, whatever they said. */
+  /** The members that responded to the last search, with or without a leader. */
   #answering = new Set<string>()
   /** Set when a member rejected this node's cluster secret or TLS failed, until a member responds. */
   #authFailure: string | undefined
@@ -65,7 +70,7 @@ export class PdLeader {
   #reconnectTimer: Timer | undefined
   #isClosed = false
 
-  /** @throws Error without an address */
+  /** @throws Error if no address is given */
   constructor(options: PdLeaderOptions) {
     this.#options = options
     this.#env = options.env
@@ -75,7 +80,7 @@ export class PdLeader {
   }
 
   get clusterId(): bigint { return this.#clusterId }
-  /** undefined: it has to be found. */
+  /** Undefined until `find` has found a leader. */
   get address(): string | undefined { return this.#leader }
   get #nowMs(): number { return this.#env.clock.monotonicMs() }
 
@@ -90,7 +95,7 @@ export class PdLeader {
     return channel
   }
 
-  /** Before each request to the leader; `end` follows. */
+  /** Call it before each request to the leader, and `end` afterwards. */
   begin(address: string): RpcChannel {
     this.#requestsOpen++
     if (this.#silenceTimer === undefined && this.#addresses.length > 1) this.#watchSilence()
@@ -102,7 +107,7 @@ export class PdLeader {
     if (isAnswered) this.#requestsAnswered++
   }
 
-  /** A leader that is paused or cut off keeps its connections. What waits for it is given up as soon as another one leads. */
+  /** A paused or partitioned leader keeps its connections open, so pending requests are failed as soon as another member leads. */
   #watchSilence(afterMs = silentMsMax): void {
     const answered = this.#requestsAnswered
     this.#silenceTimer = this.#env.setTimer(afterMs, () => {
@@ -119,7 +124,7 @@ export class PdLeader {
     }, true)
   }
 
-  /** All members may be replaced while a client has nothing to ask. */
+  /** Refreshes the member list periodically, because all members may be replaced while a client is idle. */
   #refreshLater(): void {
     this.#refreshTimer = this.#env.setTimer(memberRefreshMs, () => {
       this.#refreshLater()
@@ -145,7 +150,7 @@ export class PdLeader {
     }, true)
   }
 
-  /** @param done  gets the address of the leader that the member names */
+  /** @param done  receives the leader's address according to that member */
   #ask(address: string, done: (named: string | undefined, answer: CallResult<'GetMembers'>) => void): void {
     const timeoutMs = Math.min(this.#options.attemptMs ?? searchMsMax, searchMsMax)
     this.#channel(address).send('GetMembers', {}, { timeoutMs }, answer => {
@@ -153,20 +158,20 @@ export class PdLeader {
     })
   }
 
-  /** Only if it is still the one that failed: somebody may have found a new one meanwhile. */
+  /** Forgets the leader, unless another call has already found a new one. */
   forget(leader: string | undefined): void {
     if (this.#leader !== leader) return
     this.#leader = undefined
     this.#failedLeader = leader
   }
 
-  /** One search at a time, for whoever needs it. @returns was one found? */
+  /** Concurrent callers share one search. @returns true if a leader was found */
   find(): Promise<boolean> {
     this.#search ??= this.#searchLeader().finally(() => { this.#search = undefined })
     return this.#search
   }
 
-  /** Asks all known members at once; the first answer that names a leader counts, but for the one that just failed. */
+  /** Asks all known members at once, and follows the first leader that is named, subject to `#failedLeader`. */
   async #searchLeader(): Promise<boolean> {
     const remembered = this.#hasSearched && this.#clusterId === 0n ? this.#options.remembered?.addresses ?? [] : []
     const asked = [...new Set([...this.#addresses, ...remembered])]
@@ -198,7 +203,7 @@ export class PdLeader {
     this.#options.onLeaderFound?.(address)
   }
 
-  /** @returns the leader's address, if the answer names one */
+  /** @returns the leader's address, if the response names one */
   #learn(from: string, answer: Responses['GetMembers']): string | undefined {
     // A group without an id has not had a leader yet.
     if (answer.clusterId === 0n) return undefined
@@ -217,11 +222,11 @@ export class PdLeader {
     const leader = answer.members.find(member => member.isLeader)
     if (leader === undefined) return undefined
     const urls = leader.clientUrls.map(addressOf)
-    // A sole member that does not know its own address is where we asked.
+    // A sole member without a recorded address is at the address that responded.
     return urls.includes(from) ? from : urls[0] ?? (answer.members.length === 1 ? from : undefined)
   }
 
-  /** Anybody adds to them; only the leader's own list takes some away, and never those that were given. */
+  /** Any member's list adds addresses. Only the leader's list removes some, and never the configured ones. */
   #learnAddresses(from: string, members: readonly Member[]): void {
     const listed = members.flatMap(member => member.clientUrls.map(addressOf))
     const isOfLeader = members.some(member => member.isLeader && member.clientUrls.map(addressOf).includes(from))
@@ -235,7 +240,7 @@ export class PdLeader {
     this.#options.onMembers?.(listed)
   }
 
-  /** Members are asked several times a second while there is no leader. */
+  /** Rate-limits the warning, because members are polled several times a second while there is no leader. */
   #warnOther(address: string, event: string, fields: LogFields): void {
     const isDue = this.#nowMs - this.#warnedOtherAtMs >= warnAgainMs
     if (isDue) this.#warnedOtherAtMs = this.#nowMs

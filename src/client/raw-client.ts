@@ -57,7 +57,7 @@ export type PutPair = readonly [key: RawKeyInput, value: Bytes] |
   { readonly key: RawKeyInput; readonly value: Bytes; readonly ttlSeconds?: number }
 
 const defaultPageRows = 1024
-/** For the copies of values that are on their way. A buffer for each would cost more than encoding the request. */
+/** Holds the copies of values in flight. Allocating a buffer for each would cost more than encoding the request. */
 const putSlab = new ByteSlab()
 
 /**
@@ -303,7 +303,7 @@ const isTuple = (pair: PutPair): pair is readonly [Bytes, Bytes] => Array.isArra
 const writeKind = (options: WriteOptions | undefined): CallKind =>
   options?.retryUndetermined ? 'idempotentWrite' : 'write'
 
-/** Parts of a batch run side by side, so that a key's place in the list would not decide. */
+/** Keeps the last pair for each key. Parts of a batch run concurrently, so list order would not decide which one wins. */
 function lastOfEach(pairs: readonly RawPair[]): RawPair[] {
   const sorted = [...pairs].sort((left, right) => compareBytes(left.key, right.key))
   return sorted.filter((pair, at) => {

@@ -60,14 +60,14 @@ export class RawScan implements AsyncIterable<Row> {
   }
 }
 
-/** How far a scan has come. A generator would cost more than a small page. */
+/** The position of a scan. It is a hand-written iterator, because a generator would cost more than a small page. */
 class Pages implements AsyncIterableIterator<Row[], undefined> {
   readonly #router: Router
   readonly #shape: ScanShape
   readonly #settings: CallSettings
   #start: Uint8Array
   #end: Uint8Array
-  /** Against the order of keys: all that is not read lies before this key or boundary. */
+  /** In a reverse scan, the engine key below which all unread rows lie. */
   #behind: Uint8Array
   #left: number
 
@@ -83,20 +83,20 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
 
   [Symbol.asyncIterator](): this { return this }
 
-  /** Once at a time. */
+  /** Calls must not overlap. */
   async next(): Promise<IteratorResult<Row[], undefined>> {
     while (this.#left > 0 && compareBytes(this.#start, this.#end) < 0) {
       const rows = this.#shape.isReverse ? await this.#down()
         : await this.#page({ key: engineKeyOf(this.#start), isBefore: false }, () => this.#start)
-      // None where a region ends.
+      // A page can be empty at the end of a region.
       if (rows.length > 0) return { done: false, value: rows }
     }
     return { done: true, value: undefined }
   }
 
   /**
-   * The region that holds the greatest keys before `#behind`. Regions in which no key of ours can be are passed over: nothing could
-   * be asked of them.
+   * Reads a page from the region just below `#behind`. It skips regions that cannot contain a key of the range, because no
+   * valid request exists for them.
    */
   async #down(): Promise<Row[]> {
     for (;;) {
@@ -137,7 +137,7 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
       this.#end = concatBytes(prefix, last!.key)
       this.#behind = engineKeyOf(this.#end)
     } else if (compareBytes(region.startKey, engineKeyOf(this.#start)) > 0) {
-      // The next region may have taken this one by the time it is asked.
+      // Narrow the end too, because the next region may have merged with this one by the time it is read.
       this.#end = firstKey(this.#start, this.#end, region.startKey)
       this.#behind = region.startKey
     } else this.#end = this.#start
@@ -154,7 +154,7 @@ export async function allRows(pages: AsyncIterable<Row[]>): Promise<Row[]> {
   return all ?? []
 }
 
-/** One promise a row, where an async generator would make several. */
+/** Allocates one promise per row, where an async generator would allocate several. */
 export class RowIterator implements AsyncIterableIterator<Row> {
   readonly #pages: AsyncGenerator<Row[], void, undefined>
   readonly #onRow: (() => void) | undefined
@@ -183,13 +183,13 @@ export class RowIterator implements AsyncIterableIterator<Row> {
     return { done: true, value: undefined }
   }
 
-  /** Whoever asks while a page is on its way waits for the same one. */
+  /** Concurrent calls share the page request in flight. */
   async #nextPage(): Promise<IteratorResult<Row, undefined>> {
     this.#turning ??= this.#turn()
     return await this.#turning ? this.next() : { done: true, value: undefined }
   }
 
-  /** @returns false behind the last page */
+  /** @returns false after the last page */
   async #turn(): Promise<boolean> {
     try {
       const page = await this.#pages.next()
@@ -202,10 +202,10 @@ export class RowIterator implements AsyncIterableIterator<Row> {
   }
 }
 
-/** Of other answers, that one value may keep alive. */
+/** The most bytes of other responses that one value may keep alive. */
 const sharedBytesMax = 128 << 10
 
-/** Copied only where a small value would keep a large message: memory of its own costs more than all the rest of a get. */
+/** Copies only a small value that would keep a large message alive. An allocation costs more than all the rest of a get. */
 export const ownValue = (value: Uint8Array | undefined): Uint8Array | undefined =>
   value !== undefined && value.buffer.byteLength - value.length > sharedBytesMax ? copyBytes(value) : value
 
@@ -214,21 +214,21 @@ export function outcomeError(outcome: { kind: 'failed'; error: KarstError } | { 
   return outcome.error
 }
 
-/** The region's start where it lies above `start`: wire keys in and out, the boundary is an engine key. */
+/** The greater of `start` and the region's start. `boundary` is an engine key; the other arguments and the result are wire keys. */
 function lower(start: Uint8Array, end: Uint8Array, boundary: Uint8Array): Uint8Array {
   return compareBytes(boundary, engineKeyOf(start)) > 0 ? firstKey(start, end, boundary) : start
 }
 
-/** The region's end where it lies below `end`. */
+/** The lesser of `end` and the region's end. */
 export function upper(start: Uint8Array, end: Uint8Array, boundary: Uint8Array): Uint8Array {
   return boundary.length > 0 && compareBytes(boundary, engineKeyOf(end)) < 0 ? firstKey(start, end, boundary) : end
 }
 
-/** The first key in (start, end) that is not before the boundary, and that a server takes as a bound; `end`: there is none. */
+/** The first wire key at or after the boundary that a server accepts as a bound; `end` if the range has none. */
 function firstKey(start: Uint8Array, end: Uint8Array, boundary: Uint8Array): Uint8Array {
   let key = ceilWireKey(boundary)
   if (key.length > wirePrefixBytes + boundBytesMax) {
-    // Longer than any key: what comes next is the first one above all that begin so.
+    // The boundary is too long for a bound, so use the successor of its longest allowed prefix.
     let length = wirePrefixBytes + boundBytesMax
     while (length > wirePrefixBytes && key[length - 1] === 0xff) length--
     if (length === wirePrefixBytes) return end

@@ -37,7 +37,7 @@ export class Route {
   }
 
   setLeader(leader: PeerRef | undefined): void {
-    // Whoever was asked in vain is asked last.
+    // The failed leader is tried last.
     if (leader === undefined && this.#leader !== undefined) this.#next = this.region.peers.indexOf(this.#leader) + 1
     this.#leader = leader
     this.#context = undefined

@@ -59,24 +59,24 @@ export interface CallParts {
   readonly retries: RetryPauses
 }
 
-/** A read that hears nothing for this long asks another peer: its leader may be paused or cut off. */
+/** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
 const readAttemptMs = 2000
-/** With less time than this left nothing is sent any more: a write cut off so short would only end in doubt. */
+/** Nothing is sent with less time left than this, because a write would most likely end undetermined. */
 const attemptMsMin = 10
 const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
 const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> =
   { normal: undefined, low: { ...noExtras, priority: 'low' }, high: { ...noExtras, priority: 'high' } }
-/** What says nothing of the region but that this replica cannot answer now. */
+/** Errors that mean only that this replica cannot serve the read now. They say nothing about the route. */
 const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
   'ReadIndexNotReady', 'DataIsNotReady', 'ServerIsBusy', 'RegionNotInitialized', 'StaleCommand', 'MaxTimestampNotSynced', 'MismatchPeerId',
   'DeadlineExceeded',
 ])
-/** Repeats without a pause in a row; more would spin between stores that point at each other. */
+/** The most consecutive retries without a back-off. More would spin between stores that redirect to each other. */
 const hopsMax = 4
 
 /**
- * One request to one region, repeated until it is answered or its time is up. A small machine: `#attempt` finds a
- * route and a link and sends; every answer leads to `#finish`, to `#attempt` at once, or to a pause and `#attempt`.
+ * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
+ * response leads to `#finish`, or to another `#attempt`, at once or after a back-off.
  */
 export class RegionCall<N extends RpcName> {
   readonly #parts: CallParts
@@ -90,10 +90,10 @@ export class RegionCall<N extends RpcName> {
   #hops = 0
   #isFinished = false
   #isSent = false
-  /** It was asked for its own rows: whoever leads. */
+  /** Set while the attempt is a replica read, which the peer serves whether or not it leads. */
   #replica: PeerRef | undefined
   #attempts = 0
-  /** An earlier attempt of an idempotent write has an open outcome. */
+  /** An earlier attempt of an idempotent write has an unknown outcome. */
   #mayHaveHappened = false
   #obstacle = 'no response'
   #pdError: unknown
@@ -117,7 +117,7 @@ export class RegionCall<N extends RpcName> {
 
   get #attemptMs(): number { return this.#settings.attemptMs ?? (this.#settings.kind === 'read' ? readAttemptMs : Infinity) }
 
-  /** `done` runs once, in a later turn unless `build` refuses the first route or the signal is aborted already. */
+  /** `done` runs once. It runs synchronously only if `build` rejects the first route or the signal is already aborted. */
   start(): void {
     if (this.#settings.signal?.aborted) this.#abort()
     else this.#attempt()
@@ -147,13 +147,13 @@ export class RegionCall<N extends RpcName> {
       if (connected !== undefined) return this.#send(connected, route, peer)
       if (pool.isClosed) return this.#fail(new ClosedError())
       this.#leave(route, peer)
-      // A store that joined the region after we learnt of it is not in our list: PD knows it.
+      // The cached route may lack a store that joined the region later, so refresh it from PD.
       if (route.missed()) finder.refresh(route)
       this.#hop('storeLost', `store ${peer.storeId} is unreachable`)
     })
   }
 
-  /** Every second time it is the leader's turn. */
+  /** Every second attempt goes to the leader. */
   #replicaOf(route: Route, isSuspect: (storeId: StoreId) => boolean): PeerRef | undefined {
     const { readFrom = 'leader' } = this.#settings
     if (readFrom === 'leader' || this.#attempts++ % 2 === 1) return undefined
@@ -245,7 +245,7 @@ export class RegionCall<N extends RpcName> {
     else this.#wait(reaction.pause, reaction.reason, reaction.leastMs)
   }
 
-  /** An attempt's outcome is open. @returns false when that ends the call */
+  /** Records an attempt with an unknown outcome. @returns false if that ends the call */
   #outlives(reason: string): boolean {
     this.#mayHaveHappened = true
     if (this.#settings.kind === 'idempotentWrite') return true
@@ -253,12 +253,12 @@ export class RegionCall<N extends RpcName> {
     return false
   }
 
-  /** The peer does not lead, or cannot say so. */
+  /** Stops treating the peer as the leader. */
   #leave(route: Route, peer: PeerRef): void {
     if (route.leader === peer) route.setLeader(undefined)
   }
 
-  /** Again at once; with a pause when that has not helped a few times. */
+  /** Retries at once, but backs off after every `hopsMax` such retries. */
   #hop(pause: BackoffKind, reason: string): void {
     this.#hops++
     if (this.#hops % (hopsMax + 1) === 0) return this.#wait(pause, reason)
@@ -275,7 +275,7 @@ export class RegionCall<N extends RpcName> {
     const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()
     if (leftMs <= attemptMsMin) return this.#expire()
     this.#arm()
-    // The last pauses get shorter, so that a recovery just before the deadline is not slept through.
+    // Delays shrink towards the deadline, so that a late recovery is not missed.
     const pauseMs = Math.min(this.#backoff.nextMs(kind, leastMs), leftMs / 2)
     this.#pause = this.#parts.env.setTimer(pauseMs, () => {
       this.#pause = undefined
@@ -283,7 +283,7 @@ export class RegionCall<N extends RpcName> {
     })
   }
 
-  /** From the first wait on, deadline and signal are ours to watch; while a request is out they are the channel's. */
+  /** From the first wait on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
   #arm(): void {
     if (this.#timer !== undefined) return
     const { env } = this.#parts

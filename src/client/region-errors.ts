@@ -9,7 +9,7 @@ import type { RegionCache, Route } from './region-cache.js'
 import type { RouteFinder } from './route-finder.js'
 import type { StorePool } from './store-pool.js'
 
-/** What a call does next. `hop`: at once, with a pause only when that happens too often in a row. */
+/** What a call does next. `hop` retries at once, and backs off only after several in a row. */
 export type Reaction =
   | { readonly then: 'hop'; readonly pause: BackoffKind; readonly reason: string }
   | { readonly then: 'wait'; readonly pause: BackoffKind; readonly reason: string; readonly leastMs: number }
@@ -27,8 +27,8 @@ const wait = (pause: BackoffKind, reason: string, leastMs = 0): Reaction => ({ t
 type Of<Kind extends RegionError['kind']> = Extract<RegionError, { kind: Kind }>
 
 /**
- * Corrects the cache by what a store answered and says how to go on. The table is client-go's (region_request.go);
- * none of these errors leaves a write's outcome open, so all but RaftEntryTooLarge are repeated.
+ * Updates the cache from a region error, and decides how to continue, as client-go does (region_request.go). None of these
+ * errors leaves a write's outcome unknown, so all except RaftEntryTooLarge are retried.
  */
 export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: Knowledge): Reaction {
   const reason = `${error.kind} at store ${peer.storeId}, region ${route.region.regionId}`
@@ -37,7 +37,7 @@ export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: 
     case 'EpochNotMatch': return onEpochNotMatch(error, route, peer, known.cache, reason)
     case 'RegionNotFound':
     case 'MismatchPeerId': return onReplicaGone(route, known, reason)
-    // Whatever it was, a new route may help.
+    // A fresh route may help, whatever the cause.
     case 'OtherRegionError':
     case 'KeyNotInRegion':
     case 'IsWitness':
@@ -74,13 +74,13 @@ function onNotLeader(
   }
   const isMember = peerOnStore(route.region, leader.storeId)?.peerId === leader.peerId
   if (!isMember && known.cache.doubt(route)) return hop('regionMiss', `${reason}: its leader is not in the client's cached route`)
-  // Followers go on naming a dead leader until they have elected another.
+  // Followers keep naming a dead leader until they have elected another.
   if (known.pool.isSuspect(leader.storeId)) return leaderless(route, known, `${reason}: store ${leader.storeId} is unreachable`)
   if (!known.cache.switchLeader(route, leader)) route.setLeader(leader)
   return hop('noLeader', reason)
 }
 
-/** Where PD's picture is as old as ours the other replicas are asked, and PD beside them: the whole region may be gone. */
+/** If PD's route is as stale as the cached one, tries the other replicas while refreshing it, because the whole region may be gone. */
 function onReplicaGone(route: Route, known: Knowledge, reason: string): Reaction {
   if (!known.cache.doubt(route)) {
     route.setLeader(undefined)
@@ -89,7 +89,7 @@ function onReplicaGone(route: Route, known: Knowledge, reason: string): Reaction
   return wait('regionMiss', reason)
 }
 
-/** The other peers are asked in turn; after some rounds PD may know better than all of them. */
+/** Tries the other peers in turn, and refreshes the route from PD after several rounds. */
 function leaderless(route: Route, known: Knowledge, reason: string): Reaction {
   route.setLeader(undefined)
   if (route.missed()) known.finder.refresh(route)
@@ -101,12 +101,12 @@ function onEpochNotMatch(
 ): Reaction {
   const theirs = error.currentRegions.find(region => region.regionId === route.region.regionId)
   if (theirs !== undefined && epochIsStale(theirs.epoch, route.region.epoch)) {
-    // Either it is about to apply what we have seen elsewhere, or it leads no longer: the others know.
+    // The peer has not applied the newer epoch yet, or no longer leads. The other peers know which.
     route.setLeader(undefined)
     return wait('epochBehind', `${reason}: the store is behind`)
   }
   for (const region of error.currentRegions) cache.insert(region, peerOnStore(region, peer.storeId))
-  // Nothing new about this region: PD has to say where its keys are.
+  // The response did not replace this route, so fetch it from PD.
   if (route.isCurrent) cache.invalidate(route)
   return error.currentRegions.length === 0 ? wait('regionMiss', reason) : hop('regionMiss', reason)
 }

@@ -20,7 +20,7 @@ interface Search {
   readonly done: (route: Route | undefined, error: unknown) => void
 }
 
-/** Questions to PD under way at once; whoever waits looks into the cache again before asking. */
+/** The most concurrent requests to PD. A queued search checks the cache again before it sends one. */
 const questionsMax = 8
 
 /** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
@@ -93,12 +93,12 @@ export class RouteFinder {
     this.#ask()
   }
 
-  /** A callback threw: a bug of ours, which must not pass in silence. */
+  /** Rethrows an exception from a callback. It is a bug in the client, and must not be swallowed. */
   readonly #broken = (error: unknown): void => { throw error }
 
   /**
-   * PD may be behind the stores. An old route is handed out without being kept: whoever goes there is told the present
-   * shape by the store, which is the quickest way to learn it.
+   * PD may lag behind the stores. A stale route is returned without being cached, because the store's error is the quickest way
+   * to learn the current one.
    */
   #take(place: Place, found: RegionRoute | undefined): Route | undefined {
     if (found === undefined) return undefined

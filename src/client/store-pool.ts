@@ -23,23 +23,23 @@ export interface StorePoolOptions {
 
 /** How long a dial may take before the store counts as unreachable. */
 const dialMsMax = 1000
-/** For how long an unreachable store is asked only after all others. */
+/** How long an unreachable store is tried only after all the others. */
 const suspectMs = 500
 const doubtMs = 5_000
-/** PD is asked so often whether a store that says nothing has a successor. */
+/** How often PD is asked whether a silent store's regions have a new leader. */
 const successorPollMs = 200
-/** Addresses change rarely; nobody asks PD for them more often than this. */
+/** The minimum interval between fetches of the store list, which rarely changes. */
 const refreshMsMin = 200
 
-/** Stores may be somewhere else since. */
+/** The store list is fetched again after this long, because labels may have changed. */
 const labelsMsMax = 60_000
 
 interface Link {
   readonly channel: RpcChannel
-  /** How many labels it shares with the client. */
+  /** How many location labels the store shares with the client. */
   nearness: number
   suspectUntilMs: number
-  /** Who waits for the dial under way; undefined while there is none. */
+  /** Callbacks that wait for the current dial; undefined if there is none. */
   waiting: ((isUp: boolean) => void)[] | undefined
 }
 
@@ -110,7 +110,7 @@ export class StorePool {
     const nowMs = this.#options.env.clock.monotonicMs()
     const isNews = link.suspectUntilMs < nowMs + suspectMs / 2
     link.suspectUntilMs = nowMs + suspectMs
-    // A broken link fails all its requests at once; the first says it for all.
+    // A broken connection fails all its requests at once, and only the first failure needs handling.
     if (!isNews) return
     this.#options.onLost(storeId)
     this.refresh().catch(error => ignore(error, 'the store may have moved or not; the next loss asks again'))
@@ -141,8 +141,8 @@ export class StorePool {
   }
 
   /**
-   * It hangs, or is late: that looks the same. What was sent to it is given up when another store leads in its place, and no sooner, for
-   * then its outcome is open.
+   * A hung store cannot be told from a slow one. Its requests are failed only once another store leads in its place, because
+   * failing them leaves their outcome unknown.
    */
   async #whenSilent(storeId: StoreId, channel: RpcChannel): Promise<void> {
     while (!this.#isClosed && channel.isSilent === true) {

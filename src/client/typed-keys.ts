@@ -9,7 +9,7 @@ type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyEle
 type Head<T extends readonly unknown[]> =
   T extends readonly [infer First, ...infer Rest] ? readonly [] | readonly [First, ...Head<Rest>] : readonly []
 
-/** Behind every element that could follow. */
+/** Sorts after every element that could follow. */
 const afterAll = Uint8Array.of(0xff)
 
 /**

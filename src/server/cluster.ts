@@ -113,7 +113,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     await cluster.start()
     return cluster
   } catch (error) {
-    // What went wrong first is what the caller hears, however the rest ends.
+    // The caller gets the startup error, even if closing fails too.
     await cluster.close().catch((after: unknown) => { ignore(after, 'the start failed before') })
     throw error
   }
@@ -181,7 +181,7 @@ class LocalCluster implements Cluster {
     await Promise.all(this.#stores.map(slot => slot.start(this.#log, this.#onFatal)))
   }
 
-  /** Members must know each other's ports before they listen; meanwhile somebody else may have taken one. */
+  /** Members must know each other's ports before they listen. Another process may take one in between, so the start is retried. */
   async #startMembers(): Promise<void> {
     const { pd = 1, ports = {} } = this.#options
     for (let attempt = 1; ; attempt++) {
@@ -259,7 +259,7 @@ class LocalCluster implements Cluster {
 
   async #close(): Promise<void> {
     for (const connection of this.#connections) connection.close()
-    // Nobody is left to take leaderships over.
+    // Skip the leader transfers, because no store remains to receive them.
     await Promise.all(this.#stores.map(slot => slot.stop(0)))
     await Promise.all(this.#pd.map(slot => slot.stop(0)))
   }
@@ -270,13 +270,13 @@ const secretOf = ({ clusterSecretFile: file }: { readonly clusterSecretFile: str
 
 type OnFatal = (name: string, error: Error) => void
 
-/** A store of the cluster, up or down, with what it keeps while it is down. */
+/** One store of the cluster, running or stopped. It keeps the address and the in-memory disk between runs. */
 class StoreSlot implements ClusterStore {
   #node: StoreNode | undefined
   #last = { storeId: 0, address: '', statusAddress: '' }
   readonly #disk = new MemoryStoreDisk()
 
-  /** @param secret  unless the keys name a file */
+  /** @param secret  used unless the configuration names a secret file */
   constructor(
     readonly name: string, readonly keys: Readonly<Record<string, unknown>>, readonly folder: string | undefined,
     readonly secret: ClusterSecret, readonly faults: StoreFaults | undefined,

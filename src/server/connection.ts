@@ -19,7 +19,7 @@ import { exposition } from './metrics/exposition.js'
 import type { LogSink } from './process/logging.js'
 
 export interface ConnectionOptions {
-  /** In log lines. */
+  /** The name in log lines. */
   readonly name: string
   readonly log: LogSink
   /** Client addresses of PD members, `host:port`. */
@@ -30,7 +30,7 @@ export interface ConnectionOptions {
   readonly readFrom?: ReadFrom
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
-  /** With it PD takes administrative requests from another machine. */
+  /** Lets PD accept administrative requests from another machine. */
   readonly secret?: ClusterSecret
   /** Absent: plaintext. */
   readonly tls?: TlsCredentials | undefined
@@ -54,7 +54,7 @@ export function openConnection(options: ConnectionOptions): Connection {
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
-  // The first greeting goes to PD and tells no cluster: which one it is, PD says.
+  // The Hello to PD has no cluster id, because the client learns the id from PD.
   const greet = (): Hello => ({ protocolVersion, clusterId: 0n, role: secret === undefined ? 'client' : 'pd', nodeId: 0 })
   const pd: PdClient = createPdClient({
     env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello: greet, secret }),
@@ -64,7 +64,7 @@ export function openConnection(options: ConnectionOptions): Connection {
   const close = (): void => {
     for (const channel of channels.values()) channel.close()
     channels.clear()
-    // Requests under way still learn that their channel is closed: that takes a turn of the loop.
+    // Pending requests need an event-loop turn to learn that their channel is closed.
     setImmediate(() => setImmediate(node.close))
   }
   const client = makeClient()
@@ -119,7 +119,7 @@ export function clientTls(options: TlsOptions | undefined): TlsCredentials | und
   }
 }
 
-/** A library keeps silent, but for what only its user can mend. */
+/** The library logs nothing, except for an abandoned transaction, which only its user can fix. */
 const warnOfForgotten: LogSink = (_, __, event, fields) => {
   if (event !== 'txn.forgotten') return
   const text = `transaction ${fields?.['startTs']} had locks and was not used for ${fields?.['idleMs']} ms: it was rolled back`

@@ -132,7 +132,7 @@ function logMode(text: string): 'full' {
   throw new InvalidArgumentError('The only supported value is "full".')
 }
 
-/** Of the checkout this runs from; reports name it. */
+/** The commit of this checkout, for failure reports. */
 function commitId(): string {
   const git = join(packageRoot, '.git')
   const head = join(git, 'HEAD')

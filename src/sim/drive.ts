@@ -3,13 +3,13 @@ import { GlobalsGuard } from './guard.js'
 import type { Scheduler } from './scheduler.js'
 
 const eventsPerSlice = 4_000
-/** Real time: who runs slices within a time-out should measure one event, not how busy the machine is. */
+/** In real time. A guard with a timeout should measure one event, not how busy the machine is. */
 const sliceMsMax = 100
 
-/** Node's own way to run what is due after a macrotask. Undocumented, five times faster than a real turn of the loop. */
+/** Node's internal function that drains microtasks after a macrotask. It is undocumented, but five times faster than a real loop turn. */
 const tickCallback = (process as unknown as { _tickCallback?: () => void })._tickCallback
 
-/** Does one call run promise reactions to the end, nested ones too? Asked once, outside of any promise. */
+/** Checks that one call runs all promise reactions, including nested ones. Must be called outside any promise. */
 function drainsMicrotasks(): boolean {
   if (tickCallback === undefined) return false
   const seen = { depth: 0 }
@@ -25,8 +25,8 @@ function drainsMicrotasks(): boolean {
 }
 
 /**
- * Code that was stopped has entered async contexts and left none, and where async hooks are in use Node ends a process over that. It clears
- * them for an exception that nobody catches: so this must be one.
+ * Stopped code has entered async contexts without leaving them, and with async hooks enabled Node aborts the process for that.
+ * Node clears them on an uncaught exception, so the error is thrown as one.
  */
 function leaveByException(error: Error, reject: (error: Error) => void): void {
   if (process.hasUncaughtExceptionCaptureCallback()) return
@@ -38,10 +38,10 @@ function leaveByException(error: Error, reject: (error: Error) => void): void {
 }
 
 /**
- * Runs events up to simulated time `until`, or until `isOver`. After each event the promises it settled run to their end
- * before the next one. The real world is shut out meanwhile.
+ * Runs events up to simulated time `until`, or until `isOver`. The promises that an event settles run to completion before the
+ * next event. Real clocks, timers and randomness are blocked meanwhile.
  *
- * @param guard  runs each slice of events; default: one that throws at whoever reaches for the real world
+ * @param guard  runs each slice of events; by default a GlobalsGuard
  */
 export function drive(options: { readonly scheduler: Scheduler; readonly until: number; readonly hasPromises: boolean
   readonly afterEvent: () => void; readonly isOver: () => boolean; readonly guard?: Pick<GlobalsGuard, 'run'> }): Promise<void> {

@@ -1,22 +1,22 @@
-/** A rule of the system was broken in this run. Thrown by oracles, caught by the run. */
+/** An invariant was violated in this run. Oracles throw it, and the run catches it. */
 export class OracleFailure extends Error {
   override readonly name = 'OracleFailure'
   /**
-   * @param rule    the rule, as a sentence
-   * @param oracle  file that holds it
-   * @param regions whose events help to understand it
+   * @param rule     the invariant, as a sentence
+   * @param oracle   the file that checks it
+   * @param regions  the regions whose events the report should show
    */
   constructor(readonly rule: string, readonly oracle: string, readonly facts: string, readonly regions: readonly number[] = []) {
     super(`${rule}: ${facts}`)
   }
 }
 
-/** A node ends here and now: thrown by a fail-point, caught by the event that ran the node's code. */
+/** Kills a node at once. A fail-point throws it, and the event that ran the node's code catches it. */
 export class NodeKilled extends Error {
   override readonly name = 'NodeKilled'
 }
 
-/** Simulated code would not end and was stopped from outside, wherever it was. */
+/** Simulated code did not return, and was interrupted from outside. */
 export class StoppedInMidst extends Error {
   override readonly name = 'StoppedInMidst'
 }

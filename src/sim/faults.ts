@@ -5,7 +5,7 @@ import type { Scheduler } from './scheduler.js'
 import type { SimDisk } from './sim-disk.js'
 import type { SimNode } from './sim-env.js'
 
-/** Kinds of faults that strike at moments. Rates are per simulated second; 0 = off in this run. */
+/** Faults that occur at random times. Rates are per simulated second, and 0 turns a fault off. */
 export interface FaultRates {
   readonly kill: number
   readonly powerLoss: number
@@ -18,41 +18,41 @@ export interface FaultRates {
   readonly syncFailure: number
   readonly wipe: number
   readonly wallJump: number
-  /** Sleeps, and wakes up cut off from the others. */
+  /** A node is paused, and resumes while partitioned from the others. */
   readonly sleepAlone: number
-  /** A leader is cut off while its wall clock steps back, so that by this clock no time passes for it. */
+  /** A leader is partitioned while its wall clock steps back, so that almost no wall time passes for it. */
   readonly lostInTime: number
-  /** Whoever leads PD is struck, and comes back with another clock. */
+  /** PD's leader is paused, partitioned or killed, and its wall clock is set back. */
   readonly pdLeader: number
 }
 export type FaultKind = keyof FaultRates
 
 export interface FaultPlan {
   readonly rates: FaultRates
-  /** Mean time until a dead node comes back. */
+  /** The mean time until a killed node restarts. */
   readonly downMeanMs: number
   readonly pauseMeanMs: number
   readonly partitionMeanMs: number
   readonly links: LinkQuality
   readonly diskSyncMeanMs: number
   readonly flushMeanMs: number
-  /** Monotonic clocks run at 1 ± this. */
+  /** Monotonic clocks run at a rate of 1 ± `driftMax`. */
   readonly driftMax: number
-  /** Probability that a passed fail-point kills. */
+  /** The probability that hitting a fail-point kills the process. */
   readonly failpointKill: number
-  /** Probability that a strike at one node goes at the leader. */
+  /** The probability that a single-node fault targets a leader. */
   readonly aim: number
-  /** Probability that a new leader is struck soon after its election, and how soon: Raft's figure 8 in slow motion. */
+  /** The probability and mean delay of a fault on a newly elected leader, to provoke figure 8 of the Raft paper. */
   readonly churn: number
   readonly churnMeanMs: number
-  /** Probability that a process ends where something passes from one state to the next (`onStep`); less where that is common. */
+  /** The probability that a process is killed at a state transition (`onStep`). It is reduced for frequent transitions. */
   readonly steps: number
 }
 
-/** Which kinds are on at all is drawn first, then how hard they are: a run with everything on hides what needs quiet. */
+/** Swarm testing: picks which faults are on, and then their rates. Running all faults at once hides bugs that need calm periods. */
 export function drawFaults(random: SimRandom): FaultPlan {
   const quiet = random.chance(0.06)
-  // Dice of their own: what was drawn before they came is as it was.
+  // A separate random stream for faults that were added later, so that existing seeds keep their other values.
   const later = random.fork('later')
   const laterRate = (probability: number, low: number, high: number): number =>
     !quiet && later.chance(probability) ? Number(later.between(low, high).toFixed(3)) : 0
@@ -89,28 +89,28 @@ export function drawFaults(random: SimRandom): FaultPlan {
   }
 }
 
-/** What the faults strike. */
+/** What the Nemesis acts on. */
 export interface FaultTargets {
   readonly nodes: readonly SimNode[]
   readonly links: Links
   diskOf(node: SimNode): SimDisk | undefined
-  /** May this node be struck now so that the cluster stays recoverable? */
+  /** True if the cluster can recover from losing this node's disk now. */
   mayWipe(node: SimNode): boolean
   restart(node: SimNode): void
   wipe(node: SimNode): void
   resetConnections(node: SimNode): void
-  /** Who leads, as far as one can say. */
+  /** A node that currently claims to lead. */
   leading(): SimNode | undefined
-  /** Who leads PD, where there is one. */
+  /** PD's leader, if there is one. */
   leadingPd(): SimNode | undefined
-  /** Others that a partition may cut off: clients. */
+  /** Other machines that a partition may cut off, i.e. clients. */
   readonly bystanders: readonly string[]
 }
 
-/** Strikes at drawn moments until it is stopped. Everything it breaks ends by itself, or by heal(). */
+/** Injects faults at random times until it is stopped. Every fault ends by itself or in `heal()`. */
 export class Nemesis {
   #phase: 'birth' | 'faults' | 'over' = 'birth'
-  /** Before it starts: so many processes end at some step of the cluster's birth. */
+  /** The number of kills left to inject during the cluster's bootstrap. */
   #birthKills = 0
   readonly counts = new Map<string, number>()
   readonly #passed = new Map<string, number>()
@@ -138,7 +138,7 @@ export class Nemesis {
     }
   }
 
-  /** No more strikes; what is broken stays broken until heal(). */
+  /** Stops injecting faults. Existing ones remain until `heal()`. */
   stop(): void { this.#phase = 'over' }
 
   heal(): void {
@@ -201,7 +201,7 @@ export class Nemesis {
     }
   }
 
-  /** Comes back by itself. */
+  /** Kills the node and schedules its restart. */
   kill(node: SimNode, power: boolean, downMeanMs?: number): string | undefined {
     if (!node.isAlive) return undefined
     node.kill(power ? 'power loss' : 'kill', power ? 'off' : 'on')
@@ -210,14 +210,14 @@ export class Nemesis {
     return `${node.name}${lost === undefined ? '' : ` kept ${lost.kept} of ${lost.pending} un-synced`}`
   }
 
-  /** A node that ended by itself (a failed sync, a fail-point). */
+  /** Handles a node that exited by itself, after a failed sync or at a fail-point. */
   ended(node: SimNode): void {
     const lost = this.targets.diskOf(node)?.crash(false)
     this.note('ended', `${node.name}${lost === undefined ? '' : ` kept ${lost.kept} of ${lost.pending} un-synced`}`)
     this.#restartLater(node)
   }
 
-  /** Somebody has just begun to lead. */
+  /** Called when a node has just become a leader. */
   onLeader(node: SimNode): void {
     if (this.#isStopped || this.plan.churn === 0 || !this.random.chance(this.plan.churn)) return
     const strike = this.random.pick(['kill', 'powerLoss', 'pause', 'partition'] as const)!
@@ -232,8 +232,8 @@ export class Nemesis {
   }
 
   /**
-   * A region, a store or PD has gone a step: a line of the log, a fail-point, a record of more than entries. A kill between
-   * two such steps is what uniform draws almost never hit. The engine may have flushed just then.
+   * Called at a state transition of a region, a store or PD: a log line, a fail-point, or a log record other than entries.
+   * Uniformly random kills almost never land between two such steps. The engine may be flushed just before the kill.
    */
   onStep(node: SimNode, step: string): void {
     const isBirth = this.#birthKills > 0
@@ -274,7 +274,7 @@ export class Nemesis {
     return `${node.name} ${by} ms`
   }
 
-  /** What was sent to it meets what it has missed. Longer cut than asleep: it wakes up and knows nothing. */
+  /** Pauses a node and partitions it for longer than the pause, so that it resumes with stale state and handles the queued requests. */
   #sleepAlone(node: SimNode): string | undefined {
     if (!node.isAlive || node.isPaused || this.targets.links.cutCount > 0) return undefined
     const asleepMs = this.random.between(300, 4_000)
@@ -286,7 +286,7 @@ export class Nemesis {
     return `${node.name} ${asleepMs.toFixed(0)} ms, cut off for ${cutMs.toFixed(0)} ms`
   }
 
-  /** Its followers elect another at once, or when they miss it; it hears of that later. */
+  /** Partitions a leader and holds its wall clock back. Its followers elect another leader, which it learns only later. */
   #loseInTime(node: SimNode | undefined): string | undefined {
     if (node?.isAlive !== true || node.isPaused || this.targets.links.cutCount > 0) return undefined
     const ms = this.random.between(1_500, 5_000)
@@ -296,7 +296,7 @@ export class Nemesis {
     return `${node.name} for ${ms.toFixed(0)} ms, by its wall clock a tenth of that`
   }
 
-  /** Step by step, each a little shorter than the time since the last. */
+  /** Steps the wall clock back repeatedly, each time by a little less than the time since the last step. */
   #setBack(node: SimNode, until: number): void {
     const ms = this.random.between(50, 300)
     if (this.scheduler.now + ms > until) return
@@ -306,7 +306,7 @@ export class Nemesis {
     })
   }
 
-  /** Timestamps and ids must survive what is lost between keeping a window and using it, and a leader that comes back. */
+  /** Tests that timestamps and ids stay unique if the leader fails between saving a window and using it, or returns after a pause. */
   #strikePd(): string | undefined {
     const node = this.targets.leadingPd()
     if (node === undefined) return undefined
@@ -318,7 +318,7 @@ export class Nemesis {
     return `${how} ${what ?? 'nothing'}, clocks back by ${back.toFixed(0)} ms`
   }
 
-  /** From the other targets, not from bystanders: clients still reach it. Now and then PD's leader does, too. */
+  /** Partitions a node from the other nodes, but not from clients. Sometimes PD's leader can still reach it too. */
   #cutOff(node: SimNode, ms: number, shape: PartitionShape = this.random.chance(0.3) ? 'isolate' : 'deafen'): void {
     const { links, nodes } = this.targets
     if (this.#isStopped || links.cutCount > 0) return
@@ -327,14 +327,14 @@ export class Nemesis {
     const names = [node.name, ...nodes.filter(other => other !== node && other !== spared).map(other => other.name)]
     partition(links, names, shape, this.random)
     this.scheduler.after(ms, () => { links.healPartitions() })
-    // Whoever is alone for a while finds its clock corrected.
+    // The wall clock may also jump while the node is partitioned.
     if (this.plan.rates.wallJump === 0 || this.random.chance(0.5)) return
     for (let times = 1 + this.random.below(3); times > 0; times--) {
       this.scheduler.after(this.random.between(0, ms), () => { if (!this.#isStopped) this.note('wallJump', this.#jump(node)) })
     }
   }
 
-  /** Somebody was asked to hand its leadership over: a moment of two leaders, if anything is wrong. */
+  /** Called when a node is asked to transfer leadership. A partition now exposes bugs that allow two leaders. */
   onHandOver(node: SimNode): void {
     if (this.#isStopped || this.plan.churn === 0 || !this.random.chance(this.plan.churn)) return
     this.scheduler.after(this.random.exponential(this.random.pick([0.5, 3, 20])!), () => {
@@ -344,7 +344,7 @@ export class Nemesis {
     })
   }
 
-  /** @param node whom it should hit; undefined: anyone */
+  /** @param node  the node to single out; a random one if undefined */
   #partition(node?: SimNode): string | undefined {
     if (this.targets.links.cutCount > 0) return undefined
     const others = this.random.chance(0.3) ? this.targets.bystanders : []
@@ -381,7 +381,7 @@ export class Nemesis {
   }
 }
 
-/** For the head of a report: only what is on. */
+/** Lists the enabled faults, for the header of a report. */
 export function describePlan(plan: FaultPlan): string {
   const rates = Object.entries(plan.rates).filter(([, rate]) => rate > 0).map(([kind, rate]) => `${kind}=${rate}/s`)
   const { links } = plan

@@ -1,4 +1,4 @@
-/** A way out into the real world, and what stands in it while simulated code runs. */
+/** A source of nondeterminism, and the stub that replaces it while simulated code runs. */
 export interface Leak {
   readonly owner: object
   readonly name: string
@@ -6,8 +6,8 @@ export interface Leak {
 }
 
 /**
- * While simulated code runs, the real world throws: whoever reaches for a real clock, timer or dice inside a run gets
- * an error with its stack instead of a run that cannot be replayed.
+ * Makes real clocks, timers and random sources throw while simulated code runs. Using one then gives an error with a stack
+ * trace, instead of a run that cannot be replayed.
  */
 export class GlobalsGuard {
   readonly #saved: [object, string, PropertyDescriptor | undefined][] = []
@@ -31,7 +31,7 @@ export class GlobalsGuard {
     for (const { owner, name, standIn } of this.leaks) {
       const descriptor = Object.getOwnPropertyDescriptor(owner, name)
       if (descriptor?.configurable === false) continue
-      // Without one it is inherited: a property of its own hides it.
+      // Without a descriptor the property is inherited, and an own property shadows it.
       this.#saved.push([owner, name, descriptor])
       Object.defineProperty(owner, name, { value: standIn, configurable: true, writable: true })
     }

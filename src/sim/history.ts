@@ -2,7 +2,7 @@ import type { RegisterLine } from '../verify/linearizability/operations.js'
 import { checkRegister } from '../verify/linearizability/register.js'
 import { OracleFailure } from './failure.js'
 
-/** What clients saw, in the order it happened; the order of lines is the clock. */
+/** The history of client operations. The order of the lines serves as the clock. */
 export class SimHistory {
   readonly lines: RegisterLine[] = []
   readonly counts = { ok: 0, fail: 0, info: 0 }
@@ -10,7 +10,7 @@ export class SimHistory {
   open = 0
   #process = 0
 
-  /** Process ids are not used again after an unknown outcome: every operation gets its own. */
+  /** Gives each operation its own process id, because an id must not be reused after an unknown outcome. */
   invoke(f: string, on: string | readonly string[], value?: unknown): (type: 'ok' | 'fail' | 'info', value?: unknown) => void {
     const process = this.#process++
     const where = typeof on === 'string' ? { key: on } : { keys: on }

@@ -42,7 +42,7 @@ async function loadTools(): Promise<BugTools | undefined> {
   }
 }
 
-/** The simulator that the options of `sim` ask for. @throws CommanderError when the bugs cannot be injected */
+/** The simulator that the options of `sim` select. @throws CommanderError if the bugs cannot be injected */
 export async function simulatorFor(sim: Command): Promise<Simulator> {
   const { plant } = sim.opts<{ plant?: string }>()
   if (plant === undefined) return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false }

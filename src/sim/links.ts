@@ -1,12 +1,12 @@
 import type { SimRandom } from './random.js'
 
-/** What the wires of a run are like. Probabilities per message; times in ms. */
+/** The network quality of a run. Probabilities are per message, and times are in ms. */
 export interface LinkQuality {
   readonly delayMinMs: number
   readonly delayMeanMs: number
   readonly loss: number
   readonly duplicate: number
-  /** A message may overtake others: it gets an extra delay of up to this. */
+  /** The probability that a message is delayed by up to `reorderMs`, so that others overtake it. */
   readonly reorder: number
   readonly reorderMs: number
 }
@@ -14,13 +14,13 @@ export interface LinkQuality {
 export const calmLinks: LinkQuality =
   { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0, duplicate: 0, reorder: 0, reorderMs: 0 }
 
-/** Directed state of every pair of nodes: who can reach whom, and how well. Nodes are named. */
+/** The state of the network between each ordered pair of named nodes: partitions, delays and loss. */
 export class Links {
   quality: LinkQuality = calmLinks
   readonly #cut = new Set<string>()
   readonly #clogged = new Map<string, number>()
   readonly #random: SimRandom
-  /** Told when links open again, so that what waited can go. */
+  /** Called when partitions heal, so that buffered data can be delivered. */
   onOpened: (() => void) | undefined
 
   constructor(random: SimRandom) {
@@ -32,7 +32,7 @@ export class Links {
 
   cut(from: string, to: string): void { this.#cut.add(`${from}>${to}`) }
 
-  /** Nothing sent before `untilMs` arrives before it. */
+  /** Delays everything sent on this link until `untilMs`. */
   clog(from: string, to: string, untilMs: number): void { this.#clogged.set(`${from}>${to}`, untilMs) }
 
   cloggedUntil(from: string, to: string): number { return this.#clogged.get(`${from}>${to}`) ?? 0 }
@@ -52,7 +52,7 @@ export class Links {
     return this.quality.delayMinMs + this.#random.exponential(this.quality.delayMeanMs)
   }
 
-  /** For links that may lose whole messages: arrival times of the copies, none when it is lost. */
+  /** For datagram-style links: the arrival times of a message's copies, or none if it is lost. */
   copies(from: string, to: string, now: number): readonly number[] {
     if (this.isCut(from, to)) return []
     const { loss, duplicate, reorder, reorderMs } = this.quality
@@ -71,8 +71,8 @@ export type PartitionShape = 'isolate' | 'halves' | 'mute' | 'deafen' | 'ring' |
 export const partitionShapes: readonly PartitionShape[] = ['isolate', 'halves', 'mute', 'deafen', 'ring', 'bridge']
 
 /**
- * @param order the nodes in drawn order; the first one is the odd one out
- * @returns     what was done, for the trace
+ * @param order  the nodes in random order; the first is the one that the shape singles out
+ * @returns a description for the trace
  */
 export function partition(links: Links, order: readonly string[], shape: PartitionShape, random: SimRandom): string {
   const nodes = order

@@ -3,7 +3,7 @@ import { formatEvent, type Trace } from './trace.js'
 
 export type Level = 'raft' | 'cluster'
 
-/** What one seed came to. */
+/** The result of one seed. */
 export interface Outcome {
   readonly seed: number
   readonly level: Level
@@ -19,9 +19,9 @@ export interface Outcome {
   /** Cluster level: how often each event was logged. */
   readonly logged?: Readonly<Record<string, number>>
   readonly plan: string
-  /** Absent: disks were sound. */
+  /** Absent if no disk faults were enabled. */
   readonly disksFail?: boolean
-  /** Last events, ready to print; only after a failure. */
+  /** The last events, formatted. Empty unless the run failed. */
   readonly lastEvents: readonly string[]
 }
 

@@ -7,7 +7,7 @@ export function hashText(text: string): number {
   return hash >>> 0
 }
 
-/** Seeded dice (sfc32). The same seed and name give the same stream on every machine. */
+/** A seeded random generator (sfc32). The same seed and name give the same stream on every machine. */
 export class SimRandom implements Random {
   #a: number
   #b: number

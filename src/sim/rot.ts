@@ -12,17 +12,17 @@ import type { SimRandom } from './random.js'
 
 const rowsMax = 3
 
-/** A block of an engine's file whose checksum is wrong for ever. */
+/** A block of an engine file with a permanently wrong checksum. */
 interface Block {
   readonly damage: EngineDamage
-  /** key → value as it lies there. What was written over it since lies elsewhere, and can be read. */
+  /** key → value in the block. A later write to the key is stored elsewhere, and is readable. */
   readonly rows: ReadonlyMap<string, Uint8Array>
-  /** Somebody has read it, or a compaction has. */
+  /** True once a read or a compaction has hit the block. */
   isFound: boolean
   isTold: boolean
 }
 
-/** What an engine cannot read any more of what it has. Rows of clients alone: a store's own records are few, and another story. */
+/** The corrupt blocks of an engine. Only user rows are corrupted, not the store's own records. */
 export class Rot {
   #blocks: Block[] = []
   #count = 0
@@ -31,7 +31,7 @@ export class Rot {
 
   get isThere(): boolean { return this.#blocks.length > 0 }
 
-  /** A few rows that lie together on the disk. @returns what was hit; undefined: there is nothing to hit */
+  /** Corrupts a few adjacent rows. @returns a description, or undefined if the chosen column family is empty */
   spoil(random: SimRandom): string | undefined {
     this.engine.persist()
     const cf = random.pick([Cf.Default, Cf.Default, Cf.Write, Cf.Lock])!
@@ -48,10 +48,10 @@ export class Rot {
     return `${hit.length} rows of family ${cf} from ${toHex(hit[0]![0]).slice(0, 24)}`
   }
 
-  /** A new process knows nothing of what an earlier one found. */
+  /** A new process does not know what damage an earlier one found. */
   forget(): void { for (const block of this.#blocks) block.isFound = block.isTold = false }
 
-  /** What nobody has met is as if it had never been. */
+  /** Removes the damage that has not been found. */
   heal(): void { this.#blocks = this.#blocks.filter(block => block.isFound) }
 
   has(cf: Cf, keys: readonly Uint8Array[]): boolean {
@@ -80,7 +80,7 @@ export class Rot {
     return news.map(block => block.damage)
   }
 
-  /** Files go as they are, good rows with bad ones. */
+  /** Dropping files loses good rows too, so this checks that the range is already empty. */
   readonly dropFiles = (cf: Cf, smallest: Uint8Array, largest: Uint8Array): void => {
     this.engine.walk(cf, smallest, emptyBytes, key => {
       if (compareBytes(key, largest) > 0) return false
@@ -93,7 +93,7 @@ export class Rot {
 
 const rotten = (): StorageError => new StorageError('corruption', 'block checksum mismatch (simulated)')
 
-/** Reads as RocksDB's: who needs a rotten block is told so, and nobody gets rows of it. */
+/** Behaves like RocksDB: a read that needs a corrupt block fails, and never returns rows from it. */
 class RottenReader implements EngineSnapshot {
   constructor(readonly inner: EngineReader & { release?(): void }, readonly rot: Rot) {}
 
@@ -111,7 +111,7 @@ class RottenReader implements EngineSnapshot {
     return found
   }
 
-  /** Such a block is in no cache. */
+  /** A corrupt block is never cached. */
   tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
     return this.rot.has(cf, [key]) ? 'cold' : this.inner.tryGet(cf, key, tailBytes)
   }
@@ -141,7 +141,7 @@ class RottenReader implements EngineSnapshot {
 
 const keysOf = (page: ScanPage): readonly Uint8Array[] => page.rows.map(row => row.key)
 
-/** An engine with such blocks, on a disk that may be full. */
+/** An engine with corrupt blocks, on a disk that may be full. */
 export function rottenEngine(engine: Engine, rot: Rot, isOutOfSpace: () => boolean): Engine {
   rot.forget()
   const reader = new RottenReader(engine, rot)

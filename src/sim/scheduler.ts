@@ -8,8 +8,8 @@ export interface Scheduled {
 }
 
 /**
- * Simulated time in ms and what will happen in it. Events of equal time run in a *drawn* order, not in the order of
- * scheduling, so that every order comes up over many seeds. A binary heap; cancelled events stay in it, empty.
+ * The simulated clock, in ms, and its event queue. Events with equal times run in *random* order, not in scheduling order, so
+ * that many seeds cover every order. It is a binary heap, in which cancelled events stay without a callback.
  */
 export class Scheduler {
   readonly #heap: Scheduled[] = []

@@ -13,16 +13,16 @@ import type { SimRandom } from './random.js'
 import { Rot, rottenEngine } from './rot.js'
 import type { SimEnv } from './sim-env.js'
 
-/** How a disk behaves in a run; ms. */
+/** How a disk behaves in a run. Times are in ms. */
 export interface DiskQuality {
   readonly syncMeanMs: number
   readonly flushMeanMs: number
   /** Batches larger than this are applied on the engine's apply thread. */
   readonly inlineBytesMax: number
-  /** Probability that a batch finds the engine stalled, and for how long: it and all behind it wait on the apply thread. */
+  /** The probability that a batch stalls the engine, and the mean duration. It and all later batches wait on the apply thread. */
   readonly stallChance: number
   readonly stallMeanMs: number
-  /** Probability that a read which left the loop takes seconds: the safe point moves, and compactions run meanwhile. */
+  /** The probability that an asynchronous read takes seconds, during which the safe point moves and compactions run. */
   readonly slowReadChance: number
 }
 
@@ -31,16 +31,16 @@ interface Pending {
   readonly ops: readonly LogOp[]
 }
 
-/** Of the reads of a service so many are in no cache, and take about as long as a flush. */
+/** The fraction of reads that miss the cache. They take about as long as a flush. */
 const coldReadChance = 0.2
 const slowReadMsMax = 3_000
-/** Of a record, to be in the files that a compaction works on. */
+/** The probability that a record is in the files that a compaction processes. */
 const metChance = 0.8
 
-/** What waits for the end of a stall waits so long also when all is healed, and a healed cluster owes writes soon. */
+/** Healing does not shorten a wait that has begun, and a healed cluster must accept writes soon. */
 const stallMsMax = 8_000
 
-/** Nobody is short of this. */
+/** The free space of a disk that is not full. */
 const ampleBytes = 1e11
 const capacityBytes = 1e12
 
@@ -48,38 +48,38 @@ export const calmDisk: DiskQuality = {
   syncMeanMs: 0.6, flushMeanMs: 4, inlineBytesMax: 16 << 10, stallChance: 0, stallMeanMs: 0, slowReadChance: 0,
 }
 
-/** Told of everything a log is asked to keep, in order. `log` shows it already. */
+/** Receives every batch appended to a log, in order. `log` already shows it. */
 export type LogObserver = (disk: SimDisk, ops: readonly LogOp[]) => void
 
 /**
- * A machine's disk: raft log and engine that outlive the process. The log is an exact model: what a sync has confirmed
- * survives, of the rest a crash keeps a prefix of whole batches. A failed sync behaves like ext4 (pages are marked
- * clean): what was pending is gone, although reads of this life still show it.
+ * A machine's disk: a Raft log and an engine that outlive the process. Synced batches survive a crash, and of the rest a prefix
+ * of whole batches does. A failed sync behaves like ext4, which marks the pages clean: pending writes are lost, although this
+ * process can still read them.
  */
 export class SimDisk {
   quality: DiskQuality = calmDisk
-  /** Syncs end not before this true time: a stuck disk. */
+  /** No sync completes before this simulated time. */
   stuckUntil = 0
-  /** Each sync takes so much longer. */
+  /** Extra latency for each sync. */
   syncDelayMs = 0
-  /** The engine applies nothing before this true time. */
+  /** The engine applies nothing before this simulated time. */
   stalledUntil = 0
   /** The next sync fails. */
   failNextSync = false
-  /** Set when a sync has failed: the process must not go on. */
+  /** Set when a sync has failed, after which the process must exit. */
   syncFailedAt: number | undefined
-  /** Bits have flipped before the durable end of the log: it cannot be read, nor opened again. */
+  /** The durable part of the log is corrupt, so it can be neither read nor reopened. */
   isLogDamaged = false
   availableBytes = ampleBytes
-  /** What the store was told last of its disk, and from when on it was as little. */
+  /** The free space that was last reported to the store, and when that value was first reported. */
   told: { readonly bytes: number; readonly since: number } | undefined
-  /** What of the engine cannot be read; undefined: it was never opened. */
+  /** The engine's corrupt blocks; undefined until the engine is opened. */
   rot: Rot | undefined
   observer: LogObserver | undefined
-  /** The same, before the log shows it. */
+  /** Like `observer`, but called before the log shows the batch. */
   previewer: LogObserver | undefined
 
-  /** Each row that the engine gets. */
+  /** Called for each row written to the engine. */
   onPut: ((cf: Cf, key: Uint8Array, value: Uint8Array) => void) | undefined
 
   readonly #random: SimRandom
@@ -89,7 +89,7 @@ export class SimDisk {
   #durable = new RegionIndex(Infinity)
   #pending: Pending[] = []
   #sequence = 0
-  /** There is a hole in the log: recovery will end at it, whatever is written behind. */
+  /** The log has a hole. Recovery will stop there, whatever is written after it. */
   #hasHole = false
   #lastSyncAt = 0
   #engineFullUntil = 0
@@ -100,7 +100,7 @@ export class SimDisk {
     this.#memLog = new MemRaftLog({ schedule: () => {} })
   }
 
-  /** What would be there after a power loss now, if nothing more reached the disk. */
+  /** What would certainly survive a power loss now. */
   get durable(): RegionIndex { return this.#durable }
   get log(): MemRaftLog { return this.#memLog }
   get engine(): MemEngine {
@@ -108,7 +108,7 @@ export class SimDisk {
     return this.#engine
   }
 
-  /** @throws StorageError corruption: whoever trusted this log would break promises */
+  /** @throws StorageError('corruption') if the log is damaged, because using it would break Raft's guarantees */
   openLog(env: SimEnv, onError: (error: StorageError) => void): RaftLog {
     this.#mustReadLog()
     this.#memLog.reopen({ schedule: (run, bytes) => { this.#scheduleSync(env, run, bytes) }, onError })
@@ -123,7 +123,7 @@ export class SimDisk {
   }
 
   get isFull(): boolean { return this.availableBytes < ampleBytes }
-  /** @param engineUntil  until then the engine cannot write out what it has, and takes nothing more; 0: it can */
+  /** @param engineUntil  the engine cannot flush and accepts no writes until this time; 0 if it is not affected */
   fill(availableBytes: number, engineUntil: number): void {
     this.availableBytes = availableBytes
     this.stalledUntil = Math.max(this.stalledUntil, engineUntil)
@@ -134,23 +134,20 @@ export class SimDisk {
     this.#engineFullUntil = 0
   }
 
-  /** As the store asks. */
+  /** Answers the store's query for disk space. */
   space(now: number): { readonly capacityBytes: number; readonly availableBytes: number } {
     const { availableBytes: bytes } = this
     if (this.told?.bytes !== bytes) this.told = { bytes, since: now }
     return { capacityBytes, availableBytes: bytes }
   }
 
-  /** The engine of a run in which blocks rot, or disks are full. */
+  /** The engine for runs with corrupt blocks or full disks. */
   failingEngine(env: SimEnv, persistChance: number): Engine {
     assert(this.rot !== undefined, 'the disk was opened')
     return rottenEngine(this.watchedEngine(persistChance), this.rot, () => env.node.world.scheduler.now < this.#engineFullUntil)
   }
 
-  /**
-   * The engine as a store gets it: now and then a write fills a memtable, which is flushed behind that very write and not
-   * behind the next one.
-   */
+  /** The engine as a store gets it. A write sometimes fills a memtable, which is then flushed before the next write. */
   watchedEngine(persistChance: number): Engine {
     const { engine } = this
     if (persistChance === 0) return engine
@@ -206,7 +203,7 @@ export class SimDisk {
     return 0.05 + this.#random.exponential(flushMeanMs)
   }
 
-  /** Asked for each batch: some find that the engine has stalled. */
+  /** Called for each batch. Starts a stall at random. */
   #isStalled(env: SimEnv): boolean {
     const { now } = env.node.world.scheduler
     const { stallChance, stallMeanMs } = this.quality
@@ -254,12 +251,12 @@ export class SimDisk {
     }
   }
 
-  /** The engine flushes by itself: all it has is on disk from now on. */
+  /** Simulates an automatic flush, which makes the engine's contents durable. */
   persist(): void { this.#engine?.persist() }
 
   /**
-   * The process is gone. `power`: with the machine; then un-synced batches mostly are lost, otherwise they mostly were in
-   * the page cache. The engine goes back to what it flushed.
+   * Simulates the end of the process. With `power`, unsynced batches are usually lost; without, they usually survive in the
+   * page cache. The engine reverts to its last flush.
    */
   crash(power: boolean): { readonly kept: number; readonly pending: number } {
     const pending = this.#pending.length
@@ -288,7 +285,7 @@ export class SimDisk {
   }
 }
 
-/** The log as the node sees it; every append is shown to the disk's observer after it became visible. */
+/** The log as the node sees it. Each append is passed to the disk's observer after it has become visible. */
 class WatchedLog implements RaftLog {
   readonly #inner: MemRaftLog
   readonly #watch: (batch: LogBatch, onDurable: () => void) => () => void

@@ -9,20 +9,20 @@ export interface SimWorld {
   readonly scheduler: Scheduler
   readonly trace: Trace
   readonly random: SimRandom
-  /** An exception left the node's code. In production the process would be gone. */
+  /** An exception escaped the node's code, which would end a real process. */
   onCrash(node: SimNode, error: unknown): void
-  /** The node ended by its own doing: a fail-point or a broken disk. */
+  /** The node exited by itself, at a fail-point or on a disk error. */
   onEnded(node: SimNode): void
   /** Throws NodeKilled to end the node at this point, or does nothing. */
   onFailpoint(node: SimNode, name: string): void
-  /** The node has something to say that is worth a line in its log. */
+  /** Called for each log line above debug level. */
   onLogged?(node: SimNode, event: string, level: LogLevel, fields?: LogFields): void
   networkOf(env: SimEnv): Network
 }
 
 /**
- * A machine with a name. Its process may be killed and started again (`boot`), paused and resumed; its clocks are its own
- * and live on. Whatever an earlier process scheduled never runs.
+ * A simulated machine. Its process can be killed, restarted (`boot`), paused and resumed. Its clocks survive restarts.
+ * Callbacks that an earlier process scheduled never run.
  */
 export class SimNode {
   readonly random: SimRandom
@@ -40,10 +40,10 @@ export class SimNode {
   get isAlive(): boolean { return this.#env !== undefined }
   get isPaused(): boolean { return this.#paused !== undefined }
   get boots(): number { return this.#boots }
-  /** Is there a machine that could say "nobody listens here"? A process may be dead on it. */
+  /** True if the machine has power, and so refuses connections even when its process is dead. */
   isMachineUp = true
 
-  /** True ms at which its process ended; undefined: it is there. */
+  /** The simulated time at which the process ended; undefined while it runs. */
   endedAt: number | undefined
 
   boot(): SimEnv {
@@ -57,7 +57,7 @@ export class SimNode {
     return env
   }
 
-  /** @param machine 'off': the power is gone, too */
+  /** @param machine  'off' for a power loss */
   kill(reason: string, machine: 'on' | 'off' = 'on'): void {
     const env = this.#env
     if (machine === 'off') this.isMachineUp = false
@@ -75,7 +75,7 @@ export class SimNode {
     this.#paused = []
   }
 
-  /** Everything that came up meanwhile happens now, in its order. */
+  /** Runs the events that were held during the pause, in order. */
   resume(): void {
     const held = this.#paused
     if (held === undefined) return
@@ -84,7 +84,7 @@ export class SimNode {
     for (const run of held) run()
   }
 
-  /** Runs code of this node's present life, or holds it while paused. */
+  /** Runs code of the node's current process, or holds it while the node is paused. */
   enter(env: SimEnv, run: () => void): void {
     if (env !== this.#env) return
     if (this.#paused !== undefined) {
@@ -133,7 +133,7 @@ export class SimClock implements Clock {
     return Math.floor(this.#wallOffset + this.#scheduler.now)
   }
 
-  /** From now on a true second is `rate` seconds here. */
+  /** From now on, the monotonic clock advances `rate` seconds per simulated second. */
   setRate(rate: number): void {
     this.#monotonicBase = this.monotonicMs()
     this.#since = this.#scheduler.now
@@ -144,11 +144,11 @@ export class SimClock implements Clock {
     this.#wallOffset += byMs
   }
 
-  /** True ms for local ms. */
+  /** Converts a duration on this clock to simulated time. */
   trueMs(localMs: number): number { return localMs / this.#rate }
 }
 
-/** One life of a node. */
+/** The Env of one process on a node, from boot to kill. */
 export class SimEnv implements Env {
   readonly name: string
   readonly clock: Clock
@@ -167,7 +167,7 @@ export class SimEnv implements Env {
 
   get isDead(): boolean { return this.#isDead }
 
-  /** For parts of the machine (network, disks) that must let go when this life ends. */
+  /** Registers cleanup for when this process ends, e.g. for the network and disks. */
   onEnd(run: () => void): void { this.#endings.push(run) }
 
   end(): void {
@@ -175,7 +175,7 @@ export class SimEnv implements Env {
     for (const run of this.#endings.splice(0)) run()
   }
 
-  /** Runs node code after true ms; never when this life is over. */
+  /** Runs node code after `delayMs` of simulated time, unless the process has ended. */
   post(delayMs: number, run: () => void): void {
     const { scheduler } = this.node.world
     scheduler.after(delayMs, () => { if (!this.#isDead) this.node.enter(this, run) })
@@ -201,7 +201,7 @@ export class SimEnv implements Env {
     }
   }
 
-  /** A turn takes a little while to come round: what arrives until then is handled first. */
+  /** The next turn starts after a short delay, so messages that arrive meanwhile are handled first. */
   defer(run: () => void): void {
     this.#deferred.push(run)
     if (this.#deferred.length > 1) return
@@ -231,5 +231,5 @@ function describeFields(fields: LogFields | undefined): string {
   return Object.entries(fields).map(([name, value]) => `${name}=${String(value)}`).join(' ')
 }
 
-/** A number for a name, for hashes. */
+/** A hash of a name, for trace hashes. */
 export const nameHash = (name: string): number => hashText(name)

@@ -5,17 +5,17 @@ import type { Links } from './links.js'
 import type { SimRandom } from './random.js'
 import type { SimEnv, SimNode } from './sim-env.js'
 
-/** What the sender's kernel holds before bufferedBytes shows anything. */
+/** The size of the kernel's send buffer. `bufferedBytes` counts only the excess. */
 const kernelBytes = 64 << 10
-/** A connection whose bytes find no way for this long is given up by the sender's kernel. */
+/** The sender's kernel gives up a connection that has been blocked for this long. */
 const giveUpMs = 15_000
-/** A dial that nobody answers. */
+/** The timeout of a dial that gets no response. */
 const dialMs = 3_000
-/** A lost segment comes again after this. */
+/** The delay that a lost segment adds. */
 const retransmitMs = 200
-/** How often a blocked stream looks whether the way is open again. */
+/** How often a blocked stream checks whether its link is open again. */
 const blockedLookMs = 40
-/** Overwrites what a handler had borrowed: whoever kept it reads this. */
+/** Overwrites a borrowed message after delivery, to expose handlers that keep it. */
 const poison = 0xcc
 
 interface Listening {
@@ -31,9 +31,9 @@ export interface NetworkCounts {
 }
 
 /**
- * Streams between machines: ordered and reliable until they break, like TCP. A cut or clogged way holds bytes back; they
- * arrive after it opens, or the stream breaks when that takes too long. A process that is killed closes its streams, a
- * machine that loses power says nothing: its peers find out when they write to the machine that came back, or never.
+ * TCP-like streams between machines: ordered and reliable until they break. A cut or clogged link holds bytes back until it
+ * opens, or until the stream times out. A killed process closes its streams. A power loss sends nothing, so peers notice only
+ * when they write to the restarted machine.
  */
 export class SimNetwork {
   readonly counts: NetworkCounts = { dials: 0, opened: 0, messages: 0, resets: 0 }
@@ -44,7 +44,7 @@ export class SimNetwork {
 
   constructor(readonly links: Links, readonly random: SimRandom) {}
 
-  /** The Network of one life of a node. */
+  /** The Network of one process. */
   of(env: SimEnv): Network {
     return {
       listen: (address, accept) => this.#listen(env, address, accept),
@@ -52,10 +52,10 @@ export class SimNetwork {
     }
   }
 
-  /** Addresses are `host:port`, and a host is called like its node. */
+  /** Registers a node. Addresses are `host:port`, where the host is the node's name. */
   know(node: SimNode): void { this.#names.set(node.name, node) }
 
-  /** Breaks all streams of a node, both ends learn of it. */
+  /** Resets all of a node's streams, at both ends. */
   reset(node: SimNode): void {
     for (const stream of [...this.#streams]) {
       if (stream.left.env.node !== node && stream.right?.env.node !== node) continue
@@ -64,7 +64,7 @@ export class SimNetwork {
     }
   }
 
-  /** The node's process has ended. `silent`: with its machine, so nobody says goodbye. */
+  /** Called when a process has ended. @param silent  the machine lost power, so peers are not notified */
   ended(env: SimEnv, silent: boolean): void {
     for (const [address, listening] of this.#listeners) if (listening.env === env) this.#listeners.delete(address)
     for (const stream of [...this.#streams]) {
@@ -96,7 +96,7 @@ export class SimNetwork {
     const there = (): void => {
       if (stream.isBroken || this.links.isCut(env.node.name, host)) return
       const target = this.#names.get(host)
-      // No machine, no answer; a machine without a listener refuses.
+      // A machine that is off does not respond. One without a listener refuses the connection.
       if (target === undefined || (!target.isAlive && !target.isMachineUp)) return
       const listening = this.#listeners.get(address)
       if (listening === undefined || !target.isAlive) {
@@ -119,12 +119,12 @@ export class SimNetwork {
     })
   }
 
-  /** When would bytes sent now arrive? */
+  /** The arrival time of bytes sent now. */
   arrival(from: string, to: string, now: number): number {
     const { loss, reorder, reorderMs } = this.links.quality
     let delay = this.links.delayMs()
     while (loss > 0 && this.random.chance(loss) && delay < 4 * retransmitMs) delay += retransmitMs
-    // What would overtake on a lossy link holds everything behind it up here.
+    // On an ordered stream, a reordered packet delays everything behind it.
     if (reorder > 0 && this.random.chance(reorder * 0.1)) delay += this.random.float() * reorderMs
     return Math.max(now + delay, this.links.cloggedUntil(from, to))
   }
@@ -140,7 +140,7 @@ class End implements Connection {
   wasFull = false
   readonly queue: { bytes: Uint8Array; at: number }[] = []
   isPumping = false
-  /** The simulator has no strangers: each of its clients may act as an operator. */
+  /** Every simulated client counts as local, so that it may send administrative requests. */
   readonly isLocal = true
 
   constructor(readonly stream: Stream, readonly env: SimEnv, readonly remote: string) {}
@@ -196,7 +196,7 @@ class Stream {
   #nameOf(end: End | undefined): string { return end?.env.node.name ?? this.host }
   #other(end: End): End | undefined { return end === this.left ? this.right : this.left }
 
-  /** Delivers what has arrived, one message an event, in order. */
+  /** Delivers queued messages in order, one per event. */
   #pump(from: End): void {
     const next = from.queue[0]
     if (next === undefined || from.isPumping) return
@@ -233,7 +233,7 @@ class Stream {
     if (to === undefined) return
     const { node } = to.env
     if (to.env !== node.env) {
-      // The other process is gone, perhaps without a word. A machine that is there says so.
+      // The receiving process is gone. If its machine is up, it responds with a reset.
       if (node.isMachineUp) this.#lose(from, 'connection reset')
       return
     }
@@ -246,7 +246,7 @@ class Stream {
     })
   }
 
-  /** This end decides to close; the other hears of it behind everything that was sent. */
+  /** Closes this end. The other end learns of it after all data sent before. */
   close(end: End, reason: string): void {
     if (end.isClosed) return
     end.isClosed = true
@@ -275,7 +275,7 @@ class Stream {
     scheduler.at(Math.max(at, end.lastArrival + 0.0001), look)
   }
 
-  /** A process is gone. */
+  /** Called when the process at this end has ended. */
   leave(end: End, silent: boolean): void {
     end.isClosed = true
     end.queue.length = 0
@@ -288,7 +288,7 @@ class Stream {
     }
   }
 
-  /** One end learns that the stream is over; the other end is closed already or learns by itself. */
+  /** Notifies one end that the stream is over, and then the other end if that is still open. */
   #lose(end: End, reason: string): void {
     const other = this.#other(end)
     if (!end.isClosed) {
@@ -303,7 +303,7 @@ class Stream {
     }
   }
 
-  /** Both ends learn it now. */
+  /** Notifies both ends at once. */
   break(reason: string): void {
     if (this.isBroken) return
     this.isBroken = true
@@ -315,6 +315,6 @@ class Stream {
     }
   }
 
-  /** In a later turn: close() does not call back into its caller. */
+  /** Deferred, so that `close()` does not call back into its caller. */
   #say(end: End, reason: string): void { end.env.post(0.01, () => { end.handler?.onClose(reason) }) }
 }

@@ -1,6 +1,6 @@
 import { hashText } from './random.js'
 
-/** One thing that happened. Text is built only when somebody reads it. */
+/** An event of a run. A function as `detail` is called only when the text is needed. */
 export interface TraceEvent {
   readonly time: number
   readonly node: string
@@ -12,8 +12,8 @@ export interface TraceEvent {
 const keptPerRegion = 40
 
 /**
- * What happened: a rolling hash of everything (two runs of one seed must agree on it) and the last events of each region
- * (region 0: of no region) for reports.
+ * The record of a run: a rolling hash of all events, on which two runs of a seed must agree, and the last events of each region
+ * for failure reports. Region 0 holds the events that belong to no region.
  */
 export class Trace {
   #high = 0x811c9dc5
@@ -21,7 +21,7 @@ export class Trace {
   readonly #byRegion = new Map<number, TraceEvent[]>()
   readonly #kindHash = new Map<string, number>()
 
-  /** @param print every event as it comes: `--log full` */
+  /** @param print  receives every event as it happens, for `--log full` */
   constructor(readonly print: ((text: string) => void) | undefined) {}
 
   /** 16 hex digits. */
@@ -50,7 +50,7 @@ export class Trace {
     this.print?.(formatEvent(event))
   }
 
-  /** For who reads everything as it comes; no part of the story that is hashed. */
+  /** Prints an event for `--log full` without adding it to the hash. */
   say(event: TraceEvent): void { this.print?.(formatEvent(event)) }
 
   last(region: number, count: number): readonly TraceEvent[] {
@@ -72,7 +72,7 @@ export function formatEvent(event: TraceEvent): string {
   return `${event.time.toFixed(1).padStart(10)}  ${event.node.padEnd(10)} ${region.padStart(5)}  ${event.kind.padEnd(14)} ${detail}`
 }
 
-/** 32 bits over bytes, eight at a time where it can. */
+/** A 32-bit FNV-1a hash, seeded with the length. */
 export function hashBytes(bytes: Uint8Array): number {
   let hash = 0x811c9dc5 ^ bytes.length
   for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193)

@@ -1,21 +1,21 @@
 import { emptyBytes } from '../common/bytes.js'
 import type { FrameReader } from '../wire/frame.js'
 
-/** What all connections of a server hold of others' bytes. */
+/** The request bytes that all connections of a server hold in memory. */
 export interface Held {
   inboxBytes: number
 }
 
 interface Message { readonly bytes: Uint8Array; readonly arrivedAtMs: number }
 
-/** Messages of one connection that have arrived, and the reader that walks through the first of them. */
+/** The received messages of one connection, and the reader that iterates over the first. */
 export class Inbox {
   readonly #held: Held
   readonly #reader: FrameReader
   readonly #next: Message[] = []
   #bytes = 0
   #isReading = false
-  /** When what the reader reads came: time-outs count from there. */
+  /** When the current message arrived. Request timeouts count from then. */
   arrivedAtMs = 0
 
   constructor(held: Held, reader: FrameReader) {
@@ -23,7 +23,7 @@ export class Inbox {
     this.#reader = reader
   }
 
-  /** The message that is read counts until its end: decoded values are views into it. */
+  /** Includes the whole current message until it is finished, because decoded values are views into it. */
   get bytes(): number { return this.#bytes }
   get isEmpty(): boolean { return this.#next.length === 0 && (!this.#isReading || this.#reader.isAtEnd) }
 
@@ -35,7 +35,7 @@ export class Inbox {
     else this.#read(bytes, arrivedAtMs)
   }
 
-  /** The reader is at the end of its message. @returns whether there is another */
+  /** Releases the finished message and moves to the next. @returns whether there is one */
   advance(): boolean {
     this.#letGo()
     const next = this.#next.shift()

@@ -8,7 +8,7 @@ export const maxMessageHeader = 'karst-max-message-size'
 
 const warnEveryMs = 60_000
 
-/** What a listener reads from an upgrade request: the value of `maxMessageHeader`, or '' when it is absent. */
+/** Whether the client promises small messages. @param announced  the value of `maxMessageHeader`, or '' if it is absent */
 const announcesSmall = (announced: string): boolean => /^\d+$/.test(announced) && Number(announced) <= transportLimits.pieceBytesMax
 
 /**

@@ -4,19 +4,19 @@ import type { Client, Share } from '../common/quota.js'
 import { err } from '../common/result.js'
 import type { Requests, Responses, RpcName, RpcResult } from '../wire/messages.js'
 
-/** A page of rows or values: what the answer to a large read may hold, and what is kept free for it. */
+/** The memory reserved for the response to a large read: one page of rows or values. */
 const pageBytes = limits.responseBytesMax
 /** A page is smaller than the largest value, so a get of a few keys needs no more memory than a get of one, and little more time. */
 const smallGetKeysMax = 16
 const routeBytes = 512
 const routesMax = 4_096
-/** What a server that has no room asks for. */
+/** The backoff that an overloaded server requests. */
 export const busyBackoffMs = 100
 
 /**
- * What a small request may bring down on us: reads whose answers are pages. They begin only when their answer has room.
- * Not those that wait for others, as for a lock: these could wait for the room that the first ones hold.
- * @returns the largest answer, or 0 for a request whose answer is about as small as itself, or one value
+ * The response memory that a request must reserve before it starts, because a small read can produce a whole page. Requests
+ * that may wait for others, as for a lock, reserve none: those others could be waiting for the same memory.
+ * @returns the largest response size, or 0 if the response is about as small as the request, or one value
  */
 export function reservedBytes(name: RpcName, request: Requests[RpcName]): number {
   switch (name) {
@@ -34,13 +34,13 @@ export function reservedBytes(name: RpcName, request: Requests[RpcName]): number
 }
 
 /**
- * Values came for many gets at once, later than they were asked for, and the first of them have filled the connection's
- * share: the others are asked to come again. A swap has happened, so it cannot be.
+ * Replaces a response with values by an error. Many gets may complete at once, after the first have filled the connection's
+ * share, and the rest must be retried. A compare-and-swap has already happened, so it becomes Undetermined.
  */
 export function withoutValues(name: RpcName, result: RpcResult<RpcName>): RpcResult<RpcName> {
   if (!result.ok) return result
   const reason = 'responses are not being read'
-  // Who asks for a lock again is told the same.
+  // Repeating a lock request returns the same result, so it can be retried too.
   const again = name === 'RawGet' || name === 'KvGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
   if (again) return err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs })
   return name === 'RawCas' ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` }) : result
@@ -57,9 +57,9 @@ export function unreservedBytes(name: RpcName, result: RpcResult<RpcName>): numb
 const overrunFactor = 4
 
 export interface RoomLimits {
-  /** Of all connections together. */
+  /** The limit for all connections together. */
   readonly bytesMax: number
-  /** Of one connection. */
+  /** The limit for one connection. */
   readonly shareBytesMax: number
 }
 
@@ -95,7 +95,7 @@ export class ResponseMemory {
     return this.#heldBytes > overrunFactor * this.#limits.bytesMax || (share !== undefined && share.held > 0 && !share.allows(0))
   }
 
-  /** @param own what the asking connection holds. @returns false: not now */
+  /** Reserves memory. @param own what the connection already holds @returns false if the request must wait */
   tryTake(own: number, bytes: number, share?: Share): boolean {
     const free = this.#freeBytes
     const max = own === 0 ? free : Math.min(this.#limits.shareBytesMax, free / 2)
@@ -104,7 +104,7 @@ export class ResponseMemory {
     return true
   }
 
-  /** What is held came to be more, or less. */
+  /** Adjusts the held bytes, up or down. */
   change(bytes: number, share?: Share): void {
     this.#heldBytes += bytes
     share?.change(bytes)

@@ -22,31 +22,31 @@ import { WriterPool } from './writer-pool.js'
 
 export interface RpcServerOptions {
   readonly env: Env
-  /** `host:port`; port 0 takes a free one. */
+  /** `host:port`; port 0 picks a free port. */
   readonly address: string
   /** Default: the network of `env`. */
   readonly network?: Pick<Network, 'listen'> | undefined
-  /** Asked for every connection: the cluster id may become known later. */
+  /** Called for every connection, because the cluster id may become known later. */
   readonly hello: () => Hello
-  /** Stores and members of PD that connect must know it. */
+  /** Stores and PD members that connect must prove that they know it. */
   readonly secret: ClusterSecret
-  /** Of nodes that others of their role speak to; one for all that a node listens on and dials. */
+  /** For nodes that peers of their own role connect to. One instance serves all of a node's listeners and outgoing links. */
   readonly bearers?: Incarnations | undefined
   readonly handlers: RpcHandlers
-  /** Raft from other stores; without it raft frames are refused. Bytes are owned. */
+  /** Receives Raft messages from other nodes; the bytes are owned. Without it, Raft frames are refused. */
   readonly onRaft?: ((envelope: RaftEnvelope) => void) | undefined
   readonly budgets?: ServerBudgets | undefined
 }
 
 export interface RpcServer {
-  /** The real one, also when port 0 was asked for. */
+  /** The bound address, with the actual port if port 0 was requested. */
   readonly address: string
   metrics(): Record<string, number>
-  /** Stops listening and ends all connections. */
+  /** Stops listening and closes all connections. */
   close(): void
 }
 
-/** Rejects when the address is taken or malformed. */
+/** Starts an RPC server. Rejects if the address is in use or malformed. */
 export async function listenRpc(options: RpcServerOptions): Promise<RpcServer> {
   const server = new Server(options)
   await server.listen(options.network ?? options.env.network, options.address)
@@ -61,11 +61,11 @@ const counterNames = [
 ]
 
 const warningMsMin = 1_000
-/** The same refusal is said again after so long; so many different ones are remembered. */
+/** The same refusal is logged again after this time. At most `refusalsMax` different ones are remembered. */
 const refusalAgainMs = 60_000
 const refusalsMax = 64
 
-/** Whatever a node says of itself: frames are put together here. */
+/** Always announces the `pieces` feature, because this server reassembles frames whatever the node's own Hello says. */
 const joining = (hello: Hello): Hello => ({ ...hello, features: (hello.features ?? 0n) | features.pieces })
 
 class Server implements RpcServer {
@@ -84,7 +84,7 @@ class Server implements RpcServer {
   #isClosed = false
   #warnedAtMs = -Infinity
   #unsaid = 0
-  /** Why connections were refused, and when that was said last. */
+  /** The time at which each reason for refusing a connection was last logged. */
   readonly #refusals = new Map<string, number>()
 
   constructor(options: RpcServerOptions) {
@@ -160,7 +160,7 @@ class Server implements RpcServer {
     this.#listener?.close()
   }
 
-  /** Strangers may send damage as fast as they like; the log takes a line a second, and counters take the rest. */
+  /** Logs at most one line a second, because unauthenticated clients can send damaged frames at any rate. Counters record the rest. */
   #warn(event: string, fields: LogFields): void {
     const nowMs = this.#env.clock.monotonicMs()
     if (event.startsWith('transport.refuse') && this.#wasSaid(`${event} ${String(fields.reason)}`, nowMs)) return
@@ -173,7 +173,7 @@ class Server implements RpcServer {
     this.#unsaid = 0
   }
 
-  /** Two that must not talk try again and again. */
+  /** Suppresses repeats of one refusal, because incompatible nodes keep redialling. */
   #wasSaid(words: string, nowMs: number): boolean {
     if (nowMs - (this.#refusals.get(words) ?? -Infinity) < refusalAgainMs) return true
     if (this.#refusals.size >= refusalsMax) this.#refusals.clear()
@@ -181,7 +181,7 @@ class Server implements RpcServer {
     return false
   }
 
-  /** One deferred call for all connections that have something to say this turn. */
+  /** Schedules one flush for all connections that have responses in this event-loop iteration. */
   #onDirty(connection: ServerConnection): void {
     if (this.#dirty.push(connection) === 1) this.#env.defer(this.#flush)
   }
@@ -193,7 +193,7 @@ class Server implements RpcServer {
     this.#turns.ended()
   }
 
-  /** While large reads wait for room, it is looked after who keeps it; while frames are not finished, how long that takes. */
+  /** Checks periodically for stalled clients while large reads wait or connections are paused, and for expired incomplete frames. */
   #armBeat(): void {
     if (this.#isClosed || this.#beatTimer !== undefined) return
     this.#beatTimer = this.#env.setTimer(transportLimits.beatMs, () => {

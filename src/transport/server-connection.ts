@@ -28,29 +28,29 @@ import type { TurnTaker } from './turns.js'
 import type { Unfinished } from './unfinished.js'
 import { WaitingReads } from './waiting-reads.js'
 
-/** Frame kinds from here to the response bit are requests; below are control frames. */
+/** Frame kinds from this up to the response bit are requests. Lower ones are control frames. */
 const requestKindMin = 16
-/** The clock is asked after so many frames, or so many units, of a turn. */
+/** While serving a connection, the clock is read after this many frames or work units. */
 const framesPerLook = 8
 const unitsPerLook = 64
 
 /**
- * One accepted connection: Hello first, then requests and raft in, answers of a turn out as one message. Turns decide when
- * what has arrived is served, and how much of it at a time.
+ * One accepted connection. After the handshake it receives requests and Raft messages, and sends the responses of each
+ * event-loop iteration as one message. `Turns` decides when and how much of its input is served.
  */
 // hot path: bench/micro/transport.ts
 export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinished {
   readonly #parts: ServerParts<ServerConnection>
   readonly #connection: Connection
   readonly #reader = new FrameReader()
-  /** Answers of the turn at hand. */
+  /** The responses of the current event-loop iteration. */
   #written: FrameWriter | undefined
   readonly #cancelled = new CancelledRequests()
   readonly #inbox: Inbox
   readonly #joiner: FrameJoiner
   readonly #large = new WaitingReads()
   deficit = 0
-  /** Of the turn at hand, in units. */
+  /** The work units spent in the current call of `serve`. */
   #cost = 0
   readonly #memory: ConnectionMemory
   #sentBytes = 0
@@ -78,11 +78,11 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   get waitingReads(): number { return this.#large.size }
   get #writer(): FrameWriter { return this.#written ??= this.#parts.writers.take() }
   get #peer(): Hello | undefined { return this.#handshake.peer }
-  /** Proven: what it claims counts for nothing before. */
+  /** Whether the remote side is an authenticated node. Its claimed role does not count before the proof. */
   get isPeer(): boolean { return this.#peer !== undefined && this.#peer.role !== 'client' }
   get isLimited(): boolean { return isLimited(this.#connection) }
   get hasMore(): boolean { return !this.#inbox.isEmpty && !this.#isHeld }
-  /** Not even refusals are made for one that reads none of them. */
+  /** A client that reads no responses is not served at all, not even with errors. */
   get #isHeld(): boolean { return this.#memory.unreadBytes > transportLimits.unreadBytesHeld && !this.isPeer }
 
   bufferedBytes(): number { return this.#isClosed ? 0 : this.#connection.bufferedBytes() }
@@ -98,7 +98,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     }
     this.#joiner.take(bytes, env.clock.monotonicMs())
     if (this.#joiner.bytes > 0) this.#parts.awaitRest()
-    // One frame: who speaks is found out at once, whatever waits.
+    // Serve one frame at once, so that the handshake never waits behind other connections.
     if (isGreeting) this.serve(0)
     if (this.#isClosed) return
     turns.arrived(this)
@@ -142,7 +142,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
       lookedAt = this.#cost
       if ((work.now() - startMs) * 1_000 >= limit) break
     }
-    // What ended with the limit is let go of, too.
+    // Release a message that ended exactly at the limit.
     if (!this.#isClosed && this.#inbox.isEmpty) this.#inbox.advance()
     if (this.#inbox.isEmpty) this.#context = undefined
     if (this.#isPaused && this.#inbox.bytes < transportLimits.inboxPauseBytes / 2) this.#pause(false)
@@ -153,7 +153,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (this.#isPaused === isPaused || this.#connection.pause === undefined) return
     this.#isPaused = isPaused
     this.#connection.pause(isPaused)
-    // Nothing is heard of one that is not read from, not even its end.
+    // A paused connection reports nothing, not even its close, so it must be checked periodically.
     if (isPaused) this.#parts.watch()
   }
 
@@ -163,7 +163,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     if (!this.#memory.reserve(read.reserveBytes)) return 'noRoom'
     this.#large.delete(read.id)
     this.#inFlight++
-    // Not the inbox's reader, which may be in the middle of a message.
+    // Use a new reader, because the inbox's may be in the middle of a message.
     const reader = new FrameReader()
     reader.reset(read.frame)
     reader.next()
@@ -185,12 +185,12 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   get isPaused(): boolean { return this.#isPaused }
 
   /**
-   * Once a second while large reads wait for room, or a connection is paused. Ends one that reads nothing.
-   * @param areOthersWaiting for what it holds
+   * Closes a connection that has stopped reading. Called once a second while large reads wait for memory or a connection is paused.
+   * @param areOthersWaiting whether other connections need the memory that it holds
    */
   beat(areOthersWaiting: boolean): void {
     if (this.#isClosed) return
-    // Of ten thousand who have read everything nobody needs to be asked.
+    // Skip the call for connections with nothing unread, of which there may be ten thousand.
     if (this.#memory.unreadBytes > 0) this.#accountUnread()
     const stalledMs = this.#stall.look(this.#sentBytes, this.#memory.unreadBytes)
     if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax) this.#dropSlow('responses are unread while others wait')
@@ -205,7 +205,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#end()
   }
 
-  /** Everything that was answered this turn leaves as one message. */
+  /** Sends all responses of this event-loop iteration as one message. */
   flush(): void {
     this.#isDirty = false
     const writer = this.#written
@@ -232,7 +232,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     return { kind: 'UnknownKind', frameKind: kind }
   }
 
-  /** Before it is known who speaks. */
+  /** Handles a frame that arrives before the handshake is complete. */
   #onStranger(frame: FrameReader): FrameError | undefined {
     const { awaits } = this.#handshake
     if (frame.kind === FrameKind.ProtocolError) return this.#onProtocolError(frame)
@@ -316,7 +316,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#answer(name, id, err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs }), frameBytes, 0)
   }
 
-  /** A large read stands aside; what came behind it goes on. */
+  /** Queues a large read until its response fits. The requests after it continue. */
   #wait(name: RpcName, frame: FrameReader, frameBytes: number, reserveBytes: number): void {
     const copy = copyBytes(frame.bytes.subarray(frame.bodyStart - frameHeaderBytes, frame.bodyEnd))
     const isTaken = this.#large.push({
@@ -332,7 +332,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   ): void {
     const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
     if (handler !== undefined) {
-      // What a handler throws is a broken invariant: nobody catches it here, the process ends.
+      // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
       const own = name === 'Query' ? this.#cancelled.stoppable(id, context) : context
       handler(request, this.#responder(name, id, frameBytes, reserveBytes), own)
       return
@@ -350,7 +350,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     }
   }
 
-  /** One for all requests of a message. */
+  /** Creates the context that all requests of one message share. */
   #contextAt(arrivedAtMs: number): RpcHandlerContext {
     const [{ role, nodeId, features }, { remote, identity }] = [this.#peer!, this.#connection]
     return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true }
@@ -377,7 +377,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#markDirty()
   }
 
-  /** The answer has left, or is a small one. */
+  /** Releases a reservation once the response has been sent or has turned out to be small. */
   #giveBack(reserveBytes: number): void {
     this.#ensureRoom()
     this.#memory.unreserve(reserveBytes)
@@ -402,7 +402,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
   #onRaft(frame: FrameReader): FrameError | undefined {
     const { onRaft, counters } = this.#parts
     const { role, nodeId } = this.#peer!
-    // Stores speak raft with stores, and members of PD with members.
+    // Raft runs only between nodes of the same role: stores with stores, and PD members with PD members.
     if (onRaft === undefined || role === 'client' || role !== this.#handshake.ownRole || nodeId === 0) {
       return { kind: 'UnknownKind', frameKind: frame.kind }
     }
@@ -443,7 +443,7 @@ export class ServerConnection implements ConnectionHandler, TurnTaker, Unfinishe
     this.#protocolError(describeFrameError(error))
   }
 
-  /** It would not read a ProtocolError either, but whoever looks at what it left unread finds the reason at its end. */
+  /** Disconnects a client that is not reading. The reason is still sent, so that it is at the end of the unread data. */
   #dropSlow(reason: string): void {
     this.#parts.counters.add('transport_slow_clients_total')
     this.#parts.warn('transport.slow-client', { remote: this.#connection.remote, reason, unreadBytes: this.#memory.unreadBytes })

@@ -31,20 +31,20 @@ export interface ServerParts<C extends TurnTaker> {
   readonly held: Held
   /** The bytes of requests that are running, or waiting for response memory. */
   readonly requests: Quota
-  /** For requests of clients. */
+  /** For the requests of clients. */
   readonly slab: ByteSlab
   readonly decoder: FrameDecoder
   readonly writers: WriterPool
   readonly work: WorkClock
   readonly unfinished: UnfinishedFrames
   readonly warn: (event: string, fields: LogFields) => void
-  /** Somebody's frame goes on in a later message, if one comes. */
+  /** Called when a connection has an incomplete frame, to enforce the limits on those. */
   readonly awaitRest: () => void
-  /** It is to be looked after this connection once a second. */
+  /** Requests a check of the connections once a second. */
   readonly watch: () => void
   /** A response was refused for lack of memory: connections that do not read are to be closed. */
   readonly needRoom: () => void
-  /** Something was written; flush() is due at the end of the turn. */
+  /** Called when a response was written, so that flush() runs at the end of the event-loop iteration. */
   readonly onDirty: (connection: C) => void
   readonly onClosed: (connection: C) => void
 }

@@ -1,27 +1,27 @@
-/** A connection that has sent the beginning of a frame. */
+/** A connection that has sent part of a frame. */
 export interface Unfinished {
-  /** Proven: what it sends are frames of ours, and few. */
+  /** Whether it is an authenticated node, whose frames are trusted and not counted. */
   readonly isPeer: boolean
   /** Its certificate is below admin. */
   readonly isLimited?: boolean
-  /** Nobody waits for the rest any more. */
+  /** Closes the connection, without waiting for the rest of the frame. */
   giveUp(reason: string): void
 }
 
 export interface UnfinishedLimits {
-  /** Of all connections together. */
+  /** The limit for all connections together. */
   readonly bytesMax: number
-  /** From the beginning of a frame to its end. */
+  /** The time allowed between the start and the end of a frame. */
   readonly msMax: number
 }
 
 /**
- * What all clients and strangers of a server hold of frames whose end has not come. When it is too much, the one that has
- * been at it for longest goes: who is busy sending is done soon.
+ * Limits the memory that a server's clients hold in incomplete frames. Above the limit, the connection with the oldest one is
+ * closed, because a client that is really sending finishes quickly.
  */
 export class UnfinishedFrames {
   readonly #limits: UnfinishedLimits
-  /** When each began, the oldest first. */
+  /** When each incomplete frame began, oldest first. */
   readonly #sinceMs = new Map<Unfinished, number>()
   #bytes = 0
 
@@ -49,7 +49,7 @@ export class UnfinishedFrames {
     }
   }
 
-  /** To be called once a second while there are any. */
+  /** Closes the connections whose frame has timed out. Call it once a second while any is incomplete. */
   expire(nowMs: number): void {
     for (const [one, sinceMs] of this.#sinceMs) {
       if (nowMs - sinceMs < this.#limits.msMax) return

@@ -1,7 +1,7 @@
 import type { RpcName } from '../wire/messages.js'
 import { transportLimits } from './limits.js'
 
-/** A large read that has arrived and not begun. Its frame is a copy of its own: the message it came in is not kept for it. */
+/** A large read that has not started. Its frame is a copy, so that it does not keep its whole message alive. */
 export interface WaitingRead {
   readonly name: RpcName
   readonly id: number
@@ -10,7 +10,7 @@ export interface WaitingRead {
   readonly arrivedAtMs: number
 }
 
-/** The large reads of one connection, first come first begun. */
+/** The waiting large reads of one connection, in arrival order. */
 export class WaitingReads {
   #reads = new Map<number, WaitingRead>()
   #bytes = 0
@@ -18,7 +18,7 @@ export class WaitingReads {
   get size(): number { return this.#reads.size }
   get bytes(): number { return this.#bytes }
 
-  /** @returns false: too many wait, or this id does already */
+  /** @returns false if the queue is full or already has this id */
   push(read: WaitingRead): boolean {
     const { largeWaitingMax, largeWaitingBytesMax } = transportLimits
     if (this.#reads.size >= largeWaitingMax || this.#bytes + read.frame.length > largeWaitingBytesMax) return false
@@ -33,7 +33,7 @@ export class WaitingReads {
     return undefined
   }
 
-  /** @returns whether it was there: then it has not begun and never will */
+  /** @returns whether the read was waiting, in which case it will never start */
   delete(id: number): boolean {
     const read = this.#reads.get(id)
     if (read === undefined) return false

@@ -16,17 +16,17 @@ import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
 import type { MessageSink } from './ws-reader.js'
 
-/** A peer that does not answer our close is cut off after this. */
+/** A server that does not respond to a close frame within this time is disconnected. */
 const closeMsMax = 500
-/** A close reason on the wire holds 123 bytes. */
+/** A WebSocket close reason holds at most 123 bytes. */
 const reasonCharsMax = 40
 const answerBytesMax = 16 << 10
 const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
 /**
- * A connection we made: a WebSocket client on a TCP or TLS socket, for the sake of the memory it reads into (ws-reader.ts). Its end
- * reaches the handler once: from the socket, or in a later turn after close().
+ * An outgoing connection: a WebSocket client on a TCP or TLS socket. It is not a library's, so that it controls its read buffer
+ * (ws-reader.ts). The handler gets one `onClose`: from the socket, or asynchronously after close().
  */
 export class DialledSocket implements Connection, MessageSink {
   readonly #env: Env
@@ -47,7 +47,7 @@ export class DialledSocket implements Connection, MessageSink {
     this.#onGone = onGone
   }
 
-  /** Who dials has a deadline of its own (link.ts). */
+  /** Connects without a timeout, because the caller has its own (link.ts). */
   dial(place: HostAndPort, tls?: TlsCredentials): void {
     const key = Buffer.from(Array.from({ length: 16 }, () => this.#env.random.below(256))).toString('base64')
     const accept = createHash('sha1').update(key + websocketGuid).digest('base64')
@@ -89,7 +89,7 @@ export class DialledSocket implements Connection, MessageSink {
     socket.end(`${refusalHeader}: ${problem}\r\n`, () => socket.destroy())
   }
 
-  /** @returns is the other side a WebSocket from now on? */
+  /** Parses the server's response to the upgrade request. @returns whether the WebSocket is now open */
   #hasAgreed(accept: string): boolean {
     const unread = Buffer.from(this.#reader.unread)
     const end = unread.indexOf('\r\n\r\n')
@@ -126,7 +126,7 @@ export class DialledSocket implements Connection, MessageSink {
     if (this.#isEnded || this.#isClosing || !this.#isOpen || tcp?.writable !== true) return false
     const fits = bytes.length <= transportLimits.pieceBytesMax
     const fd = fits && tcp.writableLength === 0 ? descriptorOf(tcp) : -1
-    // The socket gets memory of its own: the kernel may take it later, and the caller reuses its buffer at once.
+    // Give the socket a copy: the kernel may take the bytes later, and the caller reuses its buffer at once.
     const unsent = fd < 0 ? messagesToServer(bytes, this.#pieceBytesMax) : sendAtOnce(fd, bytes)
     if (unsent !== undefined) tcp.write(unsent)
     return true
@@ -143,19 +143,19 @@ export class DialledSocket implements Connection, MessageSink {
     else this.#tcp?.destroy()
   }
 
-  /** For a dial that is not even tried. */
+  /** Fails the connection without attempting to dial. */
   refuse(reason: string): void { this.#endLater(reason) }
 
-  /** The network is closed: nothing is waited for. */
+  /** Destroys the socket without a close handshake, because the network is closing. */
   terminate(): void {
     this.#endLater('the network is closed')
     this.#tcp?.destroy()
   }
 
-  // MessageSink
+  // ---- MessageSink
   get isDeaf(): boolean { return this.#isClosing || this.#tcp?.destroyed !== false }
   onFrames(bytes: Uint8Array): void { if (!this.#isEnded) this.#handler.onMessage(bytes) }
-  /** Who does not read our answers gets no more of them. */
+  /** A server that is not reading gets no more pongs. */
   onPing(payload: Uint8Array): void {
     if (this.bufferedBytes() < transportLimits.messageBytesSoft) this.#tcp?.write(controlToServer('pong', payload))
   }

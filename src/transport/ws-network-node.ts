@@ -23,11 +23,11 @@ import { messageToClient } from './ws-message.js'
 /** Loaded on first use: a store on uWebSockets.js never needs it. */
 const library = () => createRequire(import.meta.url)('ws') as { readonly WebSocketServer: typeof WebSocketServer }
 
-/** Whoever does not answer our close is cut off after this. */
+/** A client that does not respond to a close frame within this time is disconnected. */
 const closeMsMax = 500
 const upgradeHeaderBytesMax = 8 << 10
 const beatMs = 1_000
-/** After half of the time that it may be silent, a connection is pinged. */
+/** A connection is pinged after half of the time for which it may be silent. */
 const pingMs = transportLimits.silentMsMax / 2
 
 const upgrader = (maxPayload: number): WebSocketServer => new (library().WebSocketServer)({
@@ -42,7 +42,7 @@ interface Upgraded {
   readonly freeSlot: (() => void) | undefined
 }
 
-/** The `ws` package on node:http. */
+/** A listener that uses the `ws` package on node:http. */
 export class WsListener implements Listener {
   readonly #env: Env
   readonly #place: HostAndPort
@@ -73,7 +73,7 @@ export class WsListener implements Listener {
     this.#place = place
     this.#accept = accept
     this.#onGone = onGone
-    // Those, too, that have not even asked for an upgrade.
+    // This also limits the connections that have not requested an upgrade yet.
     this.#http.maxConnections = limits.connectionsMax + provingMax
     this.#http.headersTimeout = this.#http.requestTimeout = transportLimits.handshakeMsMax
     this.#http.on('upgrade', (request, socket, head) => { this.#onUpgrade(request, socket, head) })
@@ -81,7 +81,7 @@ export class WsListener implements Listener {
 
   get address(): string { return formatAddress(this.#place) }
 
-  /** @returns false when the address cannot be had */
+  /** @returns false if the address cannot be bound */
   listen(): Promise<boolean> {
     return new Promise(resolve => {
       this.#http.once('error', () => resolve(false))
@@ -172,7 +172,7 @@ export class WsListener implements Listener {
 }
 
 class WsSocket implements LowerSocket {
-  /** It was heard from since the last beat. */
+  /** Whether the client has sent anything since the last check. */
   isAlive = true
   readonly #ws: WebSocket
   readonly #tcp: Socket
@@ -198,7 +198,7 @@ class WsSocket implements LowerSocket {
     setTimeout(() => this.terminate(), closeMsMax).unref()
   }
 
-  /** Who is not read from cannot be heard. */
+  /** Pings the client, or disconnects it if it was silent. A paused connection is skipped, because its pongs are not read. */
   beat(): void {
     if (this.#isPaused) return
     if (!this.isAlive) return this.terminate()

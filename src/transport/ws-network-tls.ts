@@ -8,7 +8,7 @@ import type { Identity } from '../common/roles.js'
 import type { LoadedTls, TlsCredentials } from './ws-network-credentials.js'
 import { certificateProblem, handshakeFailure, refusalHeader } from './tls-errors.js'
 
-/** From the first moment of a connection until it is admitted. A refused one is closed by then too. */
+/** The time allowed from a connection's start until it is admitted. A refused one is closed by then too. */
 const handshakeMsMax = 10_000
 /** Beyond this many connections that are not admitted yet, the oldest is closed: silent ones must not use up a listener's slots. */
 const pendingMax = 1_024

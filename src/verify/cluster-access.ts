@@ -10,7 +10,7 @@ import { isAlive } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
 import { waitFor } from './waiting.js'
 
-/** Of each region, in the clusters of these runs. */
+/** Replicas per region in the clusters that these runs start. */
 export const replicas = 3
 
 export const engineKeyOfText = (key: string): Uint8Array => engineKeyOf(wireKey(0, utf8(key)))
@@ -19,7 +19,7 @@ export function connectTo(pdAddresses: readonly string[], timeoutMs: number): Co
   return openConnection({ name: 'verify', log: noLog, pdAddresses, timeoutMs, tls: commandTls() })
 }
 
-/** Until a write is acknowledged. @returns how long that took, ms */
+/** Waits until a write is acknowledged. @returns the time it took, in ms */
 export async function waitServing(connection: Connection, timeoutMs: number, key = 'verify/serving'): Promise<number> {
   const startMs = performance.now()
   await waitFor('the first acknowledged write', timeoutMs, async () => {
@@ -29,13 +29,13 @@ export async function waitServing(connection: Connection, timeoutMs: number, key
   return performance.now() - startMs
 }
 
-/** What the store behind a process knows of the replicas it has; empty when it does not answer. */
+/** The replicas that a store process reports; empty if it does not respond. */
 export async function peersOn(connection: Connection, node: NodeProcess, regionId: RegionId | 0): Promise<readonly PeerInfo[]> {
   const answer = await connection.channel(node.address).call('ListPeers', { regionId: regionId as RegionId }, { timeoutMs: 3_000 })
   return answer.answered && answer.result.ok ? answer.result.value.peers : []
 }
 
-/** The process that leads the region of `key`, by what the stores themselves say: PD hears of it later. */
+/** The process that leads the region of `key`. It asks the stores, because PD learns of a new leader later. */
 export async function leaderNode(
   cluster: ProcessCluster, connection: Connection, key: string | Uint8Array,
 ): Promise<NodeProcess | undefined> {
@@ -49,12 +49,12 @@ export async function leaderNode(
   return best?.node
 }
 
-/** Which store is which process: by address. */
+/** Finds a process's store id by its address. */
 export async function storeIdOf(connection: Connection, node: NodeProcess): Promise<StoreId | undefined> {
   return (await connection.pd.getStores()).find(store => store.address === node.address)?.storeId
 }
 
-/** The region of the first key has voters on so many stores and PD knows its leader. */
+/** Waits until the first region has at least `stores` voters and PD knows its leader. */
 export async function waitReplicated(connection: Connection, stores: number, timeoutMs: number): Promise<void> {
   await waitFor(`${stores} replicas of the first region`, timeoutMs, async () => {
     const route = await connection.pd.getRegion(engineKeyOfText('verify'))
@@ -63,9 +63,9 @@ export async function waitReplicated(connection: Connection, stores: number, tim
   }, 50)
 }
 
-/** Every replica has applied what its leader had committed when this was first asked. */
+/** Waits until every replica has applied what its leader had committed at the first poll. */
 export async function waitCaughtUp(cluster: ProcessCluster, connection: Connection, timeoutMs: number): Promise<void> {
-  // Under load a follower is always a moment behind: what counts is a mark that stands still.
+  // Under load a follower always lags slightly, so the target index is fixed once.
   const marks = new Map<RegionId, number>()
   await waitFor('all replicas caught up', timeoutMs, async () => {
     const all = (await Promise.all(cluster.stores.map(node => peersOn(connection, node, 0)))).flat()
@@ -81,7 +81,7 @@ export async function waitCaughtUp(cluster: ProcessCluster, connection: Connecti
   }, 50)
 }
 
-/** Hands a region over and waits until its store leads it. */
+/** Transfers the leadership of the region of `key` to `node`, and waits until it leads. */
 export async function transferTo(connection: Connection, node: NodeProcess, key: string | Uint8Array, timeoutMs: number): Promise<void> {
   const toStoreId = await waitFor('the id of a store', timeoutMs, () => storeIdOf(connection, node))
   await waitFor(`${node.kind}-${node.index} leading`, timeoutMs, async () => {

@@ -1,4 +1,4 @@
 import { loopbackPorts } from '../server/network/loopback-ports.js'
 
-/** Any ports of loopback, all different, that a process finds free again when it is killed and restarted. */
+/** Distinct loopback ports that are still free when a killed process restarts. */
 export const freePorts = (count: number): Promise<number[]> => loopbackPorts(new Array<number>(count).fill(0))

@@ -1,20 +1,20 @@
 import { closeSync, openSync, writeSync } from 'node:fs'
 
-/** One line of a history: docs/PROTOCOL.md says nothing of it, src/verify/README.md does. */
+/** One line of a history. src/verify/README.md describes the format. */
 export interface HistoryLine {
   readonly process: number | 'nemesis'
   readonly type: 'invoke' | 'ok' | 'fail' | 'info'
   readonly f: string
   readonly key?: string
   readonly value?: unknown
-  /** Of a transaction that is committed. */
+  /** Set for a committed transaction. */
   readonly commit_ts?: string
   readonly time_ns: string
 }
 
 /**
- * Records what clients did on one monotonic clock. `invoke` is written before the request leaves; `fail` only when the
- * operation certainly did not happen; everything unknown is `info`.
+ * Records client operations on one monotonic clock. `invoke` is written before the request is sent. `fail` means that the
+ * operation certainly did not happen, and every unknown outcome is `info`.
  */
 export class HistoryRecorder {
   readonly lines: HistoryLine[] = []

@@ -3,14 +3,14 @@ import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { networkInterfaces } from 'node:os'
 
-/** This machine, or this user, cannot have hosts. */
+/** Network namespaces are not available on this machine or to this user. */
 export class HostsError extends Error {}
 
-/** Packets from one host to another, by their IP addresses. */
+/** A rule that drops packets from one IP address to another. */
 export interface Cut {
   readonly from: string
   readonly to: string
-  /** Only those to this port: connections that were dialled the other way go on. */
+  /** Drop only packets to this port, so that connections dialled in the other direction keep working. */
   readonly port?: number
 }
 
@@ -36,12 +36,12 @@ export async function runInOwnNetwork(args: readonly string[]): Promise<number> 
 }
 
 /**
- * Network namespaces on one bridge, each with an address and a firewall of its own. The bridge is in the namespace of this process
- * (`runInOwnNetwork`). None of them has a name, so the kernel removes them with their last process, however that ends; the machine's
- * own network is never touched.
+ * Network namespaces on one bridge, each with its own address and firewall. The bridge is in this process's namespace
+ * (`runInOwnNetwork`). The namespaces are unnamed, so the kernel removes each with its last process, however that ends. The
+ * machine's own network is never touched.
  */
 export class Hosts {
-  /** By address: a process that keeps the namespace while its node is dead, and ends with its standard input. */
+  /** Per address, a process that keeps the namespace alive while its node is down. It exits when its standard input closes. */
   readonly #keepers = new Map<string, ChildProcess>()
   #filtering: readonly string[] = []
 
@@ -51,7 +51,7 @@ export class Hosts {
     run(['ip', '-batch', '-'], `link set lo up\nlink add hub type bridge\naddr add ${subnet}.1/24 dev hub\nlink set hub up\n`)
   }
 
-  /** @returns the IP address of one more host */
+  /** Creates a host. @returns its IP address */
   async add(): Promise<string> {
     const number = this.#keepers.size + 2
     const host = `${subnet}.${number}`
@@ -63,10 +63,10 @@ export class Hosts {
     return host
   }
 
-  /** In front of a command that is to run on a host. The command keeps the process id. */
+  /** The prefix that runs a command on a host. The command keeps the process id. */
   enter(host: string): readonly string[] { return ['nsenter', `--net=/proc/${this.#keepers.get(host)?.pid}/ns/net`] }
 
-  /** Packets are dropped where they arrive: their sender notices nothing. */
+  /** Drops the packets at the receiver, so that the sender gets no error. */
   cut(cuts: readonly Cut[]): void {
     this.#filtering = [...new Set(cuts.map(({ to }) => to))]
     for (const host of this.#filtering) {

@@ -16,12 +16,12 @@ import { classify, patienceMs, sleep } from './waiting.js'
 export interface KillRoundsOptions {
   readonly cluster: ProcessCluster
   readonly rounds: number
-  /** No round begins later than that. Default: all of them, however long it takes. */
+  /** No round starts after this time. Default: no limit. */
   readonly secondsMax?: number
   readonly targets: readonly FaultKind[]
   readonly writers: number
   readonly seed: number
-  /** Of each segment, appended; for other checkers. */
+  /** Each segment's history is written to this path plus its number, for other checkers. */
   readonly historyPath: string | undefined
   readonly onProgress?: (done: number, text: string) => void
 }
@@ -37,15 +37,15 @@ export interface KillRounds extends Judgement {
   readonly seconds: number
 }
 
-/** After so many rounds the clients stop and everything of the segment is checked. */
+/** After this many rounds, the clients stop and the segment is checked. */
 const roundsPerSegment = 20
 const registerKeys = 5
 const registerClients = 4
 const operationMsMax = 5_000
 
 /**
- * The SIGKILL test: under load, kill one store, the leader's store or all three; start them again; go on when a write is
- * acknowledged. Keys that are written once must survive if acknowledged; a few registers must stay linearizable.
+ * The SIGKILL test. Under load, it kills one store, the leader's store or all three, restarts them, and continues once a write
+ * is acknowledged. Acknowledged write-once keys must survive, and a few registers must stay linearizable.
  */
 export class KillRoundsRun {
   readonly #options: KillRoundsOptions
@@ -119,7 +119,7 @@ export class KillRoundsRun {
     }
   }
 
-  /** Load runs; one kill, at once started again; over when a write that began after the kill is acknowledged. */
+  /** One kill and immediate restart under load. It ends when a write that started after the kill is acknowledged. */
   async #round(nemesis: Nemesis, kind: FaultKind): Promise<void> {
     await sleep(20 + this.#random() * 130)
     const report = await nemesis.inflict(kind, 0)
@@ -130,7 +130,7 @@ export class KillRoundsRun {
     this.#options.onProgress?.(this.#faults.length, `${kind}, serving again after ${recoveryMs.toFixed(0)} ms`)
   }
 
-  /** Each store in turn leads and must have all of it. */
+  /** Makes each store the leader in turn, and checks that it has every acknowledged write. */
   async #sweepEveryReplica(): Promise<void> {
     for (const node of this.#options.cluster.stores) {
       await transferTo(this.#first, node, this.#survival.prefix, patienceMs)

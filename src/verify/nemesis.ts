@@ -12,13 +12,16 @@ import { patienceMs, sleep, waitFor } from './waiting.js'
 
 /** These need relays in front of the stores. */
 export const relayFaultKinds = ['partition', 'partition-leader', ...disturbances] as const
-/** On loopback. */
+/** The faults that work on loopback. */
 export const faultKinds = [
   'kill', 'kill-leader', 'kill-all', 'kill-pd', 'pause', 'pause-leader', ...relayFaultKinds, ...regionFaultKinds,
 ] as const
 /**
- * One-way cuts, which need hosts. Lost are the packets of other nodes to the leading store; its packets to them; only those of connections
- * that it has dialled to other stores; those of other nodes to PD's leader. Clients reach everybody.
+ * One-way partitions, which need network namespaces. Clients still reach every node. The dropped packets are:
+ * - `cut-in`: from other nodes to the leading store
+ * - `cut-out`: from the leading store to other nodes
+ * - `cut-dialled`: only those of connections that it has dialled to other stores
+ * - `cut-pd`: from other nodes to PD's leader
  */
 export const cutKinds = ['cut-in', 'cut-out', 'cut-dialled', 'cut-pd'] as const
 export type FaultKind = (typeof faultKinds)[number] | (typeof cutKinds)[number]
@@ -28,9 +31,9 @@ export const isAmong = <K extends FaultKind>(kinds: readonly K[], kind: FaultKin
 export interface FaultReport {
   readonly kind: FaultKind
   readonly nodes: readonly string[]
-  /** The system confirms it: the process died of our signal, stood still, had bytes held up or dropped; the region has changed. */
+  /** The fault verifiably took effect: the process died or stopped, bytes were delayed or dropped, or the region changed. */
   readonly bit: boolean
-  /** By performance.now(): when the signals were sent. */
+  /** When the signals were sent, by performance.now(). */
   readonly struckAtMs: number
 }
 
@@ -39,14 +42,14 @@ export interface NemesisOptions {
   readonly connection: Connection
   readonly random: () => number
   readonly recorder?: HistoryRecorder
-  /** Of the workload, as engine keys: whoever leads the region of the first is meant by kill-leader; `split` cuts at the others. */
+  /** The workload's engine keys. Leader faults target the leader of the first key's region, and region faults pick any of them. */
   readonly keys: readonly Uint8Array[]
 }
 
-/** Added to the drawn time: most partitions then outlast an election. */
+/** Added to the random duration, so that most partitions outlast an election. */
 const partitionMsMin = 1_500
 
-/** Kills, pauses, cuts off and restarts the processes of one cluster, one fault at a time, and says whether it bit. */
+/** Kills, pauses, partitions and restarts the processes of a cluster, one fault at a time, and reports whether each took effect. */
 export class Nemesis {
   readonly #options: NemesisOptions
   readonly #regions: RegionFaults
@@ -56,7 +59,7 @@ export class Nemesis {
     this.#regions = new RegionFaults(options.cluster, options.connection, options.random)
   }
 
-  /** @param outageMs how long what is hit stays down or still */
+  /** @param outageMs  how long the target stays down or paused */
   async inflict(kind: FaultKind, outageMs: number): Promise<FaultReport> {
     if (isAmong(regionFaultKinds, kind)) return await this.#reshape(kind)
     const nodes = await this.#targets(kind)
@@ -107,7 +110,7 @@ export class Nemesis {
   async #disturb(kind: FaultKind, node: NodeProcess, outageMs: number): Promise<boolean> {
     const { cluster: { relays }, connection, random } = this.#options
     const island = { address: node.address, nodeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node)) }
-    // Dice of their own: how often the relays draw is up to the machine.
+    // A separate random stream, because the number of draws that the relays make depends on timing.
     if (isAmong(disturbances, kind)) relays.disturb(island, kind, seededRandom(Math.floor(random() * 2 ** 32)))
     else relays.isolate(island)
     await sleep(partitionMsMin + outageMs)
@@ -122,7 +125,7 @@ export class Nemesis {
       if (kind === 'cut-dialled') return { from: own, to: hostOf(address), port: portOf(address) }
       return kind === 'cut-out' ? { from: own, to: hostOf(address) } : { from: hostOf(address), to: own }
     }))
-    // Some outlast the seconds of silence after which a connection is given up.
+    // Some partitions outlast the idle timeout of a connection.
     await sleep(partitionMsMin + 3 * outageMs)
     return hosts.heal()
   }
@@ -139,7 +142,7 @@ export class Nemesis {
     const { cluster } = this.#options
     for (const node of nodes) cluster.pause(node)
     try {
-      // A process stops when it next has a core.
+      // A process stops only when it is next scheduled.
       await waitFor('the pause', patienceMs, () => nodes.every(node => isPaused(node) || !isAlive(node)) || undefined, 1)
       await sleep(Math.max(outageMs, 20))
       return nodes.length > 0 && nodes.every(isPaused)

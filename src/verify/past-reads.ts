@@ -17,14 +17,14 @@ interface Seen {
 
 export interface PastReadTotals {
   readonly answered: number
-  /** With an error that says why, in place of an answer. */
+  /** Reads that failed with a KarstError. */
   readonly refused: number
   readonly longestMs: number
 }
 
 /**
- * Asks any replica what was there some seconds ago, while others write and the cluster is struck. In the end all that was committed is
- * known, and with it what each read should have seen.
+ * Runs stale reads a few seconds in the past on any replica, during writes and faults. At the end, each result is checked
+ * against the complete list of commits.
  */
 export class PastReads {
   readonly #connection: Connection
@@ -36,7 +36,7 @@ export class PastReads {
   #longestMs = 0
   #isOver = false
 
-  /** @param changes  all that is committed, as it becomes known */
+  /** @param changes  all commits; the list grows during the run */
   constructor(connection: Connection, changes: readonly Change[]) {
     this.#connection = connection
     this.#changes = changes
@@ -68,7 +68,7 @@ export class PastReads {
     this.#longestMs = Math.max(this.#longestMs, performance.now() - startMs)
   }
 
-  /** When all changes are known. @returns what was wrong */
+  /** Call it once all changes are known. @returns the violations */
   async finish(): Promise<readonly string[]> {
     this.#isOver = true
     await this.#work
@@ -81,7 +81,7 @@ export class PastReads {
     }
     const textOf = ({ value }: Change): string | undefined => value && fromUtf8(value)
     const wrong = this.#seen.flatMap(({ ts, keys, values }) => keys.flatMap((key, at) => {
-      // What was there before the first change that was watched nobody knows.
+      // The value before the first watched change is unknown.
       const change = versions.get(key)?.findLast(({ commitTs }) => commitTs <= ts)
       if (change === undefined || textOf(change) === values[at]) return []
       return [`at ${ts} there was ${key}=${textOf(change)}, but a stale read found ${values[at]}`]

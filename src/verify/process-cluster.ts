@@ -17,7 +17,7 @@ export interface NodeProcess {
   readonly dataDir: string
   readonly args: readonly string[]
   child: ChildProcess | undefined
-  /** We ended the child, or are about to: its exit is no surprise. */
+  /** This process has ended the child or is about to, so its exit is not a crash. */
   isEnding: boolean
 }
 
@@ -25,36 +25,36 @@ export interface ProcessClusterOptions {
   /** Data and logs. */
   readonly folder: string
   readonly stores: number
-  /** Members of PD. Default 1. */
+  /** The number of PD members. Default 1. */
   readonly members?: number
-  /** Nodes advertise the addresses of relays, which can cut them off from each other. */
+  /** Nodes advertise the addresses of relays, which can partition them from each other. */
   readonly hasRelays?: boolean
-  /** Each node gets a host of its own there, instead of loopback. Not with relays. */
+  /** Runs each node on its own host instead of loopback. Cannot be combined with relays. */
   readonly hosts?: Hosts | undefined
-  /** Extra flags of every store, and of PD. */
+  /** Extra flags for every store, and for PD. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
-  /** Of every process; `launch` may add more for one. */
+  /** For every process. `launch` can add more for one. */
   readonly environment?: Readonly<Record<string, string>>
-  /** `bin/karst.mjs` of another checkout, which runs instead of this one. */
+  /** The `bin/karst.mjs` of another checkout, to run instead of this one. */
   readonly program?: string | undefined
 }
 
-/** For one process and one start. */
+/** Extra settings for one start of one process. */
 export interface LaunchOptions {
   readonly flags?: readonly string[]
   readonly environment?: Readonly<Record<string, string>>
 }
 
-/** A process that ended although nobody asked it to. */
+/** A process that exited unexpectedly. */
 export interface Crash {
   readonly node: NodeProcess
   readonly text: string
 }
 
 /**
- * A cluster of real processes on loopback whose members can be killed, paused and started again on their data.
- * It ends only processes that it started, by pid; they end with it.
+ * A cluster of real processes that can be killed, paused and restarted on their data. It kills only processes that it started,
+ * by pid, and they exit when this process does.
  */
 export class ProcessCluster {
   readonly crashes: Crash[] = []
@@ -76,7 +76,7 @@ export class ProcessCluster {
     return cluster
   }
 
-  /** Ports and folders; nothing runs yet. */
+  /** Assigns ports and folders without starting anything. */
   static async prepare(options: ProcessClusterOptions): Promise<ProcessCluster> {
     mkdirSync(options.folder, { recursive: true })
     const { members: memberCount = 1, hasRelays = false } = options
@@ -123,12 +123,12 @@ export class ProcessCluster {
 
   logPath(node: NodeProcess): string { return join(this.folder, `${node.kind}-${node.index}.log`) }
 
-  /** Starts a process on its data, unless it runs. */
+  /** Starts a process on its data, unless it is running. */
   launch(node: NodeProcess, more: LaunchOptions = {}): void {
     if (isAlive(node)) return
     const log = openSync(this.logPath(node), 'a')
-    // The cluster secret is made there by the first of them: this cluster has its own, and leaves nothing behind.
-    // Standard input is a leash: it ends with us, however we end, and they end with it.
+    // HOME is the cluster's folder, so the cluster gets its own secret and leaves nothing behind. The node exits when its
+    // standard input closes, which happens however this process ends.
     const [command, ...args] = [...this.hosts?.enter(hostOf(node.address)) ?? [], process.execPath,
       '--enable-source-maps', this.program, ...node.args, '--stop-with-stdin', ...(more.flags ?? [])]
     const child = spawn(command!, args,
@@ -142,7 +142,7 @@ export class ProcessCluster {
     })
   }
 
-  /** SIGKILL; resolves when the process is gone. @returns false when it did not run */
+  /** Sends SIGKILL, and resolves when the process has exited. @returns false if it was not running */
   async kill(node: NodeProcess): Promise<boolean> {
     if (!isAlive(node)) return false
     const gone = exitOf(node)
@@ -155,7 +155,7 @@ export class ProcessCluster {
   pause(node: NodeProcess): void { node.child?.kill('SIGSTOP') }
   resume(node: NodeProcess): void { node.child?.kill('SIGCONT') }
 
-  /** SIGTERM. @returns the exit code, or undefined when it had to be killed after the time-out */
+  /** Sends SIGTERM. @returns the exit code, or undefined if the process had to be killed after the timeout */
   async stop(node: NodeProcess, timeoutMs = 90_000): Promise<number | undefined> {
     if (!isAlive(node)) return node.child?.exitCode ?? undefined
     const gone = exitOf(node)
@@ -168,10 +168,10 @@ export class ProcessCluster {
     return node.child?.exitCode ?? undefined
   }
 
-  /** Kills everything; what is launched afterwards finds its data. */
+  /** Kills all processes. They can be launched again on their data. */
   async stopAll(): Promise<void> { await Promise.all(this.nodes.map(node => this.kill(node))) }
 
-  /** Kills everything, for good. Idempotent. */
+  /** Kills all processes and closes the relays. Idempotent. */
   async close(): Promise<void> {
     await this.stopAll()
     this.relays.close()
@@ -188,7 +188,7 @@ export function isAlive(node: NodeProcess): boolean {
   return node.child !== undefined && node.child.exitCode === null && node.child.signalCode === null
 }
 
-/** Has SIGSTOP arrived? `T` in /proc; where there is no /proc, the signal is taken at its word. */
+/** True if the process is in state `T` in /proc. Without /proc, it assumes that SIGSTOP has arrived. */
 export function isPaused(node: NodeProcess): boolean {
   try {
     const stat = readFileSync(`/proc/${node.child?.pid}/stat`, 'utf8')

@@ -1,4 +1,4 @@
-/** Seeded dice (mulberry32): faults and operations are drawn the same way again; when they strike is up to the machine. */
+/** A seeded random generator (mulberry32). A seed repeats the choice of faults and operations, but not their timing. */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0
   return () => {

@@ -11,12 +11,15 @@ import { waitFor } from './waiting.js'
 
 export const regionFaultKinds = ['transfer', 'split', 'merge', 'move'] as const
 
-/** What takes longer did not bite. */
+/** A change that takes longer counts as having had no effect. */
 const msMax = 15_000
 
-/** Nothing ends: the region of an engine key gets another leader, border or store. Each method throws unless it has seen that happen. */
+/**
+ * Faults that change the leader, boundaries or stores of a key's region without stopping a process. Each method throws unless
+ * it observes the change.
+ */
 export class RegionFaults {
-  /** How often each of the keys was drawn for a split. */
+  /** How often each key has been picked for a split. */
   readonly #cuts = new Map<Uint8Array, number>()
 
   constructor(readonly cluster: ProcessCluster, readonly connection: Connection, readonly random: () => number) {}
@@ -31,7 +34,7 @@ export class RegionFaults {
     await transferTo(connection, this.#pick(others), key, msMax)
   }
 
-  /** At the key itself the first time, then right behind it: a cut where regions meet already would be none. */
+  /** Splits at the key the first time, and just after it later, because a split at an existing boundary does nothing. */
   async split(near: Uint8Array): Promise<void> {
     const { cluster, connection } = this
     const cuts = this.#cuts.get(near) ?? 0
@@ -44,7 +47,7 @@ export class RegionFaults {
     })
   }
 
-  /** With a neighbour, in either direction. The only region is split first. */
+  /** Merges the key's region with a neighbour, in either direction. If there is only one region, it is split first. */
   async merge(key: Uint8Array): Promise<void> {
     const { pd } = this.connection
     const borders = async (): Promise<Uint8Array[]> => {
@@ -62,7 +65,7 @@ export class RegionFaults {
     })
   }
 
-  /** PD moves replicas at random, as balance would, until one move has ended. It needs a store to spare. */
+  /** Lets PD move replicas at random until one move has finished. It needs a spare store. */
   async move(): Promise<void> {
     const { pd } = this.connection
     const regions = async (): Promise<readonly Region[]> => (await pd.scanRegions(emptyBytes, emptyBytes, 0)).map(({ region }) => region)

@@ -17,19 +17,19 @@ import { classifyTxn, registerOverTxns } from './transactions/register-client.js
 import { engineKeyOf as engineKeyOfTxn } from './transactions/txn-keys.js'
 import { classify, patienceMs, sleep, waitFor } from './waiting.js'
 
-/** Of a run with any workload. */
+/** The options that all workloads share. */
 export interface RunOptions {
   readonly pdAddresses: readonly string[]
-  /** Our own processes; without them no faults. */
+  /** The processes that this run started. Without them there are no faults. */
   readonly cluster: ProcessCluster | undefined
-  /** At least; every kind of fault happens once. */
+  /** The minimum duration. The run continues until every kind of fault has happened once. */
   readonly seconds: number
-  /** Ends earlier when so many faults have been. */
+  /** Ends the run early after this many faults. */
   readonly rounds: number | undefined
-  /** From the beginning of one fault to that of the next, if it is over by then. Default: drawn. */
+  /** The interval between the starts of two faults, unless the first takes longer. Default: random. */
   readonly everyMs?: number | undefined
   readonly clients: number
-  /** Registers, lists or accounts. */
+  /** The number of registers, lists or accounts. */
   readonly keys: number
   readonly faults: readonly FaultKind[]
   readonly seed: number
@@ -48,13 +48,13 @@ export interface RegisterRun extends Judgement {
   readonly faults: readonly FaultReport[]
   readonly check: RegisterVerdict
   readonly seconds: number
-  /** Longest time without a successful operation, ms. */
+  /** The longest time without a successful operation, in ms. */
   readonly longestGapMs: number
 }
 
 const operationMsMax = 5_000
 
-/** Clients on few keys, faults meanwhile, a last read of every key, then the checker. */
+/** Runs clients on a few keys under faults, reads every key once more, and checks the history. */
 export async function runRegisterCheck(options: RegisterRunOptions): Promise<RegisterRun> {
   const connections = Array.from({ length: Math.min(options.clients, 4) }, () => connectTo(options.pdAddresses, operationMsMax))
   const recorder = new HistoryRecorder(options.historyPath)
@@ -93,7 +93,7 @@ export async function runRegisterCheck(options: RegisterRunOptions): Promise<Reg
   }
 }
 
-/** Another set of keys for each run, so that runs on one cluster do not meet. */
+/** Each seed has its own keys, so that runs on the same cluster do not interfere. */
 function registerKeys(options: RegisterRunOptions): string[] {
   return Array.from({ length: options.keys }, (_, at) => `verify/register/${options.seed}/${at}`)
 }
@@ -107,7 +107,11 @@ export const registerClient = ({ client: { raw } }: Connection): RegisterClient 
 
 export interface FaultOptions extends Pick<RunOptions, 'cluster' | 'faults' | 'seconds' | 'rounds' | 'everyMs' | 'seed' | 'onProgress'> {}
 
-/** Until the time is up, one fault after the other. @param keys  of the workload, as engine keys @param calmMs  before the first */
+/**
+ * Injects one fault after another until the time is up.
+ * @param keys  the workload's engine keys
+ * @param calmMs  the delay before the first fault
+ */
 export async function faultsMeanwhile(
   options: FaultOptions, connection: Connection, recorder: HistoryRecorder, keys: readonly Uint8Array[], calmMs = 0,
 ): Promise<readonly FaultReport[]> {
@@ -116,7 +120,7 @@ export async function faultsMeanwhile(
   const reports: FaultReport[] = []
   const random = seededRandom(options.seed + 1)
   const nemesis = cluster && new Nemesis({ cluster, connection, random, recorder, keys })
-  // Every kind once, also when the time is up: a run in which one never happened shows nothing of it.
+  // Every kind happens at least once, even past the deadline, or the run would prove nothing about it.
   const least = nemesis === undefined ? 0 : Math.min(faults.length, rounds)
   const isOver = (): boolean => (performance.now() >= endMs && reports.length >= least) || reports.length >= rounds
   await sleep(calmMs)
@@ -124,7 +128,7 @@ export async function faultsMeanwhile(
     const drawnMs = 300 + random() * 1_500
     await sleep(everyMs === undefined ? drawnMs : Math.max(0, (reports.at(-1)?.struckAtMs ?? 0) + everyMs - performance.now()))
     if (nemesis === undefined || faults.length === 0 || isOver()) continue
-    // Each kind once, then any.
+    // Each kind once, then at random.
     const kind = faults[reports.length] ?? faults[Math.floor(random() * faults.length)]
     if (kind === undefined) continue
     const report = await nemesis.inflict(kind, random() * 1_500)
@@ -134,7 +138,7 @@ export async function faultsMeanwhile(
   return reports
 }
 
-/** One more reader sees the end state of every key. */
+/** Adds a final read of every key to the history. */
 async function readAll(client: RegisterClient, keys: readonly string[], recorder: HistoryRecorder): Promise<void> {
   const process = 1_000_000_000
   for (const key of keys) {

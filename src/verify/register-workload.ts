@@ -13,13 +13,13 @@ export interface RegisterSettings {
   readonly clients: readonly RegisterClient[]
   readonly keys: readonly string[]
   readonly recorder: Pick<HistoryRecorder, 'record'>
-  /** 'certain': it did not happen. 'unknown': it may have. */
+  /** 'certain': the operation did not happen. 'unknown': it may have. */
   readonly classify: (error: unknown) => 'certain' | 'unknown'
   readonly random: () => number
   readonly signal: Pick<AbortSignal, 'aborted'>
-  /** Pause between operations of one client, ms. */
+  /** The mean pause between a client's operations, in ms. */
   readonly thinkMs: number
-  /** Default: in real time. */
+  /** Default: a real timer. */
   readonly sleep?: typeof sleep
 }
 
@@ -30,8 +30,8 @@ export interface RegisterTotals {
 }
 
 /**
- * Clients that read, write, delete and swap unique values on few keys until the signal. A client whose operation ends
- * unknown goes on under a new process number (history-format: process ids are not reused after `info`).
+ * Runs clients that read, write, delete and swap unique values on a few keys until the signal aborts. After an unknown outcome
+ * a client continues under a new process number, because the history format does not allow reusing one after `info`.
  */
 export async function runRegister(settings: RegisterSettings): Promise<RegisterTotals> {
   const totals: RegisterTotals = { ok: 0, fail: 0, info: 0 }

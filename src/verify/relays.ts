@@ -7,7 +7,7 @@ import { FrameDecoder } from '../wire/codec.js'
 import { FrameReader } from '../wire/frame.js'
 import { sleep } from './waiting.js'
 
-/** A node as the relays know it: by its advertised address where it is dialled, by the id in its Hello where it dials. */
+/** Identifies a node: by its advertised address when it is dialled, and by the id in its Hello when it dials. */
 export interface Island {
   readonly address: string
   readonly nodeId: number
@@ -16,28 +16,30 @@ export interface Island {
 /** One connection through a relay. */
 interface Passage {
   readonly to: string
-  /** The node that dialled; undefined: a client, or nobody has said yet. */
+  /** The node that dialled; undefined for a client, or before the Hello. */
   from: number | undefined
 }
 
 /**
- * What a bad network is to those who speak TCP. `delay`: everything is late. `loss`: a stream stands still now and then, as until a
- * retransmission, or is reset. `half-frames`: bytes arrive in pieces that end anywhere, and sometimes the rest never comes.
+ * Network faults as a TCP user sees them:
+ * - `delay`: all data is late.
+ * - `loss`: a stream sometimes stalls, as if waiting for a retransmission, or is reset.
+ * - `half-frames`: data arrives in arbitrary pieces, and sometimes the rest never comes.
  */
 export const disturbances = ['delay', 'loss', 'half-frames'] as const
 export type Disturbance = (typeof disturbances)[number]
 
 const pauseMsMax: Readonly<Record<Disturbance, number>> = { delay: 150, loss: 1_000, 'half-frames': 5 }
-/** For each read of a connection. */
+/** Probabilities per chunk read from a connection. */
 const stallChance = 0.03
 const breakChance = 0.01
 
-/** The upgrade and a Hello are far shorter. */
+/** The WebSocket upgrade and a Hello are much shorter than this. */
 const greetingBytesMax = 4_096
 
 /**
- * TCP proxies in front of nodes, which can cut one off from the others of its kind. Everybody else still reaches it: that is the partition
- * in which a deposed leader could lie. As on a network that drops packets, nothing is reset; bytes wait, and arrive when it is healed.
+ * TCP proxies in front of nodes, which can partition a node from others of its kind. Clients still reach it, which is the case in which a
+ * deposed leader could serve stale data. As with dropped packets, connections are not reset: bytes wait until healing.
  */
 export class Relays {
   readonly #servers: Server[] = []
@@ -45,10 +47,10 @@ export class Relays {
   #side: readonly Island[] = []
   #disturbed: { readonly island: Island | 'all'; readonly kind: Disturbance; readonly random: () => number } | undefined
   #hasBitten = false
-  /** What lets each halted direction go on. */
+  /** Callbacks that resume the halted streams. */
   readonly #halted: (() => void)[] = []
 
-  /** Whoever connects to `address` speaks with `target`. */
+  /** Forwards connections from `address` to `target`. */
   async open(address: string, target: string): Promise<void> {
     const server = createServer({ noDelay: true }, caller => {
       const callee = connect({ host: hostOf(target), port: portOf(target), noDelay: true })
@@ -61,13 +63,13 @@ export class Relays {
     await once(server.listen(portOf(address), hostOf(address)), 'listening')
   }
 
-  /** They still hear each other. */
+  /** Partitions these nodes from the rest. They still reach each other. */
   isolate(...side: readonly Island[]): void { this.#side = side }
 
-  /** All connections to a node, those of clients too, and those that it has dialled to a relay. */
+  /** Affects all connections to the node, including those of clients, and the connections it has dialled through a relay. */
   disturb(island: Island | 'all', kind: Disturbance, random: () => number): void { this.#disturbed = { island, kind, random } }
 
-  /** Was anything held up or broken since the last `heal`? */
+  /** True if any data was delayed or any connection broken since the last `heal`. */
   get hasBitten(): boolean { return this.#hasBitten || this.#halted.length > 0 }
 
   /** @returns `hasBitten` */
@@ -122,10 +124,10 @@ export class Relays {
   }
 }
 
-/** Resolves when the system has the bytes, or the socket has failed. */
+/** Resolves when the kernel has accepted the bytes, or the socket has failed. */
 const write = (socket: Socket, bytes: Buffer): Promise<void> => new Promise(resolve => socket.write(bytes, () => { resolve() }))
 
-/** Reads along until the first WebSocket message, which is a Hello. Our own processes mask with zeroes (transport/ws-message.ts). */
+/** Reads the caller's id from its first WebSocket message, a Hello. karst's processes mask with zeroes (transport/ws-message.ts). */
 function hearGreeting(caller: Socket, onNode: (nodeId: number) => void): void {
   let heard = Buffer.alloc(0)
   const hear = (bytes: Buffer): void => {

@@ -8,7 +8,7 @@ export interface SurvivalClient {
   }
 }
 
-/** One write of a key that is written once. */
+/** A write to a write-once key. */
 interface Written {
   readonly key: string
   readonly value: string
@@ -19,14 +19,14 @@ const keysPerRead = 1_000
 const failuresKept = 50
 
 /**
- * The audit of acknowledged writes. Each key is written once: one that was acknowledged must be there for ever, one that the
- * client says was certainly not written must never be seen, the others may be either.
+ * Audits acknowledged writes. Each key is written once. An acknowledged write must always be readable, one that the client
+ * reported as certainly failed must never be, and the others may be either.
  */
 export class Survival {
   readonly acknowledged: Written[] = []
   readonly refused: Written[] = []
   unknown = 0
-  /** What the last refused and unknown writes were told, for reports. */
+  /** The errors of the latest refused and unknown writes, for reports. */
   readonly failures: string[] = []
   #ordinal = 0
   /** When the last write was acknowledged. */
@@ -34,13 +34,13 @@ export class Survival {
 
   constructor(readonly prefix: string) {}
 
-  /** `writers` loops until the signal. */
+  /** Runs `writers` write loops until the signal aborts. */
   async load(clients: readonly SurvivalClient[], writers: number, signal: AbortSignal, timeoutMs: number): Promise<void> {
     await Promise.all(Array.from({ length: writers }, async (_, at) => {
       const client = clients[at % clients.length]
       while (client !== undefined && !signal.aborted) {
         const outcome = await this.#write(client, timeoutMs)
-        // A refusal came back at once perhaps: do not spin.
+        // The failure may have been immediate, so avoid spinning.
         if (outcome !== 'ok') await sleep(5)
       }
     }))
@@ -63,7 +63,7 @@ export class Survival {
     }
   }
 
-  /** @param from acknowledged writes before this place were looked at already. @returns what is wrong, in words */
+  /** @param from  the index of the first acknowledged write to check @returns the violations */
   async check(client: SurvivalClient, from = 0): Promise<string[]> {
     const wrong: string[] = []
     await this.#read(client, this.acknowledged.slice(from), (written, found) => {

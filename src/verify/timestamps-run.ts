@@ -17,10 +17,10 @@ export interface TimestampsRun extends Judgement {
 }
 
 const operationMsMax = 2_000
-/** Some ten thousand a second are enough to be judged, and fit into memory for ten minutes. */
+/** Limits the rate to about ten thousand per second, which is enough for the check and fits in memory for ten minutes. */
 const pauseMsMax = 4
 
-/** Callers that each wait for one timestamp after the other, over some connections, while members of PD are killed. */
+/** Runs callers that request timestamps one at a time over a few connections, while PD members are killed. */
 export async function runTimestampsCheck(options: RunOptions): Promise<TimestampsRun> {
   const connections = Array.from({ length: Math.min(options.clients, 4) }, () => connectTo(options.pdAddresses, operationMsMax))
   const [first] = connections as [(typeof connections)[number]]

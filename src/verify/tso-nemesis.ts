@@ -11,17 +11,17 @@ export type TsoFaultKind = (typeof tsoFaultKinds)[number]
 export interface TsoFault {
   readonly kind: TsoFaultKind
   readonly leader: string
-  /** The system confirms that it happened. */
+  /** The fault verifiably took effect. */
   readonly bit: boolean
-  /** From the fault to the first timestamp that was asked for after it. */
+  /** The time from the fault to the first timestamp that was requested after it. */
   readonly backMs: number
 }
 
 const clockOffsetsMs = [-3_600_000, -5_000, -500, 500, 5_000, 3_600_000]
 
 /**
- * Loaded into each member ahead of karst, which itself has no way to set a clock. At SIGUSR2 the wall clock takes the offset that a file
- * in the cluster's folder names, and the file is removed to confirm it.
+ * Preloaded into each member, because karst has no way to set its clock. On SIGUSR2 it reads a wall-clock offset from a file in
+ * the cluster's folder, and removes the file as confirmation.
  */
 const clockShim = `
   import { readFileSync, rmSync } from 'node:fs'
@@ -32,11 +32,11 @@ const clockShim = `
 
 export const settableClocks = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(clockShim)}` }
 
-/** Strikes the leader of a PD whose members have relays and `settableClocks`, one fault at a time, until timestamps are back. */
+/** Injects one fault at a time into PD's leader, and waits until timestamps are served again. Needs relays and `settableClocks`. */
 export class TsoNemesis {
   constructor(readonly cluster: ProcessCluster, readonly pd: PdClient, readonly random: () => number) {}
 
-  /** Waits until all members vote and know a leader. @returns that one */
+  /** Waits until all members are ready voters. @returns the leader */
   async settled(): Promise<NodeProcess> {
     const { members } = this.cluster
     return await waitFor('all members of PD', patienceMs, async () => {
@@ -55,7 +55,7 @@ export class TsoNemesis {
     const bit = await this.#strike(kind, leader)
     await waitFor(`a timestamp after ${kind}`, patienceMs, () => pd.tso(1))
     const backMs = Math.round(performance.now() - struckAtMs)
-    // A paused leader wakes to requests that came after its successor had begun; one that is cut off gets them meanwhile.
+    // Keeps the old leader paused or partitioned a little longer, so that it gets requests sent after its successor took over.
     if (kind === 'pause' || kind === 'partition') await sleep(200)
     cluster.relays.heal()
     cluster.resume(leader)
@@ -84,7 +84,7 @@ export class TsoNemesis {
     }
   }
 
-  /** From the other members, until one of them leads. Clients still reach it. */
+  /** Partitions the leader from the other members until one of them leads. Clients still reach it. */
   async #isolate(leader: NodeProcess): Promise<boolean> {
     const { cluster, pd } = this
     const { memberId, peerUrls } = await waitFor('the members of PD', patienceMs, async () =>

@@ -15,9 +15,9 @@ import type { Judgement } from './verdict.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
 export interface TsoRunOptions {
-  /** Of three members or more, with relays and `settableClocks`. */
+  /** At least three members, with relays and `settableClocks`. */
   readonly cluster: ProcessCluster
-  /** Faults, each kind in turn. */
+  /** The number of faults. The kinds take turns. */
   readonly rounds: number
   readonly seed: number
   readonly historyPath: string | undefined
@@ -27,16 +27,16 @@ export interface TsoRunOptions {
 export interface TsoRun extends Judgement {
   readonly operations: RegisterTotals
   readonly faults: readonly TsoFault[]
-  /** By kind of fault: ms until timestamps were back. */
+  /** Per kind of fault, the time until timestamps were served again. */
   readonly back: readonly { readonly kind: string; readonly count: number; readonly medianMs: number; readonly maxMs: number }[]
 }
 
 const operationMsMax = 5_000
 const callers = 4
-/** Timestamps that are given between two faults, at least. */
+/** The minimum number of timestamps between two faults. */
 const okPerRound = 200
 
-/** Timestamps while PD's leader is killed, paused, cut off and changed and all clocks jump: through clients, and from each member. */
+/** Checks timestamps from clients and directly from each member, while PD's leader is killed, paused or partitioned and clocks jump. */
 export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgress }: TsoRunOptions): Promise<TsoRun> {
   const addresses = cluster.members.map(member => member.address)
   const connections = Array.from({ length: callers }, () => connectTo(addresses, operationMsMax))
@@ -80,8 +80,8 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
 }
 
 /**
- * A client follows the leader and refuses timestamps that go back, and so would hide what is looked for. The short time-out keeps
- * fresh requests waiting at a member that is paused.
+ * Bypasses the client, which follows the leader and rejects timestamps that go back, and would so hide the bug. The short
+ * timeout keeps fresh requests queued at a paused member.
  */
 async function askMember(channel: RpcChannel): Promise<Ts> {
   const answer = await channel.call('Tso', { count: 1 }, { timeoutMs: 150 })

@@ -30,24 +30,24 @@ export interface TxnRun extends Judgement {
   readonly operations: RegisterTotals
   readonly faults: readonly FaultReport[]
   readonly seconds: number
-  /** Transactions a second before the first fault; all of them where there was none. */
+  /** Transactions per second before the first fault, or in the whole run if there was none. */
   readonly perSecond: number
-  /** Versions that somebody was told of who watched all keys; they are compared with what is stored. */
+  /** The number of versions that a watch of all keys delivered. They are compared with the stored ones. */
   readonly versionsWatched: number
-  /** From the answer to a commit to the watcher's hand. */
+  /** The delay from a commit's response to its delivery by the watch. */
   readonly heardAfter: ReturnType<WatchCheck['delays']>
   readonly pastReads: PastReadTotals
-  /** Pairs of transactions that missed each other, where that is looked for. */
+  /** Pairs of transactions that missed each other's write. Only for the skew workload. */
   readonly writeSkews?: number
 }
 
 const operationMsMax = 5_000
 const balance = 100
-/** Before the first fault, so that there is a rate to be told. */
+/** The fraction of the run before the first fault, in which throughput is measured. */
 const calmPart = 0.1
 const calmMsMax = 20_000
 
-/** Lines with times. Every call is a process of its own: ids are not used again after an unknown outcome. */
+/** A timed history. Each call gets its own process id, because an id must not be reused after an unknown outcome. */
 export class RecordedHistory implements TxnHistory {
   readonly totals: RegisterTotals = { ok: 0, fail: 0, info: 0 }
   #process = 0
@@ -64,7 +64,7 @@ export class RecordedHistory implements TxnHistory {
   }
 }
 
-/** Clients with transactions of all kinds on few keys, faults meanwhile, a last read of everything, then the checker. */
+/** Runs transactions of all kinds on a few keys under faults, reads everything once more, and checks the history. */
 export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
   const connection = connectTo(options.pdAddresses, operationMsMax)
   const recorder = new HistoryRecorder(options.historyPath)
@@ -99,7 +99,7 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
     const seconds = (performance.now() - startMs) / 1_000
     await work
     await waitFor('a read of everything', patienceMs, async () => await workload.readAll(source(0)) ? true : undefined)
-    // What follows a commit is still on its way.
+    // Secondary keys are still being committed in the background.
     await sleep(200)
     broken.push(...await watch.finish(), ...await past.finish())
     const firstFaultMs = faults[0]?.struckAtMs ?? startMs + seconds * 1_000
@@ -114,7 +114,7 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
   }
 }
 
-/** Another set of keys for each run, so that runs on one cluster do not meet. */
+/** Each seed has its own keys, so that runs on the same cluster do not interfere. */
 const keyPrefix = ({ workload, seed }: TxnRunOptions): string => `verify/${workload}/${seed}/`
 const keysOf = (options: TxnRunOptions): string[] => Array.from({ length: options.keys }, (_, at) => `${keyPrefix(options)}${at}`)
 
@@ -127,7 +127,7 @@ function workloadOf(options: TxnRunOptions, history: TxnHistory): Workload {
   return new AppendWorkload(random, history, keys.length, (list, generation) => `${keys[list]}/${generation}`)
 }
 
-/** hrtime and performance.now() are one clock, with two beginnings. */
+/** hrtime and performance.now() are the same clock with different origins. */
 function okBefore(recorder: HistoryRecorder, untilMs: number): number {
   const untilNs = process.hrtime.bigint() - BigInt(Math.round((performance.now() - untilMs) * 1e6))
   return recorder.lines.filter(({ type, time_ns }) => type === 'ok' && BigInt(time_ns) < untilNs).length

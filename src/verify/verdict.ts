@@ -2,7 +2,7 @@ import type { FaultReport } from './nemesis.js'
 import type { RegisterTotals } from './register-workload.js'
 import type { TsoFault } from './tso-nemesis.js'
 
-/** `void`: the run shows nothing, because too little happened. */
+/** `void`: the run is inconclusive, because too little happened. */
 export type Verdict = 'passed' | 'failed' | 'void'
 
 export interface Judgement {
@@ -10,7 +10,7 @@ export interface Judgement {
   readonly reasons: readonly string[]
 }
 
-/** Exit codes: 3 is neither good nor bad. */
+/** Exit code 3 means neither passed nor failed. */
 export const exitCodeOf: Readonly<Record<Verdict, number>> = { passed: 0, failed: 1, void: 3 }
 
 export interface Evidence {
@@ -24,7 +24,7 @@ export interface Evidence {
   readonly faults: readonly (FaultReport | TsoFault)[]
 }
 
-/** Pure. A violation counts even in a run that would be void: what was seen was seen. */
+/** Pure. A violation fails even a run that would otherwise be void. */
 export function judge(evidence: Evidence): Judgement {
   const { violations, undecided, operations, okMin, faultsWanted, faults } = evidence
   if (violations.length > 0) return { verdict: 'failed', reasons: violations }

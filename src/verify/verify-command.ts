@@ -80,12 +80,12 @@ Exit codes: 0 passed, 1 a violation, 2 usage error, 3 inconclusive ("void"): too
 const defaultFaults: readonly FaultKind[] = ['kill', 'kill-leader', 'pause', 'pause-leader', 'kill-all']
 const defaultTxnFaults: readonly FaultKind[] = ['kill-leader', 'pause-leader', 'transfer', 'split', 'kill-all']
 const defaultTargets: readonly FaultKind[] = ['kill', 'kill-leader', 'kill-all']
-/** Far below what any machine does; less means that hardly anybody was there to be lied to. */
+/** Far below the rate of any machine. With less, too few operations ran to expose a bug. */
 const okPerSecondMin = 20
-/** A transaction is up to ten requests, and others stand in its way. */
+/** Lower, because a transaction takes up to ten requests and waits for others. */
 const txnsPerSecondMin = 5
 
-/** With it `verify hosts` starts itself again. */
+/** The flag with which `verify hosts` restarts itself in a new network namespace. */
 const inOwnNetwork = '--in-own-network'
 
 /** `karst verify` */
@@ -156,7 +156,7 @@ function common(command: Command): Command {
     .option('--json', 'print the result as one JSON object')
 }
 
-/** Of a run with any workload. @param faults  unless others are named; a cluster that is not ours has none */
+/** The options that all workloads share. @param faults  the default faults; an existing cluster gets none */
 const optionsOf = (
   flags: RegisterFlags, cluster: ProcessCluster | undefined, faults: readonly FaultKind[], seed: number,
 ): Omit<RunOptions, 'keys' | 'okPerSecondMin'> => ({
@@ -290,13 +290,13 @@ function concludeTransactions(findings: readonly Finding[], flags: { readonly hi
   return findings.length === 0 ? 0 : 1
 }
 
-/** Old versions go while the histories are made, and replicas move as often as they are asked to. */
+/** Settings that make GC run during the workload, and keep the store limit from delaying replica moves. */
 const collecting = {
   flags: ['--set', 'gc.check-interval=500ms', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms'],
   pdFlags: ['--set', 'gc.life-time=5s', '--set', 'schedule.store-limit=600'],
 }
 
-/** What the faults need: a member for PD to fail over to, a store to move to, relays. */
+/** The cluster that the faults need: members for PD to fail over to, a spare store for moves, and relays. */
 const shapeFor = ({ faults = [], targets = [], hosts }: Partial<RegisterFlags & KillFlags>): Omit<ProcessClusterOptions, 'folder'> => ({
   members: faults.some(kind => kind.endsWith('-pd')) ? 3 : 1, stores: faults.includes('move') ? replicas + 1 : replicas, hosts,
   hasRelays: [...faults, ...targets].some(kind => isAmong(relayFaultKinds, kind)),
@@ -336,7 +336,7 @@ function conclude(what: string, run: Judgement, flags: CommonFlags, seed: number
   return exitCodeOf[verdict]
 }
 
-/** The command line as it was, with the seed that was drawn. */
+/** The original command line, with the seed that was used. */
 function replayFlags(seed: number): string {
   const given = process.argv.slice(3)
     .filter((arg, at, all) => arg !== inOwnNetwork && !arg.startsWith('--seed') && all[at - 1] !== '--seed')

@@ -1,11 +1,11 @@
 import { KarstError } from '../client/errors.js'
 
-/** For what comes in moments on a machine that has time, and must come on one that has none. */
+/** A generous timeout for things that normally take moments, so that runs pass on an overloaded machine. */
 export const patienceMs = 120_000
 
 export const sleep = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))
 
-/** @throws Error naming what was waited for, when it does not come true in time */
+/** Polls `look` until it returns a value. @throws Error that names `what`, on a timeout */
 export async function waitFor<T>(
   what: string, timeoutMs: number, look: () => Promise<T | undefined> | T | undefined, everyMs = 20,
 ): Promise<T> {
@@ -26,7 +26,7 @@ export async function waitFor<T>(
   }
 }
 
-/** 'certain': the client says that it did not happen, and will be held to that. */
+/** 'certain' if the client claims that the operation did not happen. The checker verifies that claim. */
 export function classify(error: unknown): 'certain' | 'unknown' {
   if (!(error instanceof KarstError)) throw error
   return error.isUndetermined ? 'unknown' : 'certain'

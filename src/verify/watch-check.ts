@@ -18,10 +18,10 @@ async function stateAt({ client }: Connection, prefix: string, ts: bigint): Prom
   return new Map(rows.map(({ key, value }) => [fromUtf8(key), fromUtf8(value)]))
 }
 
-/** Collects what a watch tells, until it is stopped. */
+/** Collects the changes from a watch until it is stopped. */
 class Collected {
   readonly changes: Change[] = []
-  /** When it heard of each commit, as process.hrtime says. */
+  /** When each commit timestamp was first delivered, by process.hrtime. */
   readonly heardAtNs = new Map<bigint, bigint>()
   readonly #stop = new AbortController()
   readonly #watch: Watch
@@ -42,7 +42,7 @@ class Collected {
     })()
   }
 
-  /** @returns what went wrong */
+  /** Waits until the watch has reached `ts`, and stops it. @returns a description of any failure */
   async until(ts: bigint): Promise<string | undefined> {
     try {
       await waitFor('a watch that has received all versions', patienceMs, async () => {
@@ -59,8 +59,8 @@ class Collected {
 }
 
 /**
- * Watches all keys of a run while it goes on. In the end somebody else is told the same out of the versions that are still stored, and all
- * of them lead to what a snapshot shows.
+ * Watches all keys during a run. At the end, a second watch over the stored versions must deliver the same changes, and
+ * applying all changes must give the state that a snapshot shows.
  */
 export class WatchCheck {
   readonly #connection: Connection
@@ -83,10 +83,10 @@ export class WatchCheck {
     return new WatchCheck(connection, prefix, from, await stateAt(connection, prefix, from))
   }
 
-  /** As they come. */
+  /** The changes so far. The list grows during the run. */
   get changes(): readonly Change[] { return this.#live.changes }
 
-  /** How long after a client heard that its transaction is committed the watcher heard of it. */
+  /** The delay from a commit's response to its delivery by the watch. */
   delays(lines: readonly HistoryLine[]): { readonly p50Ms: number; readonly p99Ms: number } {
     const delays = lines.flatMap(({ type, commit_ts: commitTs, time_ns: answeredAtNs }) => {
       const heardAtNs = type === 'ok' && commitTs !== undefined ? this.#live.heardAtNs.get(BigInt(commitTs)) : undefined
@@ -96,7 +96,7 @@ export class WatchCheck {
     return { p50Ms: at(0.5), p99Ms: at(0.99) }
   }
 
-  /** When nobody writes any more. @returns what it has found */
+  /** Call it after all writers have stopped. @returns the violations */
   async finish(): Promise<readonly string[]> {
     const { pd } = this.#connection
     const endTs = await pd.tso(1)
@@ -115,7 +115,7 @@ export class WatchCheck {
     return await this.#compareState(endTs)
   }
 
-  /** @returns since when all versions are there, and stay for now */
+  /** Sets a GC barrier. @returns the timestamp from which all versions are kept */
   async #hold(): Promise<bigint> {
     return await waitFor('a barrier for old versions', patienceMs, async () => {
       const { pd } = this.#connection

@@ -14,7 +14,7 @@ export interface LinkOptions {
   readonly clusterSecretFile?: string | undefined
 }
 
-/** Connects for one command. With the cluster secret, stores and PD accept admin requests from another machine. */
+/** Connects to the cluster for one command. With the cluster secret, stores and PD accept admin requests from another machine. */
 export async function withLink<T>(options: LinkOptions, run: (link: ClusterLink) => Promise<T>): Promise<T> {
   const { timeout: timeoutMs, clusterSecretFile } = options
   const secret = clusterSecretFile === undefined ? undefined : openClusterSecret(clusterSecretFile)

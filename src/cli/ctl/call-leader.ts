@@ -5,11 +5,11 @@ import type { RegionRoute, RequestContext, Requests, Responses } from '../../wir
 import { CommandError } from '../output.js'
 import { pause, timeLeftMs } from '../time-limit.js'
 
-/** With their pauses, longer than a few elections. */
+/** Including the pauses between them, the attempts outlast several elections. */
 export const attempts = 120
 export const pauseMs = 100
 
-/** Asks the leader of a region; looks again while leadership or boundaries move. */
+/** Sends a request to a region's leader. Looks the region up again and retries while its leader or boundaries change. */
 export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'KvInspect' | 'KvScanLock' | 'CheckRegion'>(
   connection: Connection, find: () => Promise<RegionRoute | undefined>, name: N,
   request: (context: RequestContext) => Requests[N], timeoutMs = 5_000,

@@ -16,7 +16,7 @@ The check repairs nothing. Remove a replica that differs with \`karst ctl region
 Exit codes: 0 all replicas are equal, 1 a replica differs or is unreadable, 3 the check is incomplete.`
 
 const regionMsMax = 300_000
-/** A safe point that moved, or a replica that was just being made, is seldom in the way twice. */
+/** A second try usually succeeds if the first failed because the safe point moved or a replica was still being created. */
 const triesMax = 2
 
 interface Checked {
@@ -33,7 +33,7 @@ export function addCheck(parent: Command): void {
       await onCluster(command, async (connection, { json }) => {
         const all: Checked[] = []
         const { pd } = connection
-        // By keys, so that what is split or merged meanwhile is not left out.
+        // Iterate by key, so that regions that split or merge during the check are not skipped.
         do {
           const key = all.at(-1)?.region.endKey ?? emptyBytes
           const checked = await check(connection, () => id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)))

@@ -11,13 +11,13 @@ export interface CtlOptions {
   readonly pd: readonly string[]
   readonly timeout: number
   readonly json?: true
-  /** '': the default place. */
+  /** An empty string selects the default path. */
   readonly clusterSecretFile?: string
 }
 
 export const idOption = integerOption(1, Number.MAX_SAFE_INTEGER)
 
-/** Options may stand before or behind the inner command's name. */
+/** Connects and runs a `ctl` subcommand. Its options may appear before or after the subcommand's name. */
 export async function onCluster<T>(command: Command, run: (connection: Connection, options: CtlOptions) => Promise<T>): Promise<T> {
   const options = command.optsWithGlobals<CtlOptions>()
   const { pd, timeout: timeoutMs, clusterSecretFile: file } = options
@@ -38,7 +38,7 @@ export async function allRegions(pd: Connection['pd'], limit = Infinity): Promis
   return found.slice(0, limit)
 }
 
-/** @throws CommandError NotFound, which names those that there are */
+/** @throws CommandError NotFound, whose message lists the existing stores */
 export function mustStore<T extends { readonly storeId: number; readonly state: string }>(stores: readonly T[], id: number): T {
   const found = stores.find(store => store.storeId === id)
   if (found === undefined) throw new CommandError('NotFound', noStoreText(id, stores))

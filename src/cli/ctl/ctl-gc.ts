@@ -8,7 +8,7 @@ import type { Resolved } from './ctl-resolved.js'
 import { storedKeyText } from '../key-modes.js'
 import { CommandError, printJson, printLine, printTable, safe } from '../output.js'
 
-/** Up to where old versions are collected, and who keeps them. */
+/** Adds `ctl gc`, which shows the GC safe point and the barriers that hold it back. */
 export function addGc(ctl: Command): void {
   const gc = ctl.command('gc').description('show the GC safe point and what holds it back')
     .action(async (_options: unknown, command: Command) => {
@@ -48,7 +48,7 @@ export function addGc(ctl: Command): void {
     })
 }
 
-/** Of the stores that answer and lead something. */
+/** The lowest resolved timestamp among the stores that are up and lead at least one region. */
 const slowestOf = (stores: readonly StoreHealth[], now: Ts): Resolved | undefined =>
   stores.filter(({ liveness, stats }) => liveness === 'up' && stats.leaderCount > 0).map(store => resolvedOf(store, now))
     .sort((left, right) => Number(left.resolvedTs - right.resolvedTs))[0]

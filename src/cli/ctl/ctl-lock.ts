@@ -19,7 +19,7 @@ import { printJson, printLine, printTable } from '../output.js'
 
 /** A key that transactions wait for. */
 interface Wait extends LockQueue {
-  /** undefined: it was given back a moment ago, and the first of the queue is about to have it. */
+  /** Undefined if the lock was just released and the first waiter has not acquired it yet. */
   readonly holder: LockInfo | undefined
 }
 
@@ -65,7 +65,7 @@ class LockView {
     }
   }
 
-  /** A line for each that waits, in the order in which they will have the lock. */
+  /** One row per waiter, in the order in which they will acquire the lock. */
   waitRows({ key, holder, waiting, waiters }: Wait): unknown[][] {
     const owner = holder === undefined ? ['none', ''] : [holder.lockVersion, ago(this.#ageMs(holder.lockVersion))]
     const lock = [this.#text(key), ...owner]
@@ -82,7 +82,7 @@ class LockView {
   }
 }
 
-/** Each store knows who waits in the regions that it leads. */
+/** Asks every store, because each knows only the lock waits of the regions that it leads. */
 async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wait[]> {
   const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
   const queues = await Promise.all(stores.map(async ({ storeId, address }) => {
@@ -102,14 +102,14 @@ async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wa
   }))
 }
 
-/** Region by region. */
+/** Scans the locks of a range, one region at a time. */
 async function locksOf(connection: Connection, { limit }: RecordOptions, range: EngineRange): Promise<LockInfo[]> {
   const { end } = range
   const maxTs = await connection.pd.tso(1)
   const locks: LockInfo[] = []
   for (let start = range.start; locks.length < limit && compareBytes(start, end) < 0;) {
     const from = start
-    // The one that answers: regions move.
+    // Remember the route of the last attempt, because the region's boundaries can change between retries.
     let route: RegionRoute | undefined
     const find = async (): Promise<RegionRoute | undefined> => route = await connection.pd.getRegion(from)
     const page = await callLeader(connection, find, 'KvScanLock',

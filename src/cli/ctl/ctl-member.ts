@@ -18,7 +18,7 @@ The new member gets a new id. It catches up as a learner and then becomes a vote
 
 interface Seen {
   readonly member: Member
-  /** Did it answer us? */
+  /** Whether the member responded to this command. */
   readonly answers: boolean
 }
 
@@ -60,7 +60,7 @@ function addChanges(member: Command): void {
     + 'PD leader', (pd, name) => withMember(pd, name, id => pd.transferPdLeader(id)), 'leads PD')
 }
 
-/** @returns its id @throws CommandError NotFound */
+/** @returns the member's id @throws CommandError NotFound */
 async function withMember(pd: PdClient, name: string, run: (memberId: number) => Promise<void>): Promise<number> {
   const members = await pd.getMembers()
   const found = members.find(member => member.name === name)
@@ -69,7 +69,7 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
   return found.memberId
 }
 
-/** What the members say that answer, with or without a leader. @throws PdUnavailableError when none does */
+/** Gets the member list from every reachable member. Works without a PD leader. @throws PdUnavailableError if none responds */
 async function look(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
   const asked = new Map<string, readonly Member[] | undefined>()
   const failures: string[] = []
@@ -85,14 +85,14 @@ async function look(connection: Connection, addresses: readonly string[]): Promi
   }
   const views = [...asked.values()].filter(members => members !== undefined)
   if (views.length === 0) throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}${tlsCause(failures)}`)
-  // The leader knows most, and after it who names one.
+  // Prefer the leader's own list, then the list of a member that knows a leader.
   const ofLeader = [...asked].find(([at, members]) => members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)))
   const best = ofLeader?.[1] ?? views.find(members => members.some(member => member.isLeader)) ?? views[0]!
   return best.map(member => ({ member, answers: member.clientUrls.some(url => asked.get(addressOf(url)) !== undefined) }))
 }
 
 function printMembers(seen: readonly Seen[], isJson: boolean): void {
-  // A leader that does not answer is what the others remember of it.
+  // An unresponsive member is not shown as leader, because the other members' view of it may be stale.
   const leads = ({ member, answers }: Seen): boolean => member.isLeader && answers
   if (isJson) {
     printJson({ members: seen.map(one => ({ ...one.member, isLeader: leads(one), answers: one.answers })) })

@@ -34,13 +34,16 @@ export function addMvcc(ctl: Command): void {
     })
 }
 
-/** The text of records has `0x6b00`, which `records` in the JSON keeps. Its fields are separated by spaces, so text with one stays hex. */
+/**
+ * Rewrites the `0x6b00` keys of the record text in the CLI's spelling; `records` in the JSON output keeps them unchanged. Keys
+ * that contain a field separator stay in hex.
+ */
 const respelled = (records: string): string => records.replace(/(?<=^|[=(,])0x([0-9a-f]*)/gm, (_all, digits: string) => {
   const shown = showKey(fromHex(digits)!)
   return /[\s,()]/.test(shown) ? `x'${digits}'` : shown
 })
 
-/** Without the prefix that keys have on the wire. */
+/** Strips the mode and keyspace prefix from the keys. */
 function forPeople(codec: KeyCodec, { key, lock, ...rest }: KeyInspection): KeyInspection {
   const logical = (stored: Uint8Array): Uint8Array => codec.toLogical(stored)
   const shown = lock && { ...lock, primary: logical(lock.primary), secondaries: lock.secondaries.map(logical) }

@@ -37,7 +37,7 @@ export function addOperators(ctl: Command): void {
     })
 }
 
-/** What people want most, under `region`. */
+/** Adds shortcuts for the most common operators under `ctl region`. */
 export function addReplicaCommands(region: Command): void {
   withPlace(region.command('add-peer').description('add a replica on a store, first as a learner and then as a voter'))
     .action(async (_given: unknown, command: Command) => { await ask(command, 'addLearner', 'add-peer') })
@@ -48,7 +48,7 @@ export function addReplicaCommands(region: Command): void {
     .action(async (_given: unknown, command: Command) => { await move(command) })
 }
 
-/** @param into  its neighbour, which has its keys afterwards */
+/** Adds `ctl region merge`. The adjacent region `into` takes over the keys. */
 export function addMergeCommand(region: Command): void {
   region.command('merge <region> <into>').description('merge a region into an adjacent one, moving its replicas first if needed')
     .action(async (source: string, into: string, _given: unknown, command: Command) => {
@@ -107,7 +107,7 @@ async function ask(command: Command, kind: Kind, word: string): Promise<void> {
     if (kind !== 'addLearner' && existing === undefined) {
       throw new CommandError('InvalidArgument', noReplicaText(region, given.store))
     }
-    // PD gives a new replica its id.
+    // PD assigns the id of a new replica.
     const peer: PeerRef = existing ?? { peerId: peerId(0), storeId: storeId(given.store), role: 'learner' }
     const place = { regionId: region.regionId, epoch: region.epoch }
     await pd.addOperator({ kind, ...place, peer, ...(given.force === true && { isForced: true }) })

@@ -12,7 +12,7 @@ const whereText = ({ label_constraints: constraints = [] }: RuleJson): string =>
 const keysText = ({ start_key: start, end_key: end }: RuleJson): string =>
   start === '' && end === '' ? 'all' : [start, end].map(hex => boundText(fromHex(hex)!, '…')).join(' to ')
 
-/** Where replicas are to stand, and where they do not. */
+/** Adds `ctl placement`, which shows and changes the placement rules and lists violations. */
 export function addPlacement(ctl: Command): void {
   const placement = ctl.command('placement').description('list and change placement rules').action(show)
   placement.command('show').description('list the rules in the order in which they apply').action(show)
@@ -70,7 +70,7 @@ async function check(_options: unknown, command: Command): Promise<void> {
   })
 }
 
-/** `zone=dc1`, and `zone=` for none. */
+/** Adds `ctl store label`. */
 export function addStoreLabels(store: Command): void {
   store.command('label <id> <labels...>').description('set a store\'s labels, such as zone=dc1 host=h7; zone= removes a label')
     .action(async (text: string, words: readonly string[], _options: unknown, command: Command) => {

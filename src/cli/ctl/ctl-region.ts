@@ -56,7 +56,7 @@ export function addRegions(ctl: Command): void {
   addMergeCommand(region)
 }
 
-/** One region, with what each of its replicas says of itself. */
+/** Adds `ctl region show`, which asks each replica for its Raft state. */
 function addShow(region: Command): void {
   region.command('show').argument('<id>', 'region id', idOption).description('show a region and the Raft state of each replica')
     .action(async (id: number, _given: unknown, command: Command) => {
@@ -113,7 +113,7 @@ function regionJson({ region, leader, heard }: RegionRoute): Record<string, unkn
   }
 }
 
-/** A leader that PD does not believe in any more is shown as what was heard last. */
+/** If PD no longer knows a leader, shows which store reported last, and when. */
 function leaderText({ leader, heard }: RegionRoute): string {
   if (leader !== undefined) return `store ${leader.storeId}`
   return heard === undefined ? 'none' : `none (store ${heard.storeId}, ${Math.round(heard.msAgo / 1_000)} s ago)`
@@ -146,7 +146,7 @@ function addSplit(region: Command): void {
     })
 }
 
-/** The new regions with their leaders: they are elected, and PD hears of them, in a moment. */
+/** Waits briefly for the new regions to elect leaders and report them to PD. */
 async function routesOf(pd: Connection['pd'], regions: readonly Region[]): Promise<readonly RegionRoute[]> {
   const one = async (region: Region): Promise<RegionRoute> => {
     for (let attempt = 0; attempt < attempts; attempt++) {

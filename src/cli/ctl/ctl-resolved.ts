@@ -12,7 +12,7 @@ import { printJson, printTable } from '../output.js'
 export interface Resolved {
   readonly storeId: StoreId
   readonly resolvedTs: Ts
-  /** null: the store has not told. */
+  /** Null if the store has not reported a resolved timestamp. */
   readonly behindMs: number | null
   readonly lock: { readonly key: Uint8Array; readonly primary: Uint8Array; readonly startTs: Ts; readonly ageMs: number } | null
 }
@@ -29,7 +29,7 @@ export function resolvedOf({ storeId, stats: { resolvedTs, heldBy } }: StoreHeal
 export const resolvedJson = ({ lock, ...rest }: Resolved): object =>
   ({ ...rest, lock: lock && { ...lock, key: bytesJson(userKey(lock.key), false), primary: bytesJson(userKey(lock.primary), false) } })
 
-/** Up to when nothing is committed any more, by store, and the lock that keeps it from going on. */
+/** Adds `ctl resolved`, which shows each store's resolved timestamp and the lock that holds it back. */
 export function addResolved(ctl: Command): void {
   ctl.command('resolved')
     .description('show each store\'s resolved timestamp, which bounds stale reads and watches, and the lock that holds it back')

@@ -24,7 +24,7 @@ interface ScatterOptions extends KeyOptions {
 
 interface Failure { readonly region: number; readonly reason: string }
 
-/** Of one request. */
+/** Maximum number of regions in one request. */
 const regionsMax = 1_024
 const lookMs = 250
 
@@ -46,7 +46,7 @@ async function run(named: readonly number[], _given: unknown, command: Command):
     const { pd } = connection
     const keys = splitAt.map(await engineKeysOf(given, pd)).sort(compareBytes)
     const wanted = new Set(named.map(regionId))
-    // Ids are known after the last split only: the old one stays with the right part.
+    // Do all splits before collecting ids: a split gives the left part a new id, and the right part keeps the old one.
     for (const key of keys) await regionFrom(connection, key)
     for (const key of keys) wanted.add(await regionFrom(connection, key))
     for (const { region } of given.all ? await allRegions(pd) : []) wanted.add(region.regionId)
@@ -61,7 +61,7 @@ async function run(named: readonly number[], _given: unknown, command: Command):
   })
 }
 
-/** The region that begins with a key, once PD knows it; it is split off if need be. */
+/** Returns the region that starts at `key`. Splits there if necessary, and waits until PD knows the result. */
 export async function regionFrom(connection: Connection, key: Uint8Array): Promise<RegionId> {
   const { pd } = connection
   for (let attempt = 0; attempt < attempts; attempt++) {

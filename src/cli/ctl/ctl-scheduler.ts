@@ -17,7 +17,7 @@ const actions = [
 ] as const
 
 const agoText = (ms: number): string => `${Math.round(ms / 1_000)} s ago`
-/** `evict-leader 4`, and pd-ctl's `evict-leader-scheduler 4`, are `evict-leader-4`. */
+/** Builds the scheduler name: both `evict-leader 4` and pd-ctl's `evict-leader-scheduler 4` become `evict-leader-4`. */
 const nameOf = ([kind = '', ...rest]: readonly string[]): string => [kind.replace(/-scheduler$/, ''), ...rest].join('-')
 
 export function addScheduling(ctl: Command): void {
@@ -83,7 +83,7 @@ async function hot(kind: string | undefined, { limit }: { readonly limit: number
 
 export const isOpen = ({ status }: { readonly status: string }): boolean => status === 'waiting' || status === 'running'
 
-/** Under `operator`. */
+/** Adds `ctl operator show` and `ctl operator history`. */
 export function addOperatorLists(operator: Command): void {
   for (const [name, about] of [['show', 'list waiting and running operators'], ['history', 'list operators that finished under the current '
     + 'PD leader']] as const) {

@@ -12,7 +12,7 @@ import { exitCodes, printAdvice, printJson, printLine, printTable } from '../out
 
 const askMsMax = 1_500
 
-/** One sentence about what is wrong; `kind` is a word for machines. */
+/** One problem in the status report. `text` is for people and `kind` is for programs. */
 interface Problem {
   readonly kind: string
   readonly subject: number | string
@@ -21,7 +21,7 @@ interface Problem {
 
 interface MemberView extends Member {
   readonly answers: boolean
-  /** Knows a leader: what is not known of one that does not answer. */
+  /** Whether the member knows a leader. False if it did not respond. */
   readonly knowsLeader: boolean
 }
 
@@ -53,7 +53,10 @@ export function addStatus(ctl: Command): void {
     })
 }
 
-/** Each member for itself: one that leads says nothing about the others. @throws PdUnavailableError when none answers */
+/**
+ * Asks each member directly, because a responsive leader does not show that the others are up.
+ * @throws PdUnavailableError if none responds
+ */
 async function askMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
   const asked = new Map<string, Promise<readonly Member[] | undefined>>()
   const failures: string[] = []
@@ -67,11 +70,11 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
     return known
   }
   const lists = (await Promise.all(addresses.map(ask))).filter(list => list !== undefined)
-  // Who named no leader may know less than one who does.
+  // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
   if (members === undefined) throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}${tlsCause(failures)}`)
   return await Promise.all(members.map(async member => {
-    // A sole member may not know its own address: it is where we asked.
+    // A single member may not know its own address, so use the addresses that were given.
     const urls = member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
     const answers = (await Promise.all(urls.map(ask))).filter(list => list !== undefined)
     return { ...member, answers: answers.length > 0, knowsLeader: answers.some(list => list.some(one => one.isLeader)) }
@@ -81,7 +84,7 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
 interface PdView {
   readonly stores: readonly StoreMeta[]
   readonly health: ClusterHealth
-  /** undefined: PD's version does not have it. */
+  /** Undefined if PD's version does not support the request. */
   readonly gc: GcStatus | undefined
   readonly scheduling: SchedulingStatus | undefined
 }
@@ -104,7 +107,10 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
   }
 }
 
-/** Stores that do not answer us now; PD forgets nobody before half an hour of silence. @param failures  gets the reasons, by store id */
+/**
+ * Pings the stores and returns those that do not respond. PD's own view lags, so it is not used.
+ * @param failures  receives the reasons, by store id
+ */
 export async function silentStores(
   connection: Connection, stores: readonly StoreMeta[], failures?: Map<number, string>,
 ): Promise<readonly StoreMeta[]> {

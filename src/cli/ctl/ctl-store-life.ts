@@ -10,9 +10,9 @@ import { CommandError, exitCodes, printJson, printLine, printTable } from '../ou
 import { pause } from '../time-limit.js'
 
 const lookMs = 1_000
-/** Who waits for a removal gives up when it has had an obstacle and has not moved for so many looks. */
+/** `remove --wait` gives up after this many consecutive polls that find an obstacle and no progress. */
 const stuckLooksMax = 30
-/** A new leader of PD knows all regions after two reports of each store. */
+/** Polls to wait for a new PD leader to learn all regions, which takes two reports from each store. */
 const unknownLooksMax = 30
 
 function progressText({ state, progress }: StoreStatus): string {
@@ -20,7 +20,7 @@ function progressText({ state, progress }: StoreStatus): string {
   return `${progress.percent} %, ${progress.secondsLeft < 0 ? 'time left not known' : `${progress.secondsLeft} s left`}`
 }
 
-/** Under `store`. */
+/** Adds `progress`, `remove` and `limit` under `ctl store`. */
 export function addStoreLife(store: Command): void {
   store.command('progress').description('show each store\'s state (preparing, serving, removing, removed), progress and '
     + 'remaining time').action(showProgress)
@@ -56,7 +56,7 @@ async function statusOf(pd: PdClient, id: number): Promise<StoreStatus> {
   return mustStore((await pd.getScheduling()).stores, id)
 }
 
-/** Why a store cannot be emptied. A PD of an earlier version names nothing. */
+/** The reasons why a store cannot be emptied. Empty if PD's version cannot report them. */
 export async function obstaclesOf(pd: PdClient, id: number): Promise<readonly string[]> {
   try {
     return (await pd.explain('store', String(id))).obstacles
@@ -83,7 +83,7 @@ async function remove(id: number, { wait }: { readonly wait?: true }, command: C
   })
 }
 
-/** Before, the absence of obstacles would be ignorance. */
+/** Waits until PD knows all regions. Until then, an empty list of obstacles proves nothing. */
 async function untilKnown(pd: PdClient): Promise<void> {
   for (let looks = 0; ; looks++) {
     const { unknown } = await pd.getScheduling()

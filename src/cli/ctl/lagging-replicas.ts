@@ -30,7 +30,7 @@ export function lagsOf(sample: Sample): Lag[] {
     .filter(({ has, needs }) => has < needs))
 }
 
-/** Those of `before` that are still behind and have received nothing since. Under load, some follower is always a moment behind. */
+/** The lags of `before` whose replica is still behind and has received nothing since. Under load, a brief lag is normal. */
 export function stuck(before: readonly Lag[], sample: Sample): Lag[] {
   const had = new Map(before.map(({ storeId, regionId, has }) => [`${storeId}/${regionId}`, has]))
   return lagsOf(sample).filter(({ storeId, regionId, has }) => had.get(`${storeId}/${regionId}`) === has)

@@ -1,11 +1,11 @@
-/** Reads the file of `ctl placement set`, and turns the forms of pd-ctl and of `placement show --json` into those that PD takes. */
+/** Reads the input of `ctl placement set`, and converts the formats of pd-ctl and `placement show --json` to the one that PD accepts. */
 import { isObject } from '../../common/json.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
 import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../server/data/text-file.js'
 import type { TextLine } from '../../server/data/text-file.js'
 import { CommandError, usageError } from '../output.js'
 
-/** Whether the text has a mistake that no continuation repairs. */
+/** Whether the text is invalid JSON regardless of what follows it. */
 function isBroken(text: string): boolean {
   try {
     JSON.parse(text)
@@ -48,7 +48,7 @@ export async function readPlacement(path: string): Promise<unknown> {
 
 const hasOnly = (value: object, names: readonly string[]): boolean => Object.keys(value).every(name => names.includes(name))
 
-/** Anything that is none of these forms is passed on, and PD reports what is wrong with it. @param current  the cluster's rules */
+/** Converts the input to PD's list of changes. Unrecognised input is passed on for PD to reject. @param current  the cluster's rules */
 export function placementChanges(input: unknown, current: readonly BundleJson[]): unknown[] {
   const items: unknown = isObject(input) && hasOnly(input, ['groups']) && Array.isArray(input['groups']) ? input['groups'] : input
   return (Array.isArray(items) ? items as unknown[] : [items]).flatMap((item): unknown => {

@@ -9,12 +9,12 @@ import { ownFeatures, spoken } from '../../wire/features.js'
 
 export interface Trusted {
   readonly env: Env
-  /** One channel for each address. */
+  /** Returns the channel to an address, opening it on first use. */
   readonly open: (address: string) => RpcChannel
   readonly close: () => void
 }
 
-/** For commands that speak to stores with PD's authority, and so need the cluster's secret. @throws StartupError */
+/** Opens channels for commands that act as PD towards the stores, and so need the cluster secret. @throws StartupError */
 export function openTrusted(name: string, secretFile: string, tls = commandTls()): Trusted {
   const secret = openClusterSecret(secretFile)
   const node = openClientEnv({ name, log: quietLog(), tls })

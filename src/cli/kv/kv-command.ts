@@ -61,7 +61,7 @@ export function register(program: Command): void {
 const keyOf = (text: string, options: KvOptions): Uint8Array => keyArgument(text, isHex(options))
 const valueOf = (text: string, options: KvOptions): Uint8Array => bytesArgument(text, isHex(options))
 
-/** A pipe gets the bytes as they are. */
+/** Prints a value. Without --hex, a pipe gets the raw bytes. */
 function printValue(bytes: Uint8Array, options: KvOptions): void {
   process.stdout.write(isHex(options) || process.stdout.isTTY ? rowValue(bytes, isHex(options)) : bytes)
   process.stdout.write('\n')

@@ -79,7 +79,7 @@ function rawKeys(raw: RawClient, ttlSeconds: number | undefined): Keys {
   }
 }
 
-/** Between the user's transactional keys and those that karst's client sees. */
+/** Converts between the transactional keys that the user types and those that karst's client takes. */
 export interface TxnTranslation {
   key(key: Uint8Array): Uint8Array
   range(range: Range): Range

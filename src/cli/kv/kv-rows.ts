@@ -7,7 +7,7 @@ import { exitCodes, jsonText, padded, printNote, widthOf, writeSlowly } from '..
 import { isHex, rangeOf, withKeys } from './kv-keys.js'
 import type { KvOptions, RangeOptions } from './kv-keys.js'
 
-/** Keys of one request. Their values are in memory together. */
+/** Maximum number of keys in one request. Their values are in memory at the same time. */
 const batchKeysMax = 16
 
 export const withRange = (command: Command): Command => command
@@ -15,8 +15,8 @@ export const withRange = (command: Command): Command => command
   .option('--prefix <key>', 'all keys with this prefix')
 
 /**
- * Prints `{"rows":[…],…}` piece by piece. After a failure in the middle, the object ends with `error`.
- * @param produce  `add` returns false once nobody reads. Resolves to the fields after the rows.
+ * Streams `{"rows":[…],…}`. If a failure occurs after the first row, the object ends with an `error` field.
+ * @param produce  resolves to the fields that follow the rows. Its `add` returns false once the reader has closed the output.
  */
 async function printJsonRows(produce: (add: (row: object) => Promise<boolean>) => Promise<object>): Promise<void> {
   let count = 0
@@ -55,7 +55,7 @@ export function addScan(kv: Command): void {
     })
 }
 
-/** @returns false if nobody reads the output */
+/** @returns false if the reader has closed the output */
 type PrintValue = (at: number, value: Uint8Array | undefined) => Promise<boolean>
 
 export function addBatchGet(kv: Command): void {

@@ -44,7 +44,7 @@ export function addTxn(kv: Command): void {
     .addHelpText('after', examples)
     .action(async (words: string[], options: KvOptions & { readonly file?: string }) => {
       if (words.length > 0 && options.file !== undefined) throw usageError('give either statements or --file')
-      // Standard input is a session: there the timeout limits each statement.
+      // Standard input may be interactive, so there the timeout limits each statement instead of the whole command.
       const isTotal = options.isTotal && (words.length > 0 || (options.file ?? '-') !== '-')
       const place: Place = { file: options.file ?? '-', line: undefined }
       const inline = words.length > 0 ? statementsOfArgument(words.join(' ')) : undefined
@@ -74,7 +74,7 @@ async function* statementsOfScript(place: Place): AsyncGenerator<Statement> {
   place.line = undefined
 }
 
-/** Reports a missing file, a wrong encoding or an open quote before anything is written. A pipe can be read only once. */
+/** Reports a missing file, a wrong encoding or an unclosed quote before anything is written. Skips pipes, which can be read only once. */
 async function checkScript(place: Place): Promise<void> {
   try {
     const found = statSync(place.file)
@@ -193,7 +193,7 @@ class TxnSession {
     }
   }
 
-  /** @param asTyped  the key for JSON @returns false if nobody reads the output */
+  /** Prints one row. @param asTyped  the key for JSON output @returns false if the reader has closed the output */
   #row(key: Uint8Array, value: Uint8Array | undefined, asTyped?: string): Promise<boolean> {
     const hex = isHex(this.#options)
     const line = this.#options.json

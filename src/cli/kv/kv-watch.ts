@@ -24,7 +24,7 @@ export function addWatch(kv: Command): void {
     .action(async (key: string | undefined, options: WatchCommandOptions) => {
       const asked = askedFor(key, options)
       const [hex, { back }] = [isHex(options), txnTranslation(options)]
-      // Released scripts read binary data from this pipe as bare hex digits.
+      // Scripts written for earlier releases expect binary data on a pipe as bare hex digits.
       const text = (show: typeof rowKey, bytes: Uint8Array): string => show(bytes, hex || (!process.stdout.isTTY && !isUtf8(bytes)))
       await onCluster(options, async client => {
         let left = options.limit ?? Infinity

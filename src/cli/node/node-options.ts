@@ -23,7 +23,10 @@ export interface NodeOptions {
 
 const collect = (text: string, before: readonly string[] = []): readonly string[] => [...before, text]
 
-/** Every key of the schema that has a flag, and what all servers have. Unknown flags are reported with the other mistakes. */
+/**
+ * Adds a flag for each schema key that has one, and the options common to all servers. Unknown flags are reported later, with
+ * the other configuration errors.
+ */
 export function addNodeOptions(command: Command, schema: Schema): Command {
   for (const field of schema.fields) {
     if (field.flag === undefined) continue
@@ -76,8 +79,8 @@ function shown(value: Value): string {
 }
 
 /**
- * The configuration in force; undefined when there is nothing to start (--config-check, --config-info).
- * @throws CommandError with all mistakes at once
+ * Loads the configuration. Returns undefined if no node should start (--config-check, --config-info).
+ * @throws CommandError that lists all errors
  */
 export async function readNodeOptions(command: Command, schema: Schema): Promise<ConfigValues | undefined> {
   const options = command.opts<NodeOptions>()
@@ -112,7 +115,7 @@ async function checkTls(values: ConfigValues): Promise<readonly string[]> {
   return warnings
 }
 
-/** The same, and what HUP makes of it. */
+/** Wraps the configuration so that SIGHUP can reload it. */
 export function liveConfig(values: ConfigValues, command: Command, schema: Schema): LiveConfig {
   return new LiveConfig(values, async () => await readNodeOptions(command, schema) ?? values)
 }
@@ -136,7 +139,7 @@ async function readConfigFile(path: string | undefined, mistakes: ConfigMistake[
   }
 }
 
-/** Flags that were given, by their outside name: commander calls `--data-dir` dataDir. */
+/** The flag values by their command-line name. Commander stores `--data-dir` as `dataDir`. */
 function flagsOf(command: Command, schema: Schema): Record<string, unknown> {
   const options = command.opts<Record<string, unknown>>()
   const flags: Record<string, unknown> = {}
@@ -154,7 +157,7 @@ const setsOf = (sets: readonly string[]): Record<string, string> => Object.fromE
   return match === null ? [] : [[match[1] ?? '', match[2] ?? ''] as const]
 }))
 
-/** What commander did not know: it leaves such words in `args`. */
+/** Reports the unknown flags and arguments, which commander leaves in `args`. */
 function unknownWords(command: Command): ConfigMistake[] {
   const known = command.options.flatMap(option => option.hidden && option.description !== '' ? [] : option.long ?? [])
   const mistakes: ConfigMistake[] = []
@@ -166,7 +169,7 @@ function unknownWords(command: Command): ConfigMistake[] {
       mistakes.push({ where: name, text: `${name} is not a flag of this command${meant === undefined ? '' : `; did you mean ${meant}?`}` })
       isValue = !word.includes('=')
     } else {
-      // The word behind an unknown flag is most likely its value.
+      // The word after an unknown flag is probably its value, so it is not a second error.
       if (!isValue) mistakes.push({ where: word, text: `"${word}" is not expected here` })
       isValue = false
     }

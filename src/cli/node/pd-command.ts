@@ -29,7 +29,7 @@ export function register(program: Command): void {
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, pdSchema)
-      // Whatever a closed node may have left behind does not keep the process alive.
+      // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       if (values !== undefined) process.exit(await run(values, liveConfig(values, command, pdSchema), options))
     })
 }

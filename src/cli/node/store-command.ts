@@ -38,7 +38,7 @@ export function register(program: Command): void {
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, storeSchema)
-      // Whatever a closed node may have left behind does not keep the process alive.
+      // Exit explicitly, so that a handle leaked by the closed node cannot keep the process alive.
       if (values !== undefined) process.exit(await run(values, liveConfig(values, command, storeSchema), options))
     })
 }
@@ -47,7 +47,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'), import('../../server/store/store-node.js'),
     import('../../server/process/logging.js'), import('../../server/data/storage.js'),
-    // Loaded while the rest is: the store needs them at once.
+    // Preload the engines in parallel, because the store needs them immediately.
     import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js'), import('../../engine/rocks-engine.js')])
   const settings = storeSettings(values)
   const tls = tlsSettings(values)

@@ -6,12 +6,12 @@ import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
 import type { Connection } from '../../server/connection.js'
 import { regionFrom } from '../ctl/ctl-scatter.js'
 
-/** Rows of each. They are written over, so the demo may run for ever. */
+/** Rows per table. The demo overwrites them, so it can run indefinitely. */
 const tables = { item: 1_200, order: 1_200, user: 1_200 }
 const regionRows = 100
 const accounts = 50
 const value = 'v'.repeat(200)
-/** Requests that a cluster in trouble has not answered; no more are begun. */
+/** Limit on requests in flight, so that they do not pile up while the cluster has a fault. */
 const openMax = 256
 const orderRowsPerSecond = 8
 const lockHeldMs = 1_500
@@ -20,11 +20,11 @@ const keyOf = (table: string, row: number): string => `demo/${table}/${String(Ma
 const rowsOf = (step: number): string[] =>
   Object.entries(tables).flatMap(([table, rows]) => Array.from({ length: rows / step }, (_, at) => keyOf(table, at * step)))
 
-/** On top of the steady load. */
+/** Extra load on top of the steady load. */
 export type Stress = 'hot reads' | 'hot lock' | 'none'
 export const hotItem = keyOf('item', 7 * regionRows)
 
-/** Cuts `demo/…` into regions and fills them. The second time it changes nothing. */
+/** Splits `demo/…` into regions, fills them and scatters them. Safe to run again. */
 export async function prepareDemo(connection: Connection): Promise<void> {
   const borders = [...rowsOf(regionRows).map(key => wireKeyOfText(0, key)), toTxnKey(0, keyOf('account', 0))]
   const regions = []
@@ -33,7 +33,7 @@ export async function prepareDemo(connection: Connection): Promise<void> {
   await connection.pd.scatterRegions(regions, 'demo')
 }
 
-/** A small shop: items and users are read, orders are written in the order of their keys, payments are transactions. */
+/** Simulates a small shop: items and users are read, orders are written in key order, and payments are transactions. */
 export class DemoLoad {
   readonly #client: KarstClient
   #open = 0
@@ -41,7 +41,7 @@ export class DemoLoad {
 
   constructor(client: KarstClient) { this.#client = client }
 
-  /** Begins the requests of a tenth of a second. @param seconds  since the demo began */
+  /** Starts the requests of one 100 ms tick. @param seconds  time since the demo began */
   tick(seconds: number, stress: Stress): void {
     const { raw } = this.#client
     const bell = (): number => Math.random() + Math.random() + Math.random() - 1.5

@@ -1,4 +1,4 @@
-/** `karst playground --demo`: three minutes of things to look at, over and over. */
+/** `karst playground --demo`: a three-minute loop of load and faults to watch on the dashboard. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../../common/assert.js'
 import type { Fault, Playground } from '../../dashboard/api.js'
@@ -8,7 +8,7 @@ import type { Stress } from './demo-load.js'
 
 export interface Scene {
   readonly seconds: number
-  /** STORE stands for the one that has the fault. */
+  /** "STORE" is replaced by the store that gets the fault. */
   readonly text: string
   readonly stress?: Stress
   readonly fault?: Fault
@@ -25,11 +25,11 @@ const scenes: readonly Scene[] = [
 
 const tickMs = 100
 const againMs = 1_000
-/** With fewer, one that is lost takes the majority with it. */
+/** With fewer stores, losing one loses the quorum. */
 const storesMin = 3
 
 /**
- * Each scene once. A fault is left out while people have caused one of their own: two would stop the cluster.
+ * Plays each scene once. Skips a fault while the user has injected another, because two faults would stop the cluster.
  * @param show  resolves when the scene is over
  */
 export async function playScenes(playground: Playground, show: (scene: Scene) => Promise<void>): Promise<void> {
@@ -46,7 +46,7 @@ export async function playScenes(playground: Playground, show: (scene: Scene) =>
   }
 }
 
-/** Until `signal`, which closes the connection. Never rejects: after a failure it says so and begins again. */
+/** Runs the demo until `signal` aborts, which closes the connection. Never rejects: it reports a failure and starts again. */
 export async function runDemo(playground: Playground & { scene: string }, connection: Connection, signal: AbortSignal): Promise<void> {
   const load = new DemoLoad(connection.client)
   const say = (text: string): void => { process.stderr.write(`demo: ${playground.scene = text}\n`) }

@@ -32,10 +32,10 @@ Exit codes: 0 clean stop, 1 a node failed to start, 2 usage error.`
 
 const settleMsMax = 30_000
 const stopMsMax = 30_000
-/** So that a store is used again within the scene that follows its fault, and small regions stay. */
+/** Short cooldowns let PD use a store again during the scene after its fault. Merging is off, to keep the small regions. */
 const demoSettings = ['schedule.move-cooldown=15s', 'schedule.slow-store-recovery=10s', 'schedule.enable-region-merge=false']
 const anyPort = '127.0.0.1:0'
-/** npm passes the terminal's Ctrl-C on a second time. */
+/** Signals this close together count as one, because npm forwards the terminal's Ctrl-C a second time. */
 const sameSignalMs = 500
 
 export function register(program: Command): void {
@@ -62,7 +62,7 @@ export function register(program: Command): void {
     })
 }
 
-// —— processes
+// --- processes ---------------------------------------------------------------------------------------------------
 
 async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
   const startedAtMs = performance.now()
@@ -101,7 +101,7 @@ async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tl
   return exitCodes.ok
 }
 
-/** @param stores  one that is started again takes the place of the dead one in it */
+/** Wraps the store processes for fault injection. @param stores  a restarted store replaces its dead entry in this array */
 const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore[] => stores.map(({ line, plan, logDir }, at) => ({
   storeId: line?.storeId ?? 0, isUp: () => stores[at]!.end === undefined, suffer: fault => { stores[at]!.suffer(fault) },
   kill: () => {
@@ -117,7 +117,7 @@ const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore
 
 interface Target { readonly pd: readonly string[]; readonly stores: readonly FaultyStore[]; readonly tls: PlaygroundTls | undefined }
 
-/** From now on until `signal` the buttons work, and the demo runs. */
+/** Enables the dashboard's fault buttons and starts the demo, if requested. Both end when `signal` aborts. */
 async function takeControl(control: PlaygroundControl, { demo }: PlaygroundOptions,
   { pd, stores, tls }: Target, signal: AbortSignal): Promise<void> {
   const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
@@ -141,7 +141,7 @@ async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores
   return { pd, stores }
 }
 
-/** @returns what is missing, if anything */
+/** Waits until the cluster has settled. @returns the problem, if it did not settle in time */
 async function settle(pdAddresses: readonly string[], replicas: number, tls: PlaygroundTls | undefined): Promise<string | undefined> {
   const [{ openConnection }, { untilSettled }, { noLog }] = await Promise.all([
     import('../../server/connection.js'), import('../../server/settled.js'), import('../../server/process/logging.js')])
@@ -158,7 +158,7 @@ async function settle(pdAddresses: readonly string[], replicas: number, tls: Pla
   }
 }
 
-/** Stores first: each of them still has PD while it closes. */
+/** Stops the stores first, so that they can still reach PD while they shut down. */
 function stopChildren(children: { readonly pd: readonly Child[]; readonly stores: readonly Child[] }): void {
   for (const store of children.stores) store.stop()
   const limit = setTimeout(() => { for (const child of [...children.stores, ...children.pd]) child.kill() }, stopMsMax)
@@ -171,7 +171,7 @@ function stopChildren(children: { readonly pd: readonly Child[]; readonly stores
 
 const allGone = async (children: readonly Child[]): Promise<void> => { await Promise.all(children.map(child => child.gone)) }
 
-/** Resolves at the first signal, when `stop` has been called; a second one calls `kill`. */
+/** The first signal calls `stop` and resolves the promise. A second signal calls `kill` and exits. */
 function onStopSignal(stop: () => void, kill: () => void): Promise<void> {
   return new Promise(resolve => {
     let stoppedAtMs: number | undefined
@@ -191,7 +191,7 @@ function onStopSignal(stop: () => void, kill: () => void): Promise<void> {
   })
 }
 
-// —— in memory
+// --- in memory ---------------------------------------------------------------------------------------------------
 
 async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
   const startedAtMs = performance.now()

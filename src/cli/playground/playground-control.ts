@@ -24,18 +24,18 @@ const words: Record<Fault, readonly [caused: string, healed: string]> = {
   slow: [`gets a slow disk: +${slowDiskMs} ms for each write`, 'has its disk repaired'],
 }
 
-/** Does what the buttons of the dashboard and the demo ask for. A store has one fault at a time. */
+/** Injects and heals the faults that the dashboard's buttons and the demo request. A store has at most one fault at a time. */
 export class PlaygroundControl implements Playground {
   readonly #suffered = new Map<number, Fault>()
   readonly #changing = new Set<number>()
   #notes: readonly Note[] = []
-  /** undefined: while it starts and stops. */
+  /** Undefined while the playground is starting or stopping. */
   cluster: ControlledCluster | undefined
   scene = ''
 
   constructor(readonly faults: readonly Fault[]) {}
 
-  /** Also one that died otherwise can be started again. */
+  /** A store that died for any other reason also counts as killed, so that it can be restarted. */
   #faultOf(store: FaultyStore): Fault | null { return store.isUp() ? this.#suffered.get(store.storeId) ?? null : 'kill' }
 
   async state(): Promise<PlaygroundState> {

@@ -1,4 +1,4 @@
-/** Between a playground and the nodes that it has started: Node's channel to a child process, which nobody else can reach. */
+/** Messages between a playground and the nodes that it started. They use Node's IPC channel, which no other process can reach. */
 import type { ChildProcess } from 'node:child_process'
 import { ignore } from '../../common/assert.js'
 import type { Action, Playground, PlaygroundState } from '../../dashboard/api.js'
@@ -6,7 +6,7 @@ import { StoreFaults } from '../../server/store/store-faults.js'
 import type { InnerFault } from '../../server/store/store-faults.js'
 import { usageError } from '../output.js'
 
-/** From PD. Without an action it asks for the state alone. */
+/** A request from PD. Without an action, it only asks for the state. */
 interface Question { readonly id: number; readonly action?: Action | undefined }
 type Answer = { readonly id: number } & ({ readonly state: PlaygroundState } | { readonly refusal: string })
 
@@ -31,14 +31,14 @@ function listenToParent<T>(onMessage: (message: T) => void): void {
   process.channel.unref()
 }
 
-/** In a store. */
+/** Runs in a store: applies the faults that the parent process sends. */
 export function faultsOfParent(): StoreFaults {
   const faults = new StoreFaults()
   listenToParent<InnerFault>(fault => { faults.set(fault) })
   return faults
 }
 
-/** In a member of PD. */
+/** Runs in a PD member: forwards the dashboard's requests to the parent process. */
 export function playgroundOfParent(): Playground {
   const waiting = new Map<number, (answer: Answer) => void>()
   const settle = (answer: Answer): void => {

@@ -98,7 +98,7 @@ const tlsCommands = ({ admin, reader }: PlaygroundTls, dashboard: string): reado
     + ` --key ${shellWord(reader.keyPath)} ${dashboard}ready`,
 ]
 
-/** How this program was called, for copying. */
+/** The command that started this program, for use in printed command lines. */
 function karst(): string {
   const called = process.argv[1] ?? 'karst'
   if (!called.endsWith('.mjs')) return 'karst'

@@ -12,10 +12,10 @@ import { CommandError } from '../output.js'
 import type { FaultyStore } from './playground-control.js'
 import { answerQuestions, tell } from './playground-link.js'
 
-/** `key=value` of the configuration: whose? */
+/** Whether a `key=value` setting belongs to PD rather than to the stores. */
 export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
 
-/** What a child says in its readiness line. */
+/** The JSON line that a child prints when it is ready. */
 export interface ReadyLine {
   readonly pid: number
   readonly statusAddress: string
@@ -31,10 +31,10 @@ export interface PlaygroundPlan {
   readonly stores: number
   readonly pd: number
   readonly dataDir: string
-  /** Of the first PD member, if it is free; 0: any. */
+  /** Preferred client port of the first PD member. 0 picks free ports for all nodes. */
   readonly pdPort: number
   readonly set: readonly string[]
-  /** The stores say that they stand in three zones. */
+  /** Whether to label the stores with three zones. */
   readonly hasZones: boolean
   /** TLS keys for every node. */
   readonly security: Readonly<Record<string, string>>
@@ -43,7 +43,7 @@ export interface PlaygroundPlan {
 interface ChildPlan {
   readonly kind: 'pd' | 'store'
   readonly name: string
-  /** Without what only a parent gives. */
+  /** Excludes the flags that only work under a playground parent. */
   readonly args: readonly string[]
 }
 
@@ -52,7 +52,7 @@ export class Child {
   readonly #process: ChildProcess
   readonly #errors: string[] = []
   #pauser: ChildProcess | undefined
-  /** By us, so that its end is no news. */
+  /** Whether the playground killed it, in which case its exit is not reported. */
   isKilled = false
   readonly ready: Promise<ReadyLine>
   readonly gone: Promise<string>
@@ -62,9 +62,9 @@ export class Child {
 
   constructor(readonly plan: ChildPlan, readonly logDir: string) {
     const args = [...plan.args, '--json', '--stop-with-stdin', '--in-playground', '--log-file', join(logDir, `${plan.name}.log`)]
-    // A process group of its own: Ctrl-C reaches us alone, and we end them in order.
+    // Use a separate process group, so that Ctrl-C reaches only the playground, which then stops the nodes in order.
     this.#process = spawn(process.execPath, [programPath, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
-    this.#process.stdin?.on('error', () => { /* it is gone; `gone` says so */ })
+    this.#process.stdin?.on('error', () => { /* The child has exited, which `gone` reports. */ })
     createInterface({ input: this.#process.stderr! }).on('line', line => {
       this.#errors.push(line)
       if (this.#errors.length > 20) this.#errors.shift()
@@ -84,13 +84,13 @@ export class Child {
         reject(new CommandError('NodeFailed', `${plan.name} did not start (${end}): ${why}`))
       })
     })
-    // Whoever starts the playground looks at all of them at once.
+    // The caller awaits all children together, so prevent an unhandled rejection here.
     this.ready.catch(() => {})
     void this.gone.then(() => { this.#resume() })
   }
 
   get pid(): number | undefined { return this.#process.pid }
-  /** Its last words on standard error. */
+  /** The errors that it has reported. */
   get errors(): readonly string[] { return this.#errors }
 
   stop(): void {
@@ -103,14 +103,14 @@ export class Child {
     if (this.end === undefined) this.#process.kill('SIGKILL')
   }
 
-  /** Of a member of PD. */
+  /** Answers the playground requests of a PD member. */
   serve(playground: Playground): void { answerQuestions(this.#process, playground) }
 
-  /** Of a store. */
+  /** Injects a fault into a store, or heals it. */
   readonly suffer: FaultyStore['suffer'] = fault => {
     this.#resume()
     if (fault !== 'pause') return tell(this.#process, fault)
-    // By a shell that lets it go on when its input ends: however the playground dies, it leaves no stopped process behind.
+    // A helper shell sends SIGCONT when its input closes, so no stopped process remains however the playground dies.
     const script = 'kill -STOP "$0"; read -r _; kill -CONT "$0"'
     this.#pauser = spawn('/bin/sh', ['-c', script, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
   }
@@ -144,9 +144,9 @@ const storeSets = (plan: PlaygroundPlan): readonly string[] => setFlags(plan, on
 
 const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260, standardGrpc: 21_160 }
 
-/** All nodes at once: the stores ask PD until it answers. */
+/** Starts all nodes at once. The stores retry until PD responds. */
 export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
-  // Compiled here if need be, because the children's standard error is not shown.
+  // Compile the addon here if necessary, because the children's standard error is not shown.
   addonPath()
   const preferred = (count: number, first: number, step: number): number[] =>
     Array.from({ length: count }, (_, at) => plan.pdPort === 0 ? 0 : first + at * step)

@@ -31,7 +31,7 @@ Examples:
 It shows the dashboard's overview and uses the dashboard's address. When stdout is not a terminal, it prints one screen and exits.`
 
 const answerMsMax = 10_000
-/** The alternate screen, without cursor and without wrapping: wide characters take more columns than they count. */
+/** Switches to the alternate screen and hides the cursor. Wrapping is off, because wide characters can make a line overflow. */
 const terminal = { enter: '\x1b[?1049h\x1b[?25l\x1b[?7l', leave: '\x1b[?7h\x1b[?25h\x1b[?1049l', home: '\x1b[H\x1b[J' }
 
 export function register(program: Command): void {
@@ -45,7 +45,7 @@ export function register(program: Command): void {
       const token = options.tokenFile === undefined ? undefined : readSecretFile(options.tokenFile, 'the status token')
       const fetchNext = (signal?: AbortSignal): Promise<Overview> => fetchOverview(options.statusAddr, token, signal)
       let first = await fetchNext()
-      // Rates need two polls of the stores, and the first look at an idle PD starts only the first.
+      // Rates need two polls of the stores, and the first request to an idle PD starts only the first poll.
       const isOneScreen = !process.stdout.isTTY && !options.json
       if (isOneScreen && first.latest.reads === null) first = await sleep(first.refreshMs).then(() => fetchNext())
       if (options.json) printJson(first)

@@ -65,7 +65,7 @@ function headOf(overview: Overview): string[] {
 export const staleScreenOf = ({ atMs }: Overview, reason: string): string[] =>
   [`! NO CURRENT DATA  PD last responded at ${clockText(atMs)}`, `! ${printable(reason)}`]
 
-/** One screen, without any control character. Where it is too low, the longest table gives way. */
+/** Renders one screen, without control characters. If it is too tall, the longest table is shortened first. */
 export function screenOf(received: Overview, { columns, rows: height }: { readonly columns: number; readonly rows: number }): string[] {
   const overview = withNewerFields(received)
   const [top, sections] = [headOf(overview).map(printable), sectionsOf(overview)]

@@ -95,7 +95,7 @@ export class CommitUndeterminedError extends UndeterminedError implements TxnTic
 type Locked = Extract<KeyError, { kind: 'Locked' }>
 export const lockOf = (error: KeyError): LockInfo | undefined => (error as Locked).kind === 'Locked' ? (error as Locked).lock : undefined
 
-/** What a caller is told of an error that no repeat of the same request will cure. */
+/** Converts a key error that a retry of the same request cannot fix into the error for the caller. */
 export function txnErrorOf(error: KeyError, startTs: Ts): KarstError {
   switch (error.kind) {
     case 'WriteConflict':

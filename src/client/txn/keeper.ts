@@ -25,7 +25,7 @@ export interface LockHolder {
   readonly user: LockUser
 }
 
-/** A commit, which ends by itself and is told by the stores what became of it. */
+/** The LockUser of a commit in progress, which is never idle and learns its outcome from the stores. */
 export const committing: LockUser = {
   idleSinceMs: () => undefined, idleMsMax: Infinity, onLost: () => undefined, onForgotten: () => undefined, onClosed: () => undefined,
 }
@@ -33,13 +33,13 @@ export const committing: LockUser = {
 const lookMs = 500
 const beatMsMax = 5_000
 
-/** Locks live for `ttl` from the start timestamp: one that is taken later needs as much more. */
+/** A lock's TTL counts from the start timestamp, so the time since then is added. */
 export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint => BigInt(Math.ceil(nowMs - startedAtMs + ttlMs))
 
 /** Sends heartbeats for transactions that hold locks, and rolls back idle ones. One timer serves all of them. */
 export class Keeper {
   readonly #calls: TxnCalls
-  /** And when its lock was last made to live longer. */
+  /** Each holder, and the time of its last heartbeat. */
   readonly #kept = new Map<LockHolder, number>()
   #timer: Timer | undefined
   #isClosed = false

@@ -2,10 +2,10 @@ import { rawMode } from '../../rawkv/codec.js'
 import { toWireKey, toWireRange } from '../arguments.js'
 import type { Bytes, KeyRangeInput } from '../arguments.js'
 
-/** Transactional keys begin with `x` where raw ones begin with `r`: they share a keyspace's number and nothing else. */
+/** Transactional keys begin with `x`, and raw keys with `r`, so the two never collide within a keyspace. */
 const txnMode = 0x78
 
-/** Also of the end of the last keyspace, which is the next mode byte alone. @param key  of our own */
+/** Converts a raw wire key in place. It also works for the end of the last keyspace, which is just the next mode byte. */
 export function inTxnMode(key: Uint8Array): Uint8Array {
   key[0] = key[0]! + txnMode - rawMode
   return key

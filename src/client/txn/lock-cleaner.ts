@@ -15,7 +15,7 @@ import type { Deadline } from './calls.js'
 import { lockOf, txnErrorOf } from './errors.js'
 import { LockResolver } from './lock-resolver.js'
 
-/** [start, end) of engine keys; an empty end is no bound. */
+/** [start, end) of engine keys. An empty end means unbounded. */
 interface Stretch {
   readonly start: Uint8Array
   readonly end: Uint8Array
@@ -25,8 +25,8 @@ const surveyMsMax = 10_000
 const locksPerPage = 256
 
 /**
- * Sees to locks that transactions have left behind, over all keys. Each store is asked once where there are none; only regions for which no
- * leader says so are looked through.
+ * Resolves leftover locks across all keys, for GC. Each store first reports the ranges that have no old locks, and only the
+ * remaining regions are scanned.
  */
 export class LockCleaner {
   readonly #pool: StorePool
@@ -47,8 +47,9 @@ export class LockCleaner {
   }
 
   /**
-   * Afterwards no transaction commits at or below `maxTs`, and of those that started there only live ones still have locks.
-   * @returns a lock of the oldest of these @throws KarstError, PdUnavailableError: a store or PD did not respond
+   * Afterwards no transaction can commit at or below `maxTs`, and of those that started by then, only live ones still have locks.
+   * @returns a lock of the oldest such transaction
+   * @throws KarstError, PdUnavailableError if a store or PD did not respond
    */
   async clear(maxTs: Ts, timeoutMs: number): Promise<LockInfo | undefined> {
     const deadline = this.#calls.deadline(timeoutMs)
@@ -73,7 +74,7 @@ export class LockCleaner {
     return oldest
   }
 
-  /** Stores that do not answer say nothing of any region: whoever leads those is asked. */
+  /** The ranges that stores report as free of old locks. The regions of a store that does not respond are scanned instead. */
   async #survey(maxTs: Ts): Promise<Stretch[]> {
     const stores = (await this.#parts.pd.getStores()).filter(store => store.state !== 'tombstone')
     const answers = await Promise.all(stores.map(async ({ storeId }) => {
@@ -111,8 +112,9 @@ export class LockCleaner {
 }
 
 /**
- * One that holds the key, for keys that ascend. Each stretch is looked at once: there is about one a region, and this runs on PD's loop.
- * @param stretches  by their starts, descending; they may overlap
+ * Pops stretches until one contains `key`. Keys must ascend. Each stretch is examined once, because there is about one per
+ * region and this runs on PD's event loop.
+ * @param stretches  sorted by descending start; they may overlap
  */
 export function takeStretchAt(stretches: Stretch[], key: Uint8Array): Stretch | undefined {
   for (let next = stretches.at(-1); next !== undefined && compareBytes(next.start, key) <= 0; next = stretches.at(-1)) {

@@ -31,7 +31,7 @@ export interface Passes {
 const fatesMax = 2_048
 /** Transactions that a snapshot remembers, unless one read meets more. Older ones are checked again. */
 const passesMax = 256
-/** A transaction with so many keys has its locks resolved by region, not by key. */
+/** A transaction with at least this many keys has its locks resolved per region instead of per key. */
 const largeTxnSize = 16n
 
 const hasExpired = (lock: LockInfo, now: Ts): boolean => (lock.lockVersion >> tsLogicalBits) + lock.lockTtl < now >> tsLogicalBits
@@ -78,7 +78,7 @@ export class LockResolver {
     if (living !== undefined) await this.#wait(living, deadline, backoff)
   }
 
-  /** Most locks are of commits under way and gone in a moment: whoever asks about them at once is in their way. */
+  /** True if it is better to back off once before a status check. Most locks belong to running commits, which a check would slow down. */
   #isBrief(locks: readonly LockInfo[], backoff: Backoff): boolean {
     return backoff.times('lock') === 0 && locks.every(lock => !hasExpired(lock, this.#calls.about) && !this.#fates.has(txnOf(lock)))
   }
@@ -155,7 +155,7 @@ export class LockResolver {
         if (!hasExpired(lock, currentTs)) return alive
         rollbackIfNotExist = true
       } else if (status.lock === undefined) {
-        // A primary is locked first: when it is not and its time is over, the others of this region are as dead as this one.
+        // The primary is locked first. If its lock is missing and the TTL has expired, the region's other locks are dead too.
         const isOver = status.action !== 'LockNotExistDoNothing' || hasExpired(lock, currentTs)
         if (resolvingPessimisticLock) return { kind: 'stray', isAll: isOver }
         return this.#learn(lock, status.commitTs)
@@ -181,7 +181,10 @@ export class LockResolver {
     return { kind: 'ended', commitTs }
   }
 
-  /** It is committed if, and only if, all its keys were prewritten. @returns 0: rolled back, undefined: it has fallen back to two phases */
+  /**
+   * An async commit is committed if and only if all its keys were prewritten.
+   * @returns the commit timestamp; 0 if it is rolled back; undefined if it has fallen back to two phases
+   */
   async #endOfAsyncCommit({ lockVersion: startTs, minCommitTs, secondaries }: LockInfo, deadline: Deadline): Promise<Ts | undefined> {
     let commitTs = minCommitTs
     let ended: Ts | undefined
@@ -226,7 +229,7 @@ export class LockResolver {
   }
 }
 
-/** @throws the first that is no lock */
+/** @throws the first error that is not a lock */
 function locksOf(errors: readonly KeyError[], startTs: Ts): LockInfo[] {
   return errors.map(error => {
     const lock = lockOf(error)

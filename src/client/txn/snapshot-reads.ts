@@ -28,7 +28,7 @@ export interface PageRange {
 }
 
 export interface SnapshotSource {
-  /** `ts` is the start of a transaction that has flushed writes already: they are read as well. */
+  /** `ts` is the start timestamp of a large transaction, whose flushed writes are read too. */
   readonly isOwn?: boolean
   readonly readFrom?: ReadFrom | undefined
 }
@@ -47,7 +47,7 @@ export interface ReadAccess {
 
 type ReadAt = Requests['KvGet']['at']
 
-/** What was committed at a timestamp, whatever locks stand in the way. Wire keys in, values out. */
+/** Reads the data committed at a timestamp, resolving the locks in the way. It takes wire keys. */
 export class SnapshotReads implements Passes {
   readonly calls: TxnCalls
   readonly #resolver: LockResolver
@@ -147,7 +147,7 @@ export class SnapshotReads implements Passes {
 
 const noBytes = (): number => 0
 
-/** Rows come in the order of keys, without the absent ones. */
+/** Matches rows to keys. The rows are in request order, without the absent keys. */
 function fill(values: (Uint8Array | undefined)[], keys: readonly Uint8Array[], asked: readonly number[], { bytes }: PackedRows): void {
   const { buffer, byteOffset } = bytes
   let row = 0

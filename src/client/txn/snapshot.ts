@@ -128,7 +128,7 @@ export class Snapshot {
     return new TxnScan(async function* pages() { yield* await open(deadline()) }, limit)
   }
 
-  /** Who comes first decides; others may ask meanwhile, and one's time-out is not another's. */
+  /** Concurrent first reads each request a timestamp within their own deadline. The first to arrive is kept. */
   async #at(deadline: Deadline): Promise<SnapshotReads> {
     if (this.#reads !== undefined) return this.#reads
     const { calls, resolver } = this.#context

@@ -58,13 +58,13 @@ export interface TxnServices extends TxnContext {
   readonly background: Background
 }
 
-/** Locks that are held while a program thinks, and those that are held while it commits. */
+/** Lock TTLs: for pessimistic locks, which are held while the program runs, and for the locks of an optimistic commit. */
 const pessimisticTtlMs = 20_000
 const commitTtlMs = 3_000
 const idleMsDefault = 60_000
 /** Locks are released in the background for at least this long, however short the client's timeout is. */
 const releaseMsMin = 10_000
-/** The first values of a transaction share memory with those of others; a large one would pin too much of it. */
+/** Until its buffer reaches this size, a transaction copies values into a shared slab. A larger one would pin too much of it. */
 const slabBytesMax = 8 << 10
 /** Up to this many contended keys are locked with their values, which saves reads while the locks are held. */
 const contendedValuesMax = 16
@@ -88,7 +88,7 @@ export class Transaction {
   /** The number of this attempt in `transact`, from 1. */
   readonly attempt: number
   #startTs: Ts | undefined
-  /** Nothing above it is read: the start timestamp, unless contended keys were locked first. */
+  /** The snapshot's timestamp. It is the start timestamp, unless contended keys were locked first. */
   #readTs: Ts | undefined
   #starting: Promise<void> | undefined
   #reads: SnapshotReads | undefined
@@ -96,7 +96,7 @@ export class Transaction {
   #locks: PessimisticLocks | undefined
   #kept: LockHolder | undefined
   #choosing: Promise<void> | undefined
-  /** Asked for, and not got: not yet, or in vain, when a late copy of the request may still lock them. */
+  /** Keys whose lock request is pending or has failed. They are released too, because a delayed copy may still lock them. */
   readonly #asked = new Set<readonly Uint8Array[]>()
   /** The calls to `lock` that are running. These promises never reject. */
   readonly #locking = new Set<Promise<void>>()
@@ -128,7 +128,7 @@ export class Transaction {
   /** The start timestamp. undefined before the first read, lock or commit. */
   get startTs(): bigint | undefined { return this.#startTs }
   get isOpen(): boolean { return this.#end === undefined }
-  /** It needs no locks any more. */
+  /** How the transaction ended; undefined while it still needs its locks, which includes the commit. */
   get #left(): TxnEnd | undefined { return this.#end === 'being committed' ? undefined : this.#end }
 
   // ---- reads ----
@@ -393,7 +393,7 @@ export class Transaction {
     const mutations = entries.map(mutationOf)
     const primary = this.#kept?.primary ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
     const { asyncCommit = true, onePc = true, causal = false } = this.#options
-    // Above whatever was read, and above all that was acknowledged before: unless that is known, PD is asked.
+    // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
     const isKnown = (isFresh || causal) && this.#options.isolation !== 'committed'
     const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#readTs ?? tsZero)) : undefined
     const ttlMs = this.#ttlMs(this.#kept === undefined ? commitTtlMs : pessimisticTtlMs)
@@ -414,7 +414,7 @@ export class Transaction {
     await (this.#locks === undefined || isClosed() ? released : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
   }
 
-  /** @param held  locks that nobody else ends. @returns when they are given back */
+  /** Ends the transaction, and resolves when its locks are released. @param held  the locks to release; by default, all */
   async #leave(end: TxnEnd, held?: readonly Uint8Array[]): Promise<void> {
     this.#end = end
     if (this.#kept !== undefined) this.#services.keeper.leave(this.#kept)
@@ -457,7 +457,7 @@ export class Transaction {
     return this.#startTs ??= ts
   }
 
-  /** Where the snapshot is. */
+  /** The snapshot's timestamp, which is chosen on first use. */
   async #moment(deadline: Deadline): Promise<Ts> {
     const startTs = await this.#start(deadline)
     if (this.#attempt.contended.length === 0) return this.#readTs ??= startTs

@@ -29,10 +29,10 @@ export type { TransactOptions } from './txn-options.js'
 
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
 
-/** What open transactions may still do when the client is closed. */
+/** How long `close` waits for running commits and rollbacks. */
 const farewellMs = 1_000
 
-/** Transactions of one client. */
+/** Creates a client's transactions, snapshots and watches, and holds what they share. */
 export class TxnClient {
   readonly #services: TxnServices
   readonly #env: Env
@@ -83,7 +83,7 @@ export class TxnClient {
     const deadline = deadlineOf(this.#services, options)
     const commitTs = await resolver.end(toTs(startTs), toTxnKey(keyspace, primary), deadline)
     if (commitTs > 0n) return { isCommitted: true, commitTs }
-    // A commit record that was collected looks like one that never was.
+    // A commit record that GC has deleted cannot be told from one that never existed.
     const safePoint = await calls.safePoint(deadline)
     if (startTs < safePoint) throw new TooOldError(safePoint)
     return { isCommitted: false }

@@ -61,7 +61,7 @@ export class WatchBlockers {
   }
 }
 
-/** @throws what is a bug and not a failed request */
+/** Ignores a failed request. @throws any other error, which is a bug */
 function skip(error: unknown): undefined {
   if (!(error instanceof KarstError)) throw error
   return undefined

@@ -38,12 +38,12 @@ interface Found {
   readonly key: Uint8Array
 }
 
-/** A part of the range that one region has, as far as we know. */
+/** A part of the range that lies in one region, as far as the client knows. */
 interface Stretch {
   readonly start: Uint8Array
   end: Uint8Array
   cursor: Cursor
-  /** Known, and not told: others have not come so far. */
+  /** Changes received but not delivered, because other stretches are still behind. */
   found: Found[]
   bytes: number
   asking: { readonly wanted: Ts; readonly abort: AbortController } | undefined
@@ -54,10 +54,10 @@ interface Stretch {
   bounds: readonly Ts[] | undefined
 }
 
-/** How long a store may hold a question to which it has no answer yet. */
+/** How long a store may hold a poll that has nothing to return. */
 const waitMs = 1_000
 const answerMs = 5_000
-/** Of what is known ahead of others. */
+/** A stretch is not polled while it buffers this many bytes ahead of the others. */
 const aheadBytesMax = 4 << 20
 const changeHeaderBytes = 9
 
@@ -72,7 +72,7 @@ export class WatchFeed {
   readonly #blockers: WatchBlockers
   /** Aborts the work on blockers. Created when there is any. */
   #clearing: AbortController | undefined
-  /** In the order of keys. */
+  /** In key order. */
   #stretches: Stretch[]
   #told: Ts
   #failure: Error | undefined
@@ -118,7 +118,7 @@ export class WatchFeed {
     wake?.()
   }
 
-  // —— what can be told
+  // --- delivery ----------------------------------------------------------------------------------------------------
 
   #take(): Batch {
     let resolvedTs = markOf(this.#stretches[0]!)
@@ -126,7 +126,7 @@ export class WatchFeed {
     const due: Found[] = []
     for (const stretch of this.#stretches) take(stretch, resolvedTs, due)
     due.sort((left, right) => left.ts === right.ts ? compareBytes(left.key, right.key) : left.ts < right.ts ? -1 : 1)
-    // A transaction that is too large for one answer: from the left, as far as its keys are known.
+    // A transaction that exceeds one response is delivered in key order, as far as its keys have been received.
     for (const stretch of this.#stretches) {
       take(stretch, (resolvedTs + 1n) as Ts, due)
       if (markOf(stretch) === resolvedTs) break
@@ -134,10 +134,10 @@ export class WatchFeed {
     return { changes: due.map(({ change }) => change), resolvedTs }
   }
 
-  // —— asking
+  // --- polling -----------------------------------------------------------------------------------------------------
 
   #askAll(): void {
-    // Who has nothing to tell is asked to say so for the time that others wait for.
+    // Stretches that are behind are asked to confirm the timestamp that buffered changes are waiting for.
     const wanted = this.#stretches.reduce((latest, { found }) => found.length > 0 && found[0]!.ts > latest ? found[0]!.ts : latest, tsZero)
     for (const stretch of this.#stretches) {
       if (stretch.pause !== undefined) continue
@@ -193,12 +193,12 @@ export class WatchFeed {
     }, (error: unknown) => { this.#fail(error as Error) })
   }
 
-  /** It lies in several regions. */
+  /** Splits a stretch that spans several regions. */
   #cut(stretch: Stretch): void {
     const endKey = this.#calls.router.find({ key: stretch.start, isBefore: false })?.region.endKey ?? emptyBytes
     if (endKey.length > 0 && compareBytes(endKey, stretch.end) < 0) {
       const rest = newStretch(endKey, stretch.end, stretch.cursor)
-      // What is known already is known of both.
+      // Both parts keep their buffered changes.
       rest.found = stretch.found.filter(({ key }) => compareBytes(key, endKey) >= 0)
       stretch.found = stretch.found.filter(({ key }) => compareBytes(key, endKey) < 0)
       stretch.end = endKey
@@ -227,7 +227,7 @@ export class WatchFeed {
 const newStretch = (start: Uint8Array, end: Uint8Array, cursor: Cursor): Stretch =>
   ({ start, end, cursor, found: [], bytes: 0, asking: undefined, backoff: undefined, pause: undefined, bounds: undefined })
 
-/** Moves what is found up to `ts` over to `due`. */
+/** Moves the stretch's changes up to `ts` into `due`. */
 function take(stretch: Stretch, ts: Ts, due: Found[]): void {
   const { found } = stretch
   let count = 0

@@ -4,7 +4,7 @@ import { tsZero } from '../../common/ts-codec.js'
 import type { Batch, Change } from './watch-feed.js'
 import { Listener } from './watch-shared.js'
 
-/** A listener stands for all its batches, until it is behind. */
+/** A yielded Listener supplies all batches until it falls behind. */
 export type Batches = AsyncGenerator<Batch | Listener, void, undefined>
 
 type Next = IteratorResult<Change, undefined>
@@ -12,13 +12,13 @@ interface Asked { readonly resolve: (next: Next) => void; readonly reject: (erro
 
 const over: Next = { value: undefined, done: true }
 
-/** Changes one by one, for one promise each; those that are here already cost no turn of the loop. */
+/** Delivers changes one at a time, with one promise each. Changes that are already buffered need no event-loop turn. */
 // hot path: bench watch
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #batches: Batches
   readonly #taken: (resolvedTs: Ts) => void
   readonly #stop: () => void
-  /** Calls of `next` that wait, in their order. */
+  /** Pending calls of `next`, in order. */
   readonly #asked: Asked[] = []
   #batch: Batch = { changes: [], resolvedTs: tsZero }
   #at = 0

@@ -4,7 +4,7 @@ import type { Batch, WatchFeed } from './watch-feed.js'
 
 interface Heard { readonly batch: Batch; readonly bytes: number }
 
-/** So much waits for a consumer; who is slower goes on from where he was, by himself. */
+/** The most bytes queued for a consumer. A slower one leaves the shared feed and continues with its own. */
 const waitingBytesMax = 8 << 20
 const overheadBytes = 64
 
@@ -14,7 +14,7 @@ const bytesOf = ({ changes }: Batch): number =>
 /** One feed for all watches of a client that follow the same range from the present. */
 export class SharedFeed {
   readonly #listeners = new Set<Listener>()
-  /** Of what was told, the latest. */
+  /** The latest timestamp delivered. */
   #toldTs: Ts
   #isOver = false
 
@@ -62,7 +62,7 @@ export class Listener {
   #waiting: Heard[] = []
   #bytes = 0
   #error: Error | undefined
-  /** It has missed something: all that it has heard is told, the rest is to be asked for. */
+  /** The listener has missed a batch. After the queued ones, its watch must fetch the rest itself. */
   #isBehind = false
   /** The last batch taken, and the last one that had changes. */
   last: Batch | undefined

@@ -9,15 +9,15 @@ import { ScanStarts } from './scan-starts.js'
 
 export type Mutation = Requests['KvPrewrite']['mutations'][number]
 
-/** What a transaction knows of a key: what it will write there, and what its lock has shown. */
+/** A transaction's state for one key: its pending write, and what its lock returned. */
 export interface Entry {
   readonly key: Uint8Array
-  /** undefined: only locked, or only looked at */
+  /** Undefined if the key only has a pessimistic lock. */
   readonly op: Mutation['op'] | undefined
-  /** `value` is what the transaction reads here, undefined: absent. Else the snapshot says. */
+  /** True if the transaction reads `value` here (undefined for absent). Otherwise it reads the snapshot. */
   readonly isKnown: boolean
   readonly value: Uint8Array | undefined
-  /** Of its pessimistic lock. */
+  /** Set if the key has a pessimistic lock. */
   readonly forUpdateTs: Ts | undefined
   /** The key had a committed value when the pessimistic lock was taken. */
   readonly existed: boolean
@@ -33,12 +33,12 @@ export interface TakenLock {
   readonly value: Uint8Array | undefined
 }
 
-/** Of one transaction, in this process and on the wire. */
+/** The size limit of one transaction, both in memory and on the wire. */
 export const txnBytesMax = 256 << 20
-/** A record has more than its key and value. */
+/** The approximate overhead of a record beyond its key and value. */
 export const entryOverheadBytes = 64
 
-/** The transaction's own writes, over which the snapshot is read. */
+/** A transaction's buffered writes and locks, which reads see on top of the snapshot. */
 export class WriteBuffer {
   readonly #entries = new Map<string, Entry>()
   /** The sorted index for scans. The first scan builds it. */
@@ -50,7 +50,7 @@ export class WriteBuffer {
 
   get scanStarts(): ScanStarts { return this.#scanStarts ??= new ScanStarts() }
   get(key: Uint8Array): Entry | undefined { return this.isEmpty ? undefined : this.#entries.get(textKey(key)) }
-  /** In the order in which they came. */
+  /** In insertion order. */
   all(): Entry[] { return [...this.#entries.values()] }
   get isEmpty(): boolean { return this.#entries.size === 0 }
   get bytes(): number { return this.#bytes }
@@ -60,7 +60,7 @@ export class WriteBuffer {
     this.#write(key, requiresAbsence(before) ? 'Insert' : 'Put', value, before)
   }
 
-  /** @throws KeyExistsError when that is known already; else the commit says so */
+  /** @throws KeyExistsError if the key is already known to exist; otherwise the commit reports it */
   insert(key: Uint8Array, value: Uint8Array): void {
     const before = this.get(key)
     if (before?.isKnown && before.value !== undefined) throw new KeyExistsError(userKey(key))

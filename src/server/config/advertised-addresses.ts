@@ -15,11 +15,11 @@ export const reachableRule = (key: string, addressesOf = (values: Values): reado
   },
 })
 
-/** The hosts under which others reach a node. */
+/** The hosts at which others reach a node. */
 export interface NodeHosts {
-  /** Those that nodes and clients are told to use. */
+  /** The hosts that are advertised to nodes and clients. */
   readonly advertised: readonly string[]
-  /** Those at which only the status port listens. */
+  /** The hosts on which only the status port listens. */
   readonly statusOnly: readonly string[]
 }
 

@@ -5,7 +5,7 @@ const kib = 1 << 10
 const mib = 1 << 20
 export const sizes = { kib, mib, gib: 1 << 30 } as const
 
-/** What stores and members of PD have in common. */
+/** The security settings that stores and PD members share. */
 export const securityFields: readonly Field[] = [
   {
     key: 'security.cluster-secret-file', kind: 'text', default: '', flag: 'cluster-secret-file',
@@ -15,7 +15,7 @@ export const securityFields: readonly Field[] = [
   ...tlsFields,
 ]
 
-/** What every server has. */
+/** The log settings that stores and PD members share. */
 export const logFields: readonly Field[] = [
   {
     key: 'log.level', kind: 'choice', choices: ['debug', 'info', 'warn', 'error'], default: 'info', flag: 'log-level', isLive: true,

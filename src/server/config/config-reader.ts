@@ -8,7 +8,7 @@ import { formatBytes } from './units.js'
 import { isListed, unusedKeys } from './upstream.js'
 
 export interface ConfigMistake {
-  /** `karst.toml:12:3`, `--addr`, or the key for relations between defaults. */
+  /** `karst.toml:12:3`, `--addr`, or a key if only default values are involved. */
   readonly where: string
   readonly text: string
 }
@@ -20,7 +20,7 @@ export interface Given {
 
 export interface Machine {
   readonly memoryBytes: number
-  /** Of the cgroup; Infinity without one. */
+  /** The cgroup's limit; Infinity if there is none. */
   readonly memoryLimitBytes: number
 }
 
@@ -62,7 +62,10 @@ export class ConfigReader {
     }
   }
 
-  /** @param subject  what messages call the key @param before  labels that earlier lines of the same table have set */
+  /**
+   * @param subject  the name of the key in messages
+   * @param before  labels that earlier lines of the same table have set
+   */
   take(name: string, raw: unknown, where: string, subject = where, before?: Value): void {
     const { fields, upstream } = this.#schema
     const key = own(upstream.aliases, name) ?? name
@@ -100,7 +103,7 @@ export class ConfigReader {
     return lowered
   }
 
-  /** A key that the schema lacks. */
+  /** Handles a key that is not in the schema. */
   #takeForeign(key: string, raw: unknown, where: string): void {
     const fixed = own(this.#schema.upstream.fixed, key)
     if (fixed === undefined) {
@@ -121,7 +124,7 @@ export class ConfigReader {
   }
 }
 
-/** `server.labels.zone = "a"` belongs to the field `server.labels`; an inline table of another name is its keys. */
+/** Expands inline tables into separate keys, except for labels: `server.labels.zone = "a"` belongs to the field `server.labels`. */
 function flatten(schema: Schema, entry: TomlEntry): TomlEntry[] {
   const labels = schema.fields.find(field => field.kind === 'labels' && isPrefix(field.key.split('.'), entry.path))
   if (labels !== undefined) return [entry.path.length === labels.key.split('.').length ? entry : wrap(entry, labels)]
@@ -141,6 +144,6 @@ function wrap(entry: TomlEntry, field: Field): TomlEntry {
   return { path: entry.path.slice(0, depth), value: { [entry.path.slice(depth).join('.')]: entry.value }, place: entry.place }
 }
 
-/** Several label entries of one table make one value. */
+/** Merges the label entries of one table into one value. */
 const mergeLabels = (left: Value | undefined, right: Value): Value =>
   isTable(left) && isTable(right) ? { ...left, ...right } as Value : right

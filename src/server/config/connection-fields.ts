@@ -10,7 +10,7 @@ const { kib, mib, gib } = sizes
 const initial = defaultBudgets
 const choices = ['auto', 'uwebsockets', 'ws'] as const satisfies readonly ListenerLimits['sockets'][]
 
-/** Who may connect, and what strangers and clients may hold. `table` is the prefix of the keys, with its dot, or nothing. */
+/** Limits on connections and on the memory that clients can use. `table` is the prefix of the keys with its dot, or empty. */
 export const connectionFields = (table: string): readonly Field[] => [
   {
     key: `${table}sockets`, kind: 'choice', default: defaultListenerLimits.sockets, choices,

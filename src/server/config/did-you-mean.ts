@@ -1,4 +1,4 @@
-/** Edits (insert, delete, replace, swap of neighbours) from one text to the other. */
+/** The number of edits (insert, delete, replace, swap of adjacent characters) between two strings. */
 export function editDistance(left: string, right: string): number {
   const width = right.length + 1
   const rows = new Uint16Array((left.length + 1) * width)
@@ -16,7 +16,7 @@ export function editDistance(left: string, right: string): number {
   return rows[rows.length - 1]!
 }
 
-/** The nearest known word, if one is near enough to be meant. */
+/** The known word nearest to `text`, if it is near enough to be a likely typo. */
 export function nearest(text: string, known: readonly string[]): string | undefined {
   let best: string | undefined
   let bestDistance = Math.max(2, Math.floor(text.length / 3)) + 1

@@ -1,13 +1,13 @@
 import { parseBytes, parseDurationMs } from './units.js'
 import type { Upstream } from './upstream.js'
 
-/** A configuration value, already in inner units: durations are ms, sizes are bytes. */
+/** A configuration value in internal units: durations in ms, sizes in bytes. */
 export type Value = string | number | boolean | readonly string[] | Readonly<Record<string, string>>
 
 export type FieldKind =
   | 'duration' | 'size' | 'integer' | 'ratio' | 'boolean' | 'text' | 'choice' | 'address' | 'addresses' | 'urls' | 'labels' | 'list'
 
-/** One documented key. `key` is the outside name (TiKV's where the meaning is the same), with its table. */
+/** One documented setting. `key` is its public name including the table, and matches TiKV's where the meaning is the same. */
 export interface Field {
   readonly key: string
   readonly kind: FieldKind
@@ -17,28 +17,28 @@ export interface Field {
   /** Inclusive; in ms, bytes or units. */
   readonly min?: number
   readonly max?: number
-  /** 0 is taken although `min` is more: it means something else than a size. */
+  /** 0 is accepted although it is below `min`, because it has a special meaning. */
   readonly mayBeZero?: true
   readonly choices?: readonly string[]
-  /** Long flag without dashes, and whether it is only another name of the key. */
+  /** The long flag that sets this key, without its dashes. */
   readonly flag?: string
-  /** HUP is enough: a change is in force without a restart. */
+  /** SIGHUP applies a change without a restart. */
   readonly isLive?: true
   /** A cache may take at most this share of a cgroup's memory limit. A larger value is lowered, with a warning. */
   readonly memoryShareMax?: number
 }
 
-/** The values in force, by key. */
+/** The effective values, by key. */
 export interface Values {
   number(key: string): number
   text(key: string): string
   list(key: string): readonly string[]
 }
 
-/** A relation between fields. Checked when every field it names is sound by itself. */
+/** A constraint between fields. It is checked only if each of its fields is valid. */
 export interface Rule {
   readonly keys: readonly string[]
-  /** @returns what is wrong, or undefined */
+  /** @returns the error message, or undefined */
   readonly check: (values: Values) => string | undefined
   /** An earlier release accepted this, so a node that already has data only gets a warning. */
   readonly isForNewData?: true
@@ -49,29 +49,29 @@ export interface Schema {
   readonly fields: readonly Field[]
   readonly rules: readonly Rule[]
   readonly upstream: Upstream
-  /** The file that a node has once it has data. */
+  /** The file whose existence shows that the node has data. */
   readonly identityFile: (values: Values) => string
 }
 
 export type Parsed = { readonly value: Value } | { readonly mistake: string }
-/** A timer that is set to more fires at once. */
+/** A timer with a longer delay fires at once. */
 const timerMsMax = 2 ** 31 - 1
 const mistake = (text: string): Parsed => ({ mistake: text })
 
 const addressPattern = /^(\[[0-9a-fA-F:]+\]|[A-Za-z0-9_.-]+):(\d{1,5})$/
 
-/** `host:port` with a port that exists. 0 stands for any free port. */
+/** True for `host:port` with a valid port. Port 0 means any free port. */
 export function isAddress(text: string): boolean {
   const match = addressPattern.exec(text)
   return match !== null && Number(match[2]) <= 65_535
 }
 
-/** `http://host:port` → `host:port`; plain addresses pass. */
+/** `http://host:port` → `host:port`. Plain addresses are unchanged. */
 export const withoutScheme = (text: string): string => text.replace(/^https?:\/\//, '').replace(/\/$/, '')
 
 const splitList = (text: string): string[] => text.split(',').map(part => part.trim()).filter(part => part !== '')
 
-/** Reads what a flag or a TOML value says. `raw`: string, number, boolean, array of strings or table of strings. */
+/** Parses a flag or TOML value. `raw` is a string, number, boolean, array of strings or table of strings. */
 export function parseField(field: Field, raw: unknown): Parsed {
   switch (field.kind) {
     case 'duration': return bounded(field, raw, parseDurationMs, 'a duration such as "100ms", "10s" or "5m"')

@@ -1,20 +1,20 @@
 import type { LogOptions } from '../process/logging.js'
 import type { ConfigValues } from './load.js'
 
-/** What another look at file and flags brought, by key. */
+/** The keys that changed when the configuration was reloaded. */
 export interface ConfigChanges {
-  /** In force from now on. */
+  /** Applied now. */
   readonly changed: readonly string[]
-  /** Different there and here: a restart would take them. */
+  /** Changed in the file or flags, but applied only by a restart. */
   readonly waiting: readonly string[]
 }
 
-/** The configuration in force. Parts of it may change while the node runs (`isLive` in the schema). */
+/** The effective configuration. Keys marked `isLive` in the schema can change while the node runs. */
 export class LiveConfig {
   #values: ConfigValues
   readonly #read: () => Promise<ConfigValues>
 
-  /** @param read  file and flags once more; throws when they are not sound */
+  /** @param read  reads the file and flags again, and throws if they are invalid */
   constructor(values: ConfigValues, read: () => Promise<ConfigValues>) {
     this.#values = values
     this.#read = read
@@ -25,15 +25,15 @@ export class LiveConfig {
   get values(): ConfigValues { return this.#values }
   get log(): LogOptions { return logOptions(this.#values) }
 
-  /** Until the next reload. @returns how to log from now on */
+  /** Overrides the level until the next reload. @returns the new log options */
   withLogLevel(level: LogOptions['level']): LogOptions {
     this.#values = this.#values.with('log.level', level)
     return this.log
   }
 
   /**
-   * @param take  carries out what changed
-   * @throws what `read` or `take` throws; nothing has changed then
+   * @param take  applies the changed options
+   * @throws what `read` or `take` throws, in which case nothing has changed
    */
   async reload(take: (log: LogOptions) => void): Promise<ConfigChanges> {
     const wished = await this.#read()

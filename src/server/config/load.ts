@@ -8,18 +8,18 @@ import { formatBytes, formatDuration } from './units.js'
 export type { ConfigMistake }
 
 export interface ConfigInput {
-  /** Read with config/toml, which is loaded only when there is a file. */
+  /** Parsed by config/toml, which is loaded only if there is a file. */
   readonly file?: { readonly path: string; readonly toml: TomlFile }
-  /** Flags that were given, by their long name without dashes. They win over the file. */
+  /** The given flags, by long name without dashes. They override the file. */
   readonly flags: Readonly<Record<string, unknown>>
-  /** Values by their outside name, from a program. They win over both. */
+  /** Values from an embedding program, by key. They override the file and the flags. */
   readonly keys?: Readonly<Record<string, unknown>>
-  /** Whether this file exists. Absent: every node counts as one that has data. */
+  /** Tests whether a file exists. If absent, the node is assumed to have data. */
   readonly exists?: (path: string) => boolean
   readonly machine?: Machine
 }
 
-/** All values of a schema, typed on the way out. */
+/** The values of a schema, with typed accessors. */
 export class ConfigValues {
   readonly #fields: ReadonlyMap<string, Field>
   readonly #given: ReadonlyMap<string, Given>
@@ -32,7 +32,7 @@ export class ConfigValues {
     this.#given = given
   }
 
-  /** The value in force. An unknown key is our bug. */
+  /** The effective value. An unknown key is a bug, and throws. */
   value(key: string): Value {
     const given = this.#given.get(key)
     if (given !== undefined) return given.value
@@ -52,14 +52,14 @@ export class ConfigValues {
     return new ConfigValues([...this.#fields.values()], new Map(this.#given).set(key, { value, where: key }))
   }
 
-  /** These, and of `next` what needs no restart. Both are of one schema. */
+  /** These values, with the live keys taken from `next`. Both must have the same schema. */
   turnedInto(next: ConfigValues): ConfigValues {
     const isLive = (key: string): boolean => this.#fields.get(key)?.isLive === true
     const given = [...this.#given].filter(([key]) => !isLive(key))
     return new ConfigValues([...this.#fields.values()], new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]))
   }
 
-  /** Everything in force, by outside name and as it would be written in a file, for /config. */
+  /** All effective values by key, formatted as in a file, for /config. */
   all(): Record<string, Value> {
     return Object.fromEntries([...this.#fields].map(([key, field]) => [key, written(field, this.value(key))]))
   }
@@ -69,7 +69,7 @@ export type Loaded =
   | { readonly ok: true; readonly values: ConfigValues }
   | { readonly ok: false; readonly mistakes: readonly ConfigMistake[] }
 
-/** Reads the file, then the flags over it; checks every key, value and relation; reports all mistakes together. */
+/** Reads the file and then the flags, validates all keys, values and rules, and reports all mistakes together. */
 export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   const reader = new ConfigReader(schema, input.machine)
   if (input.file !== undefined) reader.takeFile(input.file.path, input.file.toml)
@@ -101,14 +101,14 @@ export function written(field: Field, value: Value): Value {
   return field.kind === 'size' ? formatBytes(Number(value)) : value
 }
 
-/** For programs. @throws StartupError('config') with all mistakes, one a line */
+/** For embedding programs. @throws StartupError('config') with all mistakes, one per line */
 export function mustLoadConfig(schema: Schema, input: ConfigInput): ConfigValues {
   const loaded = loadConfig(schema, input)
   if (loaded.ok) return loaded.values
   throw new StartupError('config', loaded.mistakes.map(mistake => mistake.text).join('\n'))
 }
 
-/** The schema for machines and people: `--config-info json`. */
+/** The schema as `--config-info json` prints it. */
 export function describeSchema(schema: Schema): readonly Record<string, unknown>[] {
   return schema.fields.map(field => ({
     name: field.key, type: field.kind, default: written(field, field.default), description: field.doc,

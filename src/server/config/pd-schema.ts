@@ -211,7 +211,7 @@ const rules: readonly Rule[] = [
   { keys: ['initial-cluster', 'name'], check: values => initialClusterMistake(values.text('initial-cluster'), values.text('name')) },
   {
     keys: ['election-interval', 'tick-interval'],
-    // Not shorter than the vote guard, which is counted in ticks.
+    // The election timeout must not be shorter than the vote guard, which is counted in ticks.
     check: values => values.number('election-interval') >= values.number('tick-interval') * initial.leaseTicks ? undefined
       : `election-interval must be at least ${initial.leaseTicks} tick-intervals`,
   },
@@ -274,7 +274,7 @@ export interface PdSettings {
   readonly grpcAddress: string
   readonly initialCluster: string
   readonly dataDir: string
-  /** '': the default place. */
+  /** '': the default path. */
   readonly clusterSecretFile: string
   /** '': no token. */
   readonly statusTokenFile: string

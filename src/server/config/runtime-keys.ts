@@ -4,7 +4,7 @@ import type { Field, Value } from './fields.js'
 import { written } from './load.js'
 import { pdSchema } from './pd-schema.js'
 
-/** Only what PD's leader reads anew each time that it needs it belongs here. */
+/** List only settings that PD's leader rereads on each use. */
 const properties = {
   'schedule.leader-schedule-limit': 'leaderScheduleLimit', 'schedule.region-schedule-limit': 'regionScheduleLimit',
   'schedule.replica-schedule-limit': 'replicaScheduleLimit', 'schedule.merge-schedule-limit': 'mergeScheduleLimit',
@@ -20,11 +20,11 @@ const properties = {
 
 export interface RuntimeField extends Field { readonly property: (typeof properties)[keyof typeof properties] }
 
-/** Keys of PD that can be set for the whole cluster while it runs. */
+/** The PD settings that can be changed for the whole cluster at run time. */
 export const runtimeFields: readonly RuntimeField[] =
   Object.entries(properties).map(([key, property]) => ({ ...pdSchema.fields.find(field => field.key === key)!, property }))
 
-/** What was set so, as it would be written in a file. */
+/** The settings changed at run time, formatted as in a file. */
 export const runtimeValues = (settings: Readonly<Record<string, Setting>>): Record<string, Value> =>
   Object.fromEntries(runtimeFields.flatMap(field => {
     const value = settings[field.property]

@@ -5,7 +5,7 @@ import type { ConfigValues } from './load.js'
 
 const dayMs = 24 * 3_600_000
 
-/** Of PD. Which schedulers run is no setting: `karst ctl scheduler` changes it for the whole cluster. */
+/** PD's balancing settings. The set of schedulers is not one of them: `karst ctl scheduler` changes it for the whole cluster. */
 export const scheduleFields: readonly Field[] = [
   {
     key: 'schedule.leader-schedule-limit', kind: 'integer', default: initial.leaderScheduleLimit, min: 0, max: 10_000,

@@ -78,7 +78,7 @@ export const tlsRules = (socketsKey: string): readonly Rule[] => [
   },
 ]
 
-/** undefined: no TLS. @throws StartupError('config') */
+/** @returns undefined without TLS @throws StartupError('config') */
 export function tlsSettings(values: ConfigValues): TlsSettings | undefined {
   const mistake = mistakeOf(values)
   if (mistake !== undefined) throw new StartupError('config', mistake)

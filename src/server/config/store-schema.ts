@@ -329,7 +329,7 @@ export const storeSchema: Schema = {
   upstream: tikvUpstream, identityFile: values => join(values.text('storage.data-dir'), 'STORE.json'),
 }
 
-/** What a store node needs to know, in inner units. */
+/** A store node's settings, in internal units. */
 export interface StoreSettings {
   readonly address: string
   readonly advertiseAddress: string
@@ -342,7 +342,7 @@ export interface StoreSettings {
     /** '': the default. */
     readonly address: string
     readonly advertiseAddress: string
-    /** Counts if this store creates the cluster. undefined: the default view. */
+    /** Used only if this store creates the cluster. undefined: the default view. */
     readonly initialView: KeyView | undefined
   }
   readonly labels: Readonly<Record<string, string>>
@@ -352,7 +352,7 @@ export interface StoreSettings {
   readonly registerAfter: number
   readonly serveAfter: number
   readonly dataDir: string
-  /** '': the default place. */
+  /** '': the default path. */
   readonly clusterSecretFile: string
   readonly shutdownMsMax: number
   readonly connections: ListenerLimits
@@ -367,7 +367,7 @@ export interface StoreSettings {
   readonly raft: StoreConfig
   readonly coprocessor: CoprocessorSettings
   readonly leaderLocks: LeaderLockLimits
-  /** Between two rounds of safe timestamps. */
+  /** The interval between rounds that advance the safe timestamps. */
   readonly advanceMs: number
   readonly isTimed: boolean
   readonly slowLog: SlowLogSettings

@@ -8,7 +8,7 @@ export interface Place {
   readonly column: number
 }
 
-/** One `key = value` of a file, with its whole name and where it stands. */
+/** One `key = value` of a file, with its full path and its position. */
 export interface TomlEntry {
   readonly path: readonly string[]
   readonly value: unknown
@@ -24,10 +24,7 @@ export interface TomlFile {
 
 const syntaxMistakesMax = 100
 
-/**
- * Reads TOML and says where everything stands. A line that is no TOML is a mistake; it is taken out and the rest is read,
- * so that all of them are reported together.
- */
+/** Parses TOML and records each entry's position. An invalid line is reported and blanked, so that all syntax errors appear together. */
 export function readToml(text: string): TomlFile {
   const lines = text.split('\n')
   const mistakes: { place: Place; text: string }[] = []

@@ -5,19 +5,18 @@ import { LockFile } from './lock-file.js'
 import { ownLogFiles } from '../process/log-output.js'
 import { StartupError } from '../process/startup-error.js'
 
-/** What a node of one kind keeps in its folder. The first name is the file that says so. */
+/** The entries in each kind of node's folder. The first is the identity file, which marks the folder's kind. */
 export const folderNames = {
   store: ['STORE.json', 'raft', 'db', 'snapshots'],
   pd: ['PD.json', 'raft'],
 } as const
 export type FolderKind = keyof typeof folderNames
 
-/** A first start that was cut short may have left no more than these. */
+/** Files that do not make a folder foreign, such as those that an interrupted first start leaves. */
 const anybodys = /^(LOCK|space_placeholder_file|lost\+found|.*\.(log|new))$/
 
 /**
- * Makes the folder if there is none and takes its lock. Folders of other programs, and of the other kind of node, are
- * left alone.
+ * Creates the folder if needed, and locks it. Refuses a folder of another program or of the other kind of node.
  * @throws StartupError('dataDirForeign' | 'dataDirInUse' | 'dataDirTooNew')
  */
 export function claimFolder(kind: FolderKind, path: string): LockFile {

@@ -2,7 +2,7 @@ import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, rm
 import { dirname, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 
-/** Whole or not at all, and durable when it returns: temporary file, fsync, rename, fsync of the folder. */
+/** Writes a file atomically and durably: temporary file, fsync, rename, fsync of the folder. */
 export function writeFileDurably(path: string, text: string): void {
   const temporary = `${path}.new`
   // A leftover may be a link, whose target must not be overwritten.
@@ -50,7 +50,7 @@ export const removeFile = (path: string): void => { rmSync(path, { force: true }
 export interface DiskSpace {
   readonly capacityBytes: number
   readonly availableBytes: number
-  /** Of these, not for writes: a placeholder was given back. */
+  /** The part of the available bytes that came from releasing the placeholder file. It is not for new writes. */
   readonly heldBackBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace

@@ -7,9 +7,9 @@ import { readFileIfThere } from './files.js'
 import { StartupError } from '../process/startup-error.js'
 
 /**
- * `LOCK` in a data directory: locked by the kernel for as long as its owner lives, with the owner's pid inside for a clear
- * message. On a full disk it may not come to be: that keeps no node from starting and giving space back, and RocksDB and the
- * raft log hold locks beside it.
+ * The `LOCK` file of a data directory. The kernel holds the lock while its owner lives, and the file has the owner's pid for
+ * error messages. If a full disk prevents creating it, the node still starts so that it can free space. RocksDB and the Raft
+ * log have their own locks.
  */
 export class LockFile {
   #fd: number | undefined

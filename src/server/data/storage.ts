@@ -29,7 +29,7 @@ export interface LogStorage {
 export interface StoreStorage extends LogStorage {
   readonly engine: Engine
   readonly checksum?: Checksum
-  /** undefined: nobody knows. */
+  /** undefined if there is no disk to measure. */
   readonly diskSpace: (() => DiskSpace) | undefined
 }
 
@@ -39,20 +39,20 @@ export interface LogSizes {
 }
 
 export interface StoreSizes extends LogSizes {
-  /** 0: as the memory is. */
+  /** 0: derived from the available memory. */
   readonly blockCacheBytes: number
   readonly memtableBytes: number
   readonly backgroundJobs: number
-  /** `storage.reserve-space`, held by a placeholder file; absent or 0: none is made. */
+  /** `storage.reserve-space`, which a placeholder file holds. Absent or 0: no placeholder. */
   readonly reserveDiskBytes?: number
   /** `raftstore.capacity`; absent or 0: the whole disk. */
   readonly capacityBytes?: number
 }
 
-/** A disk fails in the background: nothing written later is acknowledged, and the process must end. */
+/** Called when a background write fails. No later write is acknowledged, and the process must exit. */
 export type OnDiskError = (error: Error) => void
 
-/** @param onClaimed  runs when the folder is ours, before anything is opened @throws StartupError */
+/** @param onClaimed  runs once the folder is locked, before anything is opened @throws StartupError */
 export async function openLogOnDisk(
   kind: FolderKind, path: string, sizes: LogSizes, onClaimed?: () => void,
 ): Promise<LogStorage> {
@@ -63,7 +63,7 @@ export async function openLogOnDisk(
   closers.add(() => { lock.release() })
   try {
     onClaimed?.()
-    // Loaded late: a cluster in memory, and every client, does without the addon.
+    // Imported lazily, so that clients and in-memory clusters do not need the addon.
     const { openNativeRaftLog } = await import('../../engine/native-raft-log.js')
     const raftLog = openNativeRaftLog({
       dir: ensureFolder(folder, 'raft'),
@@ -82,7 +82,7 @@ export async function openLogOnDisk(
 export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskError: OnDiskError): Promise<StoreStorage> {
   const placeholder = new Placeholder(resolve(path), sizes.reserveDiskBytes ?? 0)
   const space = (): DiskSpace => storeSpace(resolve(path), placeholder)
-  // A full disk has room again before anything is written.
+  // Measuring the space first releases the placeholder on a full disk, before anything is written.
   const { raftLog, folder = path, close } = await openLogOnDisk('store', path, sizes, space)
   try {
     const { openRocksEngine } = await import('../../engine/rocks-engine.js')
@@ -117,7 +117,7 @@ function storeSpace(folder: string, placeholder: Placeholder): DiskSpace {
 
 const later = (env: Env) => (run: () => void): void => { env.defer(() => { run() }) }
 
-/** The "disk" of a PD member in memory: outlives the node, so that it can be started again. */
+/** The in-memory "disk" of a PD member. It outlives the node, so that the node can be restarted. */
 export class MemoryLogDisk {
   #log: MemRaftLog | undefined
 
@@ -129,11 +129,11 @@ export class MemoryLogDisk {
     return { raftLog, folder: undefined, close: () => raftLog.close() }
   }
 
-  /** What was not durable is gone, as after SIGKILL or a power failure. */
+  /** Discards what was not durable, like SIGKILL or a power failure. */
   crash(): void { this.#log?.crash() }
 }
 
-/** The same of a store. */
+/** The in-memory "disk" of a store. */
 export class MemoryStoreDisk {
   readonly #log = new MemoryLogDisk()
   #engine: MemEngine | undefined

@@ -24,14 +24,14 @@ import { askLeader } from './leader-pages.js'
 import type { RequestTimings } from '../metrics/request-timings.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
-/** scripts/build.mjs makes it. */
+/** Built by scripts/build.mjs. */
 const bundle = join(packageRoot, 'dist/dashboard')
 const index = ['index.html', 'text/html'] as const
 const files = new Map<string, readonly [name: string, type: string]>([
   ['/', index], ['/dashboard', index], ['/dashboard/', index], ['/dashboard/main.js', ['main.js', 'text/javascript']],
   ['/dashboard/style.css', ['style.css', 'text/css']], ['/dashboard/icon.svg', ['icon.svg', 'image/svg+xml']],
 ])
-/** Nothing inline, nothing from elsewhere, and no string may become markup. */
+/** Forbids inline and cross-origin resources, and turning strings into markup. */
 const headers = {
   'content-security-policy': "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
@@ -41,7 +41,7 @@ const headers = {
 const samplePath = `${apiPrefix}member-sample`
 
 export interface DashboardHost {
-  /** undefined: the member is in memory. */
+  /** undefined for an in-memory member. */
   readonly folder: string | undefined
   readonly channelTo: (memberId: number) => RpcChannel | undefined
 }
@@ -77,7 +77,7 @@ export function openDashboard(node: PdNode, timings: RequestTimings, host: Dashb
   }, sample)
 }
 
-/** The files of the page are for anybody; its data is for this machine, and for who has the status token. */
+/** Adds the dashboard. Its static files are public. Its data requires loopback, the status token or a certificate with a role. */
 export const withDashboard = (pages: StatusPages, dashboard: MemberDashboard, playground: Playground | undefined): StatusPages => ({
   ...pages,
   page: async request => {

@@ -7,13 +7,13 @@ import { endsOf } from '../../transport/ws-network-tls.js'
 /** A client that pipelines more requests than this without reading the responses is disconnected. */
 const pipelinedMax = 256
 
-/** A certificate below admin, or else an address. */
+/** Identifies the client for connection limits: by its certificate if that has a role below admin, otherwise by its address. */
 export const httpHolderOf = (socket: Socket): string => holderOf({ remote: socket.remoteAddress ?? '', identity: identityOf(socket) })
 
 interface Tracked {
   readonly socket: Socket
   holder: string
-  /** Requests whose response has not left. */
+  /** Requests whose response has not been sent yet. */
   open: number
   hasServed: boolean
 }

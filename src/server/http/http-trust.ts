@@ -4,8 +4,8 @@ import { roles } from '../../common/roles.js'
 import { isFromLoopback } from '../../transport/loopback.js'
 
 /**
- * Why the sender of an HTTP request may do more than read: it is on this machine, knows the status token, or is a TiDB host.
- * Under TLS it is the role of the sender's certificate instead, and that role allows the request.
+ * Why the sender of an HTTP request may do more than read: it is on this machine, has the status token, or is a TiDB host.
+ * Under TLS it is instead the role of the sender's certificate, which has already been checked against the request.
  */
 export const trusts = ['loopback', 'token', 'tidb', 'none', ...roles] as const
 export type Trust = (typeof trusts)[number]
@@ -19,7 +19,7 @@ export const isCalledLoopback = (headers: IncomingHttpHeaders): boolean => loopb
 export const isForAnyHost = (path: string): boolean =>
   /^\/(live|ready|metrics|pd\/api\/v1\/(ping|health)|dashboard(\/.*)?)?$/.test(path)
 
-/** Did a browser send this for a page that this server has not served? Other programs send neither header. */
+/** True if a browser sent this request for a page from another origin. Other programs send neither header. */
 export function isCrossSite({ origin, host, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'
   return origin !== undefined && origin.replace(/^https?:\/\//, '') !== host
@@ -38,5 +38,5 @@ export function trustOf(
   return isTidbHost?.(remoteAddress) === true && !foreignHeaders.some(name => name in headers) ? 'tidb' : 'none'
 }
 
-/** Digests have one length, so the time of a comparison does not tell that of the token. */
+/** Digests have a fixed length, so the comparison's timing does not reveal the token's length. */
 const digest = (text: string): Uint8Array => createHash('sha256').update(text).digest()

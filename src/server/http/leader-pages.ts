@@ -9,20 +9,20 @@ import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
 const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
 
-/** What a page answers when only PD's leader can, and this member does not lead. The request is then made again, at the leader. */
+/** What a handler returns if only PD's leader can serve the page and this member does not lead. The request is then forwarded. */
 export const askLeader = unavailable('this member cannot reach a PD leader: more than half of the members must be up and connected')
 
-/** An election is waited for, which this member may win. The HTTP server bounds how many requests wait. */
+/** How long a request waits for an election, which this member may win. The HTTP server limits the number of waiting requests. */
 const electionMsMax = 5_000
 const askAgainMs = 100
 const answerMsMax = 30_000
-/** In an answer to a member: askLeader. */
+/** The status code that stands for `askLeader` in a response to another member. */
 const notLeader = 0
-/** Requests of other members in work. They may have given up on some, so their own bounds do not bound these. */
+/** The limit on forwarded requests in progress. The senders' own limits do not bound them, because senders time out and send more. */
 const forwardedMax = 512
 /**
- * In front of the forwarded path of a request to the standard port. A leader of release 290b2f5 knows no such page. It would ignore
- * a new field, and use the keys in another view.
+ * Marks a forwarded request to the standard port. A leader of release 290b2f5 has no such page and fails the request, whereas
+ * it would ignore a new field and interpret the keys in the wrong view.
  */
 const standardPrefix = '/standard-port'
 
@@ -32,7 +32,7 @@ interface Member {
   channelToLeader(): RpcChannel | undefined
 }
 
-/** Any member answers for the leader: it forwards the request, with the trust that it has in the sender. */
+/** Lets any member serve the leader's pages, by forwarding each request together with its sender's trust level. */
 export class LeaderPages {
   readonly #member: Member
   readonly #own: Pick<StatusPages, 'page'>
@@ -59,7 +59,7 @@ export class LeaderPages {
     const { env } = this.#member
     const channel = this.#member.channelToLeader()
     if (channel === undefined) return askLeader
-    // A leader that hangs keeps its connections. A read need not wait for it once another one leads.
+    // A hung leader keeps its connections open. A read stops waiting for it once another member leads.
     const deposed = new AbortController()
     const watch = (): void => {
       if (method === 'GET' && this.#member.channelToLeader() !== channel) deposed.abort()
@@ -75,7 +75,7 @@ export class LeaderPages {
     }
     if (!answer.result.ok) return unavailable(`the PD leader rejected forwarding (${answer.result.error.kind}): contact it directly`)
     const { value } = answer.result
-    // TiDB would take the 404 for success.
+    // TiDB would treat the 404 as success.
     if (path !== asked && value.code === 404 && Buffer.from(value.body).includes(`has no page ${standardPrefix}`)) {
       return unavailable('the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade')
     }

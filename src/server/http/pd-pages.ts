@@ -10,12 +10,12 @@ import type { ApiHost } from './pd-api/call.js'
 import type { NodeState, ReadyCheck, StatusPages } from './status-http.js'
 import { karstVersion } from '../version.js'
 
-/** What the status pages of a member show. */
+/** The data behind a member's status pages. */
 export interface PdFace extends ApiHost {
   readonly name: string
   readonly state: NodeState
   readonly clientAddresses: readonly string[]
-  /** On the monotonic clock: the wall may step back. */
+  /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   readonly config: () => unknown
   readonly sockets: SocketLibraryStatus
@@ -63,7 +63,7 @@ export function pdFigures(node: PdNode): Record<string, number> {
     pd_raft_committed_index: raft.committed, pd_raft_applied_index: raft.applied, pd_raft_log_entries: raft.last - raft.first + 1,
     pd_disk_stalled_seconds: node.group.stalledMs / 1_000,
     pd_region_sync_regions: node.regions.size, pd_region_sync_lag_seconds: node.regions.lagMs / 1_000,
-    // What is true of the whole cluster is told by one member, so that sums over all of them are right.
+    // Only the leader reports cluster-wide metrics, so that sums over all members are correct.
     ...(leadership && {
       pd_stores: node.state.stores.size, pd_ids_given: node.state.idBound, ...memberFigures(node, leadership),
       pd_regions_unconfirmed: leadership.routes.unconfirmed,

@@ -29,21 +29,21 @@ export interface ReadyCheck {
 export interface StatusPages {
   readonly metrics: NodeMetrics
   status(): unknown
-  /** Can it serve? Who balances load asks this; PD away is no reason to say no. */
+  /** Readiness, for load balancers. A store is still ready while PD is unreachable. */
   ready(): readonly ReadyCheck[]
-  /** Is the process worth keeping? Who restarts processes asks this, and nothing else. */
+  /** Liveness, for supervisors that restart the process. */
   live?(): readonly ReadyCheck[]
   config(): unknown
-  /** Pages of this kind of node. undefined: no such page. */
+  /** The pages specific to this kind of node. Returns undefined if there is no such page. */
   page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
 }
 
 export interface StatusRequest {
-  /** HEAD arrives as GET. Any other method arrives only with some trust, and never from a page of another site. */
+  /** HEAD is passed as GET. Other methods get here only from a trusted sender, and never from a cross-site page. */
   readonly method: string
   /** Still percent-encoded. */
   readonly path: string
-  /** The query as it came, with its `?`: keys in it need not be UTF-8. */
+  /** The raw query with its `?`, because keys in it need not be UTF-8. */
   readonly search: string
   readonly query: URLSearchParams
   /** Empty when another member has forwarded the request. */
@@ -53,7 +53,7 @@ export interface StatusRequest {
   readonly trust: Trust
   /** The port that the request came to, which decides the key view. Default: extra. */
   readonly port?: Port
-  /** The next piece of a long answer is wanted. It never comes from the sender. */
+  /** Requests the next piece of a long response. It is set by the server, never by the client. */
   readonly cursor?: string
 }
 
@@ -69,7 +69,7 @@ interface BytesPage {
   readonly code?: number
   /** They replace the default headers of the same names. */
   readonly headers?: Readonly<Record<string, string>>
-  /** Not empty: this is a piece. When the client has taken it, the page is asked again with this cursor. */
+  /** If not empty, the body is one piece. Once the client has read it, the page is requested again with this cursor. */
   readonly cursor?: string
 }
 
@@ -81,16 +81,16 @@ export function bytesPage(page: StatusPage): BytesPage {
   return { ...page, kind: 'bytes', contentType: jsonContentType, body: Buffer.from(`${toJson(page.body)}\n`) }
 }
 
-/** Pages that are being made or have not been read, for each kind of trust. Connections do not bound them: requests can be pipelined. */
+/** The limit on pages being built or unread, per trust level. The connection limit does not bound them, because of pipelining. */
 export const pagesOpenMax = 64
-/** A client that reads nothing for so long loses its place among them. */
+/** A client that reads nothing for this long is disconnected, which frees its pages. */
 const stallMsMax = 60_000
 export const bodyBytesMax = 1 << 20
 const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
 const requestMsMax = 10_000
 /** The common paths have no shared limit, so that probes always get through. This one is for each connection. */
 const commonPipelinedMax = 4
-/** Everything is small text of our own: nothing may be embedded, sniffed or fetched from elsewhere. */
+/** Security headers. Responses must not be cached, framed or sniffed, and may not load anything from another origin. */
 const hardening = {
   'cache-control': 'no-store', 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'referrer-policy': 'no-referrer',
   'content-security-policy':
@@ -104,7 +104,7 @@ export class StatusServer {
   readonly #token: string | undefined
   /** The host in the configured address, which may be a name. */
   readonly #host: string
-  /** Connections that came to another port, and the address that is listened on there. */
+  /** Connections that were accepted on another port, with that port's listen address. */
   readonly #accepted = new WeakMap<Socket, { readonly address: string; readonly port: Port }>()
   readonly #isTidbHost: (address: string) => boolean
   readonly #open: Partial<Record<Trust, { readonly holder: string; readonly isOver: () => boolean }[]>> = {}
@@ -119,7 +119,7 @@ export class StatusServer {
       (request, response) => { this.#answer(request, response) })
     this.#server.timeout = stallMsMax
     this.#server.on('clientError', (error, socket) => {
-      // Browsers connect in advance, and would take an answer to their silence for that to their first request.
+      // Browsers open connections in advance, and would mistake a timeout response for the response to their first request.
       const isSilent = isCode(error, 'ERR_HTTP_REQUEST_TIMEOUT')
       if (socket.writable && !isSilent) socket.end('HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n')
       else socket.destroy()
@@ -152,7 +152,7 @@ export class StatusServer {
     return family === 'IPv6' ? `[${address}]:${port}` : `${address}:${port}`
   }
 
-  /** Pages for a connection that came elsewhere. */
+  /** Serves pages on a connection that another listener has accepted. */
   accept(connection: Socket, listenAddress: string, port: Port): void {
     this.#accepted.set(connection, { address: listenAddress, port })
     this.#server.emit('connection', connection)
@@ -177,7 +177,7 @@ export class StatusServer {
       return sendJson(response, 429, { error: `too many pipelined requests (limit ${commonPipelinedMax}): read the responses first` })
     }
     this.#admit(url, request, response).catch((error: unknown) => {
-      // Half an answer must not look like a whole one.
+      // A truncated response must not look complete.
       if (response.headersSent) response.destroy()
       else sendJson(response, 500, { error: String(error) })
     })
@@ -268,7 +268,7 @@ export class StatusServer {
   }
 }
 
-/** @returns undefined: too long. The rest is read and dropped, or the sender would see a reset in place of the answer. */
+/** @returns undefined if the body is too long. The rest is still read, or the sender would get a reset instead of the response. */
 async function readBody(request: AsyncIterable<Buffer>): Promise<string | undefined> {
   const chunks: Buffer[] = []
   let bytes = 0

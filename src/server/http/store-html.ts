@@ -1,4 +1,4 @@
-/** The page at `/` of a store: what it is, and where to look further. */
+/** A store's page at `/`, with its name and links to its other pages. */
 export function storeHtml(title: string, pdAddresses: readonly string[]): string {
   const escape = (text: string): string => text.replace(/[&<>"]/g, sign => `&#${sign.charCodeAt(0)};`)
   return `<!doctype html><html lang="en"><head><meta charset="utf-8"><title>${escape(title)}</title></head>

@@ -11,7 +11,7 @@ import type { NodeMetrics } from '../metrics/metrics.js'
 import type { NodeState, ReadyCheck, StatusPage, StatusPages } from './status-http.js'
 import { karstVersion } from '../version.js'
 
-/** What the status pages of a store show. */
+/** The data behind a store's status pages. */
 export interface StoreFace {
   readonly name: string
   readonly env: Env
@@ -21,7 +21,7 @@ export interface StoreFace {
   readonly storeId: StoreId | 0
   readonly address: string
   readonly startedAtWallMs: number
-  /** On the monotonic clock: the wall may step back. */
+  /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   /** undefined until the store has recovered. */
   readonly store: StoreApi | undefined
@@ -30,7 +30,7 @@ export interface StoreFace {
   readonly config: () => unknown
 }
 
-/** PD heartbeats come every few seconds; after this many of their intervals PD counts as lost. */
+/** PD counts as unreachable after this many heartbeat intervals without a response. */
 const beatsMissedMax = 4
 const regionsShownMax = 1_000
 
@@ -69,7 +69,7 @@ function storeReady(face: StoreFace): readonly ReadyCheck[] {
   const pdDetail = isHeard ? heardText : `${heardText}; the store still serves the regions that it leads`
   const checks: ReadyCheck[] = [
     { name: 'state', ok: face.state === 'serving', detail: face.state },
-    // Leaders go on serving without PD: taking all stores out of service would make a small fault a large one.
+    // Always ok: leaders keep serving without PD, and marking all stores unready would turn a PD outage into a full one.
     { name: 'pd', ok: true, detail: pdDetail },
   ]
   if (store === undefined) return checks

@@ -2,8 +2,8 @@ import type { Metric } from 'prom-client'
 import { metricHelp } from './metric-help.js'
 
 /**
- * Plain figures by the name of their series, without `karst_`. A name may carry labels: `x_total{kind="a"}`. `_total` makes a counter;
- * `_seconds_bucket`, `_seconds_sum` and `_seconds_count` a histogram; the label `quantile` a summary.
+ * Metric values by series name, without `karst_`. A name may have labels: `x_total{kind="a"}`. The name determines the type: `_total` is a
+ * counter; `_seconds_bucket`, `_seconds_sum` and `_seconds_count` are a histogram; a `quantile` label makes a summary.
  */
 export type Figures = Readonly<Record<string, number>>
 export type SeriesLabels = Readonly<Record<string, string>>
@@ -33,14 +33,14 @@ function familiesOf(figures: Figures): Iterable<Family> {
 }
 
 /**
- * Prometheus' text format. The registry lives for one scrape, so a figure that is told no more is gone; prom-client is loaded at the first
- * one, because a start is shorter without it.
- * @param labels  on every line
+ * Formats metrics in Prometheus' text format. Each scrape has a new registry, so a series that is no longer reported
+ * disappears. prom-client is loaded on the first scrape, to keep startup short.
+ * @param labels  added to every series
  */
 export async function exposition(figures: Figures, labels: SeriesLabels): Promise<string> {
   const registry = new (await import('prom-client')).default.Registry()
   registry.setDefaultLabels(labels)
-  // Its own histograms take single observations only. It registers what it aggregates from workers in the same way.
+  // prom-client's histograms accept only single observations, so families are registered directly, as its cluster aggregator does.
   for (const family of familiesOf(figures)) registry.registerMetric({ ...family, get: () => family } as unknown as Metric)
   return await registry.metrics()
 }

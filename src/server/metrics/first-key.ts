@@ -3,7 +3,7 @@ import { decodeBytes } from '../../common/memcomparable.js'
 import { keyHeaderBytes, keyLengthAt, PackedKeys } from '../../common/packed-keys.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
 
-/** The API v2 key by which a read or write is recognised: its first, or the start of its range. @returns a view; empty: it has none */
+/** The API v2 key that identifies a request: its first key, or the start of its range. @returns a view; empty if it has none */
 export function firstKeyOf(name: RpcName, request: Requests[RpcName]): Uint8Array {
   if ('key' in request) return request.key
   if ('start' in request) return name.startsWith('Raw') ? request.start : decodeBytes(request.start)?.plain ?? emptyBytes

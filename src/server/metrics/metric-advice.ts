@@ -1,4 +1,4 @@
-/** What to do about a figure, for its HELP line. The first pattern that matches its name counts. */
+/** Advice for each metric's HELP line. The first pattern that matches the name is used. */
 const advice: readonly (readonly [RegExp, string])[] = [
   [/^tls_certificate/, 'If it is below two weeks, replace the files; the node reloads them.'],
   [/^tls_/, 'If it grows, the security events in the log name the cause.'],
@@ -28,5 +28,5 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^store_(writes|written|read_bytes|.*_reads|leaders)/, 'If one store stands out, karst ctl hot lists its hot regions.'],
 ]
 
-/** undefined: it only gives context, and no value of it calls for an act. */
+/** Returns undefined for a metric that only gives context and never calls for action. */
 export const metricAdvice = (name: string): string | undefined => advice.find(([pattern]) => pattern.test(name))?.[1]

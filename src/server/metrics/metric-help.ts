@@ -1,6 +1,6 @@
 import { metricAdvice } from './metric-advice.js'
 
-/** What each figure of /metrics means, without `karst_`. A figure without a sentence here fails test/server/metrics/metrics.test.ts. */
+/** The description of each metric, by name without `karst_`. test/server/metrics/metrics.test.ts fails for a metric without one. */
 const sentences: Readonly<Record<string, string>> = {
   client_retry_seconds: 'Back-off before each retry of this client, by cause; 0 for an immediate retry.',
   request_seconds: 'Latency from the arrival of a request to its response, by kind. KvWatch and KvPessimisticLock wait by design.',
@@ -218,7 +218,7 @@ const sentences: Readonly<Record<string, string>> = {
   transport_refused_connections_total: 'Connections rejected by the total or per-address connection limit.',
 }
 
-/** @param name without `karst_` and labels @returns undefined where nobody has written what it means */
+/** @param name  without `karst_` and labels @returns undefined if the metric has no description */
 export function metricHelp(name: string): string | undefined {
   const sentence = sentences[name]
   return sentence && `${sentence} ${metricAdvice(name) ?? 'For context only.'}`

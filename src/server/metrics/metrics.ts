@@ -7,16 +7,19 @@ import { timerDelays } from '../process/real-env.js'
 
 export type MetricsSource = () => Figures
 
-/** Delay figures are those of the last whole window and of the one under way. */
+/** Delay metrics cover the last complete window and the current one. */
 const windowMs = 10_000
 
-/** Figures of one node: many nodes may live in one process. */
+/** The metrics of one node. A process may run several nodes. */
 export class NodeMetrics {
   readonly #labels: SeriesLabels
   readonly #lateLabels: (() => SeriesLabels) | undefined
   readonly #sources: MetricsSource[] = []
 
-  /** @param labels on every line, such as the node's name @param lateLabels  the same, of what is not known at the start */
+  /**
+   * @param labels  added to every series, such as the node's name
+   * @param lateLabels  labels that are not known at startup
+   */
   constructor(labels: SeriesLabels, lateLabels?: () => SeriesLabels) {
     this.#labels = labels
     this.#lateLabels = lateLabels
@@ -33,10 +36,10 @@ export class NodeMetrics {
   }
 }
 
-/** Format of `text`. */
+/** The content type of `text()`. */
 export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8'
 
-/** How late the event loop is, by the timers that there are anyway: one of its own would wake an idle process more than all others. */
+/** Measures event-loop delay from the existing timers. A dedicated timer would wake an idle process more often than all the others. */
 class LoopDelay {
   #startedAtMs = performance.now()
   #last: { readonly p50: number; readonly p99: number; readonly max: number } | undefined
@@ -63,7 +66,7 @@ class LoopDelay {
 
 const loopDelay = new LoopDelay()
 
-/** What a turn of the event loop asks of a core; its delay (LoopDelay) is mostly the wait for one. */
+/** CPU time per event-loop turn. In contrast, LoopDelay mostly measures the wait for a core. */
 function turnFigures(): Record<string, number> {
   const { turns, over5Ms, over50Ms, maxMs } = turnCpu()
   return {

@@ -2,17 +2,17 @@ import type { Clock } from '../../common/env.js'
 import { RequestTrace, Stage } from '../../common/request-trace.js'
 import type { RequestContext } from '../../wire/messages.js'
 
-/** Between the arrivals of the first and of another one: by so much the stages of a put may differ from its latency. */
+/** The largest gap between the arrivals in a group, and so the largest error in a put's stage times. */
 const apartMsMax = 0.5
 
 /**
- * The requests of one trace; mostly there is one. Puts that wait for the same turn of a region pass the stages together, and a trace for
- * each would cost a tenth of their rate. Should they be cut into several entries, the stages follow whichever entry moved last.
+ * The requests that share one trace, usually just one. Puts that wait for the same turn of a region pass the stages together, and a trace
+ * for each would cost a tenth of their throughput. If they end up in several entries, the stages follow the one that advanced last.
  */
 // hot path: bench put, bench get
 export class RequestGroup {
   readonly trace: RequestTrace
-  /** A copy with the trace in it: the gateway uses one context for several requests. */
+  /** A copy that holds the trace, because the gateway uses one context for several requests. */
   readonly context: RequestContext
   size = 1
   answered = 0
@@ -22,7 +22,7 @@ export class RequestGroup {
     this.context = { regionId, epoch, peerId, timeoutMs, extras, trace: this.trace }
   }
 
-  /** @returns false: this put needs a trace of its own */
+  /** @returns false if this put needs its own trace */
   admit(context: RequestContext, arrivedAtMs: number): boolean {
     const isWaiting = this.trace.stage === Stage.propose && this.answered < this.size
     if (!isWaiting || Math.abs(arrivedAtMs - this.arrivedAtMs) > apartMsMax || !areAlike(context, this.context)) return false

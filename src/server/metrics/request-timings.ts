@@ -7,10 +7,10 @@ import { Counters } from '../../transport/counters.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
 import type { RequestLatencies } from '../../wire/vitals-messages.js'
 
-/** The first error of a transaction that an answer carries. */
+/** The first transactional error in a response. */
 export const keyErrorOf = (answer: object): KeyError | undefined => (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
 
-/** Latency and errors of the requests of one node, by kind, from arrival to answer. */
+/** A node's request latencies, from arrival to response, and errors, by kind of request. */
 export class RequestTimings {
   readonly #clock: Clock
   readonly #kinds = new Map<RpcName, { readonly histogram: Histogram; readonly failed: Histogram; errors: number }>()
@@ -18,7 +18,7 @@ export class RequestTimings {
 
   constructor(clock: Clock) { this.#clock = clock }
 
-  /** @returns what counts one answer of this kind */
+  /** @returns a function that records one response of this kind */
   recorder(name: RpcName): (ms: number, result: RpcResult<RpcName>) => void {
     const kind = this.#kinds.get(name) ?? { histogram: new Histogram(), failed: new Histogram(), errors: 0 }
     this.#kinds.set(name, kind)
@@ -48,7 +48,7 @@ export class RequestTimings {
     }
   }
 
-  /** Of the kinds that were asked at least once. */
+  /** Only the kinds that have been requested at least once. */
   read(): RequestLatencies[] {
     return Array.from(this.#kinds, ([kind, { histogram, failed, errors }]) =>
       ({ kind, ...histogram.read(), errors, failedBuckets: failed.read().buckets })).filter(one => one.count > 0)

@@ -19,13 +19,13 @@ const keyBytesMax = 64
 const rounded = (ms: number): number => Math.round(ms * 100) / 100
 
 /**
- * Slow requests of one store. Lines in the log keep a distance, and the worst few of each minute are kept for an hour: when a store is
- * overloaded all its requests are slow, and most of them must cost next to nothing.
+ * Records a store's slow requests. Log lines are rate-limited, and the slowest few of each minute are kept for an hour. On an
+ * overloaded store every request is slow, so most calls must cost almost nothing.
  */
 export class SlowLog {
   readonly #env: Env
   readonly #storeId: () => number
-  /** By the number of the minute; the worst first. */
+  /** Keyed by minute, slowest first. */
   readonly #minutes = new Map<number, SlowEntry[]>()
   #loggedAtMs = -Infinity
   #unsaid = 0
@@ -36,7 +36,7 @@ export class SlowLog {
     this.#storeId = storeId
   }
 
-  /** @param describe  called at once or never; its key is borrowed */
+  /** @param describe  called synchronously or not at all; the key that it returns is borrowed */
   add(totalMs: number, describe: () => Described): void {
     this.count++
     const endedAtMs = this.#env.clock.monotonicMs()
@@ -53,7 +53,7 @@ export class SlowLog {
     kept.sort((left, right) => right.request.waterfall.totalMs - left.request.waterfall.totalMs).splice(slowRequestsMax)
   }
 
-  /** @param withinMs  0: all that are kept */
+  /** @param withinMs  0 for all that are kept */
   within(withinMs: number): SlowRequest[] {
     const nowMs = this.#env.clock.monotonicMs()
     const fromMs = nowMs - Math.min(withinMs || slowKeptMs, slowKeptMs)

@@ -17,10 +17,10 @@ import { keyErrorOf, RequestTimings } from './request-timings.js'
 import { SlowLog } from './slow-log.js'
 import type { SlowLogSettings } from './slow-log.js'
 
-/** Between two lines of the log. */
+/** The minimum interval between log lines. */
 const lineMsMin = { requests: 1_000, appends: 10_000 }
 
-/** Times the requests of a store. Reads and writes carry a trace in their context, which the rooms that they pass keep up to date. */
+/** Times a store's requests. Reads and writes carry a trace in their context, which each module that they pass through updates. */
 export class VitalsRecorder implements DiskTimes {
   readonly #clock: Clock
   readonly #storeId: () => StoreId
@@ -32,7 +32,7 @@ export class VitalsRecorder implements DiskTimes {
   readonly #slow: SlowLog
   readonly #slowAppends: SlowLog
   #lastPuts: RequestGroup | undefined
-  /** `server.time-requests`. Requests under way end as they began. */
+  /** `server.time-requests`. A change does not affect requests in progress. */
   isOn = true
   /** Set by the node that owns the process and the coprocessor. */
   load: () => Pick<StoreVitals, 'process' | 'coprocessor'> = () => ({})
@@ -98,7 +98,7 @@ export class VitalsRecorder implements DiskTimes {
     return () => { this.#engineWrites.observe(this.#clock.monotonicMs() - fromMs) }
   }
 
-  /** A store that leads nothing has no requests of clients by which its slow disk would show. */
+  /** Slow syncs are logged too, because a store without leaders has no client requests that would reveal its slow disk. */
   onLogSynced(ms: number, isDiskSlow: boolean): void {
     if (!this.isOn) return
     this.#syncs.observe(ms)
@@ -108,7 +108,7 @@ export class VitalsRecorder implements DiskTimes {
   }
 
   readonly answer: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
-    // One append is enough to name the disk; more would crowd out the requests that waited for them.
+    // One append is enough to point to the disk. More would displace the requests that waited for them.
     const slow = [...this.#slow.within(slowWithinMs), ...worstOf(this.#slowAppends.within(slowWithinMs), 1)]
     respond(ok({
       storeId: this.#storeId(), uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),

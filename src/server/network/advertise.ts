@@ -1,9 +1,9 @@
 const anyHost = /^(0\.0\.0\.0|\[::\]):/
 
-/** Listens on every address of the machine: nobody else can use that as an address to reach us. */
+/** True for a wildcard address, which others cannot use to reach this node. */
 export const isAnyHost = (address: string): boolean => anyHost.test(address)
 
-/** What others are told: what the operator says, else where we listen, with the port that we got. */
+/** The address to advertise: the configured one, or else the listening address with its actual port. */
 export function advertised(given: string, listening: string): string {
   return given === '' ? listening : given
 }

@@ -11,10 +11,10 @@ import { isPrivateMode } from '../data/secret-mode.js'
 import { readText } from '../data/text-file.js'
 import { StartupError } from '../process/startup-error.js'
 
-/** 32 bytes as base64 without padding, which is shorter than as hex. */
+/** The length of 32 bytes in unpadded base64. Hex is longer. */
 const charactersMin = 43
 const charactersMax = 4_096
-/** Fewer different characters are no dice. */
+/** A secret with fewer distinct characters is not random. */
 const differentMin = 10
 const secretText = /^[A-Za-z0-9+/=_.:-]+$/
 
@@ -26,16 +26,16 @@ class Secret implements ClusterSecret {
   sign(message: Uint8Array): Uint8Array { return new Uint8Array(createHmac('sha256', this.#text).update(message).digest()) }
 }
 
-/** One that no file has: for clusters inside one process. */
+/** A random secret without a file, for clusters inside one process. */
 export const drawClusterSecret = (): ClusterSecret => new Secret(generate())
-/** For twins in memory, which must do the same each time. */
+/** A fixed secret, for simulations and tests that must be deterministic. */
 export const clusterSecretOf = (text: string): ClusterSecret => new Secret(text)
 
-/** Where nodes of one user on one host find it, as Erlang's find their cookie. */
+/** The path that all of a user's nodes on one host share, like Erlang's cookie file. */
 export function defaultClusterSecretFile(home: string): string { return join(home, '.karst', 'cluster-secret') }
 
 /**
- * @param path  '': the default, which is created by the first node that asks
+ * @param path  '' for the default file, which the first node creates
  * @throws StartupError('config')
  */
 export function openClusterSecret(path: string): ClusterSecret {
@@ -59,7 +59,7 @@ function homeOfUser(): string {
   }
 }
 
-/** Does nothing when it is there. Whole or not at all: nodes that start together find the same one. */
+/** Does nothing if the file exists. Creation is atomic, so nodes that start together get the same secret. */
 export function createClusterSecretFile(path: string): void {
   try {
     if (statSync(path, { throwIfNoEntry: false }) !== undefined) return
@@ -71,7 +71,7 @@ export function createClusterSecretFile(path: string): void {
   }
 }
 
-/** The folder above must be there: Node's recursive mkdir does not end where none can be made, as in /proc. */
+/** The parent must exist. Node's recursive mkdir is avoided, because it loops forever where no folder can be created, as in /proc. */
 function makeFolder(path: string): void {
   try {
     mkdirSync(path, { mode: 0o700 })
@@ -94,7 +94,7 @@ function writeOnce(path: string, text: string): void {
     linkSync(temporary, path)
     syncFolder(dirname(path))
   } catch (error) {
-    // Somebody was faster: theirs is the secret.
+    // Another node created the file first, so its secret is used.
     if (!isCode(error, 'EEXIST')) throw error
   } finally {
     rmSync(temporary, { force: true })
@@ -104,7 +104,7 @@ function writeOnce(path: string, text: string): void {
 /** @throws StartupError('config') */
 export const readClusterSecret = (path: string): ClusterSecret => new Secret(readSecretFile(path, 'the cluster secret'))
 
-/** @returns the one random word in a file that other users cannot read @throws StartupError('config') */
+/** @returns the random token in a file that other users cannot read @throws StartupError('config') */
 export function readSecretFile(path: string, name: 'the cluster secret' | 'the status token'): string {
   const refused = (why: string, cause?: unknown): StartupError =>
     new StartupError('config', `${name} ${path} ${why}`, cause === undefined ? {} : { cause })

@@ -2,7 +2,7 @@ import type { Env, LogFields } from '../../common/env.js'
 
 const linesPerSecond = 10
 
-/** For an event that a client can cause as fast as it likes. The count includes what was not logged. */
+/** A rate-limited log for an event that clients can trigger at will. `count` includes the events that were not logged. */
 export class CountedLog {
   count = 0
   #sinceMs = -Infinity

@@ -33,7 +33,7 @@ export class ConnectionSlots {
 
   get max(): number { return this.#quota.max }
 
-  /** A new connection always gets a place, if necessary that of the oldest undecided one. @returns what frees the place */
+  /** Always admits a new connection, if necessary by closing the oldest undecided one. @returns a function that frees its slot */
   enter(tcp: Socket): () => void {
     for (const oldest of this.#undecided) {
       if (this.#undecided.size + this.#quota.total < this.max + undecidedMin) break

@@ -9,17 +9,17 @@ import type { ListenOptions, Server } from 'node:net'
 const portMin = 10_240
 const portEnd = 32_768
 const blockPorts = 64
-/** That one process holds; it lets the oldest go. */
+/** The most blocks that one process holds. Beyond that it releases the oldest. */
 const blocksMax = 8
 const triesMax = 1_000
 
-/** Ports belong to the whole process: the blocks that it has claimed, and what it has not handed out of them. */
+/** Process-wide state: the claimed blocks, and their ports that have not been handed out. */
 const claims: Server[] = []
 const unused: number[] = []
 
 /**
- * Ports of loopback, all different: the wished-for ones where they are free, else (and for 0) any that were free a moment ago.
- * On Linux no other process gets one of the latter from here while this one lives, up to some hundred ports.
+ * Returns distinct loopback ports: the requested ones if they are free, and otherwise (or for 0) others that were just free. On
+ * Linux, this function gives those to no other process while this one lives, for up to a few hundred ports.
  */
 export async function loopbackPorts(wishes: readonly number[]): Promise<number[]> {
   const servers = new Map<number, Server>()
@@ -42,7 +42,7 @@ export async function loopbackPorts(wishes: readonly number[]): Promise<number[]
   }
 }
 
-/** A claim is an abstract socket: one process can have its name, and it goes with that process. */
+/** A claim is an abstract socket: only one process can bind its name, and the name is released when the process exits. */
 async function claimBlock(): Promise<void> {
   const first = portMin + blockPorts * randomInt((portEnd - portMin) / blockPorts)
   if (process.platform === 'linux') {
@@ -53,7 +53,7 @@ async function claimBlock(): Promise<void> {
   for (let at = 0; at < blockPorts; at++) unused.push(first + at)
 }
 
-/** @returns undefined: it cannot be had */
+/** @returns undefined if the address is not available */
 function listen(where: ListenOptions): Promise<Server | undefined> {
   return new Promise(resolve => {
     const server = createServer(socket => { socket.destroy() })

@@ -29,7 +29,7 @@ export function caExpiryMs(loaded: LoadedTls): number {
   return Math.max(...issuersOf(loaded).map(issuer => through(issuer, loaded.authorities)))
 }
 
-/** @returns one text for each host that a client would not accept the certificate for */
+/** @returns one message for each host for which a client would reject the certificate */
 const hostProblems = ({ chain: [own] }: LoadedTls, certPath: string, hosts: readonly string[]): readonly string[] =>
   hosts.filter(host => checkServerIdentity(host, own.toLegacyObject()) !== undefined).map(host =>
     `the TLS certificate ${certPath} ${wrongHost(host, own.subjectAltName)}. Add the host to its subject alternative names`)

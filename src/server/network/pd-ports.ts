@@ -25,12 +25,12 @@ import type { LogSink } from '../process/logging.js'
 
 const starting = 'HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\nPD is starting\n'
 
-/** The member, once it serves. */
+/** The member, once it is serving. */
 export interface ServingMember {
   readonly name: string
   readonly node: PdNode
   readonly status: StatusServer
-  /** What it serves on its client ports. */
+  /** The handlers of its client ports. */
   readonly handlers: RpcHandlers
   /** As advertised. */
   readonly clientAddresses: readonly string[]
@@ -39,8 +39,8 @@ export interface ServingMember {
 }
 
 /**
- * The ports at which TiKV's clients reach a PD member: the client ports, which also carry karst's own protocol, and `--grpc-addr`.
- * The own protocol is served at once, because members that found a group need JoinMember. gRPC and HTTP wait for `serve`.
+ * The ports at which TiKV's clients reach a PD member: the client ports, which also carry karst's protocol, and `--grpc-addr`. karst's
+ * protocol is served at once, because members that are founding a group need JoinMember. gRPC and HTTP wait for `serve`.
  */
 export class PdPorts implements Pick<Network, 'listen'> {
   readonly #env: Env

@@ -5,7 +5,7 @@ import type { RpcName } from '../../wire/messages.js'
 
 const starting = err<ServerError>({ kind: 'ServerIsBusy', reason: 'the server is starting', backoffMs: 50 })
 
-/** What a store and a PD member serve. */
+/** The requests that a store serves. */
 export const storeRequests = [
   'RawGet', 'RawPut', 'RawDelete', 'RawBatchGet', 'RawBatchPut', 'RawBatchDelete', 'RawScan', 'RawDeleteRange', 'RawCas', 'RawGetTtl',
   'KvGet', 'KvScan', 'KvPrewrite', 'KvPessimisticLock', 'KvPessimisticRollback', 'KvTxnHeartBeat', 'KvCheckTxnStatus',
@@ -14,7 +14,7 @@ export const storeRequests = [
   'SplitRegion', 'TransferLeader', 'ListPeers', 'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'WarmLog', 'Ping',
   'CheckRegion', 'GetDigest', 'SurveyReplicas', 'Salvage', 'CompactRange', 'StoreVitals', 'KvIngest', 'RawIngest', 'RawExport',
 ] as const satisfies readonly RpcName[]
-/** Between members of PD. */
+/** The requests between PD members. */
 export const memberRequests = ['GreetMember', 'SyncRegions', 'SyncHeat', 'ForwardHttp'] as const satisfies readonly RpcName[]
 export const pdRequests = [
   'PollOperators', 'GetScheduling', 'ChangeScheduling', 'GetOperators', 'Explain', 'ScatterRegions', 'GetHotRegions',
@@ -26,8 +26,8 @@ export const pdRequests = [
 ] as const satisfies readonly RpcName[]
 
 /**
- * A server listens before it can serve: a taken address is found before anybody hears of us, and the port that 0 stands for
- * is known when others are told. Until `open`, requests are asked to come again.
+ * Lets a server listen before it can serve, so that an address in use is detected, and port 0 is resolved, before the node is
+ * announced. Until `open`, requests get ServerIsBusy.
  */
 export class RpcEndpoint {
   #inner: RpcHandlers | undefined
@@ -38,7 +38,7 @@ export class RpcEndpoint {
     this.handlers = Object.fromEntries(names.map(name => [name, timed(name, this.#guarded(name))]))
   }
 
-  /** @param inner answers all the names that were given */
+  /** @param inner  the handlers for the names passed to the constructor */
   open(inner: RpcHandlers): void { this.#inner = inner }
 
   #guarded<N extends RpcName>(name: N): RpcHandler<N> {

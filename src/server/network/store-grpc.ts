@@ -26,7 +26,7 @@ import type { LogSink } from '../process/logging.js'
 
 /** No client waits longer. */
 const destroyTimeoutMs = 5 * 60_000
-/** From a store's port to its standard gRPC port. */
+/** The offset from a store's port to its default standard gRPC port. */
 const standardPortStep = 1_000
 
 export interface StoreGrpcHost {
@@ -55,7 +55,7 @@ export class StoreGrpc {
   /** As advertised; '': there is no such listener. */
   readonly addresses: Record<Port, string> = { standard: '', extra: '' }
 
-  /** @param recordedView  as this store saw it last; it lets `ctl recover-pd` restore the view */
+  /** @param recordedView  the view that this store saw last, from which `ctl recover-pd` can restore it */
   constructor(host: StoreGrpcHost, public recordedView: KeyView | undefined) { this.#host = host }
 
   get labels(): Readonly<Record<string, string>> {

@@ -9,11 +9,11 @@ import type { PdNode } from '../../pd/pd-node.js'
 export interface GcWorkerPorts {
   readonly env: Env
   readonly node: PdNode
-  /** Opened when there is something to do, and closed when this member leads no longer. */
+  /** Called when there is work. The cleaner is closed when this member stops leading. */
   readonly openCleaner: () => LockCleaner
 }
 
-/** A life time has so many rounds; between two of them is at least, and at most: */
+/** Rounds per GC life time, and the bounds on the interval between them. */
 const roundsPerLife = 10
 const roundMsMin = 100
 const roundMsMax = 60_000
@@ -22,8 +22,8 @@ const clearMsMax = 120_000
 export const gcRoundMs = (lifeTimeMs: number): number => Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLife))
 
 /**
- * Beside each member of PD, at work where it leads: has locks seen to that are older than the next safe point, then moves it there. A
- * transaction that lives holds it back; so does whoever does not answer.
+ * Runs GC on the PD leader: resolves the locks below the next safe point, and then moves the safe point there. A live
+ * transaction holds it back, and so does an unreachable store.
  */
 export class GcWorker {
   readonly #ports: GcWorkerPorts

@@ -7,14 +7,15 @@ import type { StoreApi } from '../../store/api.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { RpcHandler } from '../../transport/api.js'
 
-/** Others have their turns in between. */
+/** Limits the work per event-loop turn, so that other requests are served in between. */
 const regionsPerTurn = 32
-/** For so long one may keep the others waiting. */
+/** The longest time that one region may delay the response. */
 const timeoutMs = 5_000
 
 /**
- * Where no transaction that began at `maxTs` or before has a lock, of all that this store leads, and nobody commits at `maxTs` or below
- * from then on. A region that is known to be whole up to there is only looked at, for it may sleep; others are read as by a client.
+ * Reports the ranges led by this store in which no transaction that began at or before `maxTs` has a lock, and none can still
+ * commit at or below it. A region that is already resolved up to `maxTs` is not read, so that it can stay hibernated. The
+ * others are scanned like a client's request.
  */
 export const surveyLocks = (store: StoreApi, env: Env, txns: Txns): RpcHandler<'SurveyLocks'> =>
   ({ maxTs }, respond, rpc) => {
@@ -46,7 +47,7 @@ export const surveyLocks = (store: StoreApi, env: Env, txns: Txns): RpcHandler<'
     else turn()
   }
 
-/** Start and end of each; neighbours are one. */
+/** The start and end key of each range, with adjacent regions joined. */
 function stretchesOf(regions: readonly Region[]): readonly Uint8Array[] {
   const stretches: Uint8Array[] = []
   for (const { startKey, endKey } of [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))) {

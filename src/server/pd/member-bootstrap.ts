@@ -12,11 +12,11 @@ export interface BootstrapOptions {
   readonly env: Env
   readonly name: string
   readonly keeper: PdIdentityKeeper
-  /** Names of all members; this one alone: a cluster that is begun at once. */
+  /** The names of all members. A sole member founds its cluster at once. */
   readonly members: readonly string[]
-  /** The others, by any address of theirs. */
+  /** An address of each other member. */
   readonly others: readonly string[]
-  /** There is a group already: this member waits to be let in, and begins none. */
+  /** Join an existing group instead of founding one. */
   readonly isJoining: boolean
   readonly clientUrls: () => readonly string[]
   readonly peerUrls: readonly string[]
@@ -29,21 +29,21 @@ const answerMsMax = 1_000
 const logAgainMs = 10_000
 
 /**
- * How a folder without a history becomes a member of PD, or does not. The danger is a member that lost its folder: it has
- * promised votes, ids and timestamps that it does not know of any more. So a fresh folder draws a token, which is
- * durable before anybody hears it, and takes no part until the others have answered:
+ * Decides whether and how an empty data folder becomes a PD member. The danger is a member that has lost its folder, and with
+ * it the votes, ids and timestamps that it promised. So a new folder generates a token, persists it before sending it, and
+ * takes no part until the others have responded:
  *
- *   every other one is fresh too, or began the group knowing this token    begin it, and keep all tokens that were heard
- *   the group's leader awaits this name, or adds it (--join)               be that one, under the new id
- *   the group's leader knows another folder under this name                end, and say how it is replaced
- *   anything else, also no answer                                          wait
+ *   all others are new too, or founded the group knowing this token    found the group, and keep all their tokens
+ *   the leader awaits this name, or adds it (--join)                   join under the new id
+ *   the leader knows another folder under this name                    exit, and explain how to replace the member
+ *   anything else, including no response                               wait
  *
- * Why nobody votes twice under one id: a member that began the group had heard every other one, and keeps their tokens. A
- * vote counts for a leader only, so voter and leader both have begun, and the leader keeps the voter's token. If the voter's
- * folder is lost, its next one has another token, needs the leader's answer like everybody's, and does not get it.
- * If all folders but one are lost, the one that is left refuses all. If all are lost, nobody remembers anything:
- * that is a new cluster, which stores refuse by its id. Nobody goes on without hearing everyone, so a group
- * is begun with all members up; members that are replaced need the leader alone.
+ * Why no member votes twice under one id: a founder has heard from every other founder, and keeps their tokens. A vote matters
+ * only if it elects a leader, so both voter and leader are founders, and the leader has the voter's token. If the voter's
+ * folder is lost, the next one has a different token, and the leader does not accept it. If all folders but one are lost, the
+ * survivor refuses all the others. If all are lost, the result is a new cluster, which stores refuse by its id.
+ *
+ * Founding a group therefore needs all members to be up. Replacing a member needs only the leader.
  */
 export class MemberBootstrap {
   readonly #options: BootstrapOptions
@@ -55,7 +55,7 @@ export class MemberBootstrap {
 
   constructor(options: BootstrapOptions) { this.#options = options }
 
-  /** What the others hear while this one has no history. Who asks was heard by that. */
+  /** The response to JoinMember while this member has no history. The request also reveals the sender's token. */
   readonly answer: RpcHandler<'JoinMember'> = ({ name, token }, respond) => {
     if (this.#token !== 0) this.#heard.set(name, token)
     respond(ok({
@@ -78,7 +78,7 @@ export class MemberBootstrap {
         const answers = await this.#ask(channels)
         const identity = this.#decide(fresh, answers)
         if (identity !== undefined) return await this.#born(identity)
-        // Only the leader can let it in, and may be none of those that it was given.
+        // Only the leader can admit this member, and it may not be among the configured addresses.
         const leader = answers.flatMap(answer => answer?.members ?? []).find(member => member.isLeader)?.clientUrls.map(withoutScheme)[0]
         const isNew = isJoining && leader !== undefined && !channels.some(channel => channel.address === leader)
         if (isNew) channels.push(this.#options.openChannel(leader))
@@ -131,7 +131,7 @@ export class MemberBootstrap {
     const { env, others } = this.#options
     const nowMs = env.clock.monotonicMs()
     if (nowMs - this.#saidAtMs < logAgainMs) return
-    // Members are started one after another: the first look says nothing.
+    // Members are usually started one after another, so the first attempt is not worth a warning.
     const isFirst = this.#saidAtMs === Number.NEGATIVE_INFINITY
     this.#saidAtMs = isFirst ? nowMs - logAgainMs + answerMsMax : nowMs
     if (isFirst) return

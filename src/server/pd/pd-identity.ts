@@ -11,29 +11,29 @@ import { readFileIfThere, writeFileDurably } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
 import type { LogStorage } from '../data/storage.js'
 
-/** Who a member of PD is: a record in its raft log, which counts, and a file that people can read. */
+/** A PD member's identity. The record in its Raft log is authoritative, and PD.json is a readable copy. */
 export interface PdIdentity {
   readonly format: 1
   readonly name: string
-  /** 0: it was not told yet, takes no part, and has promised nothing. */
+  /** 0 until the member has been given an id. Until then it takes no part and has promised nothing. */
   readonly memberId: number
-  /** All members, as the first start of this one knew them. */
+  /** The names of all members at this member's first start. */
   readonly members: readonly string[]
-  /** Drawn once per folder. Folders of older versions have none, and a history. */
+  /** Generated once per folder. Folders from older versions have none, but they have a history. */
   readonly token?: number
-  /** Tokens of the folders that began the group with this one, by name. */
+  /** The tokens of the folders that founded the group with this one, by member name. */
   readonly tokens?: Readonly<Record<string, number>>
-  /** The highest of its starts, and where it was reached then: who finds itself there is a copy. */
+  /** The incarnation and addresses of the latest start. If the member still responds there, this folder is a copy. */
   readonly life?: number
   readonly addresses?: readonly string[]
-  /** Of a member that came later: whom the group began with, and where members were. */
+  /** For a member that joined later: the founding members, and the members' addresses at the time. */
   readonly founderIds?: readonly number[]
   readonly peers?: readonly { readonly name: string; readonly memberId: number; readonly peerUrls: readonly string[] }[]
 }
 
 const ownRecord = regionId(0)
 
-/** The identity of a folder of this member, kept twice. */
+/** Loads and saves a member's identity, in both the Raft log and PD.json. */
 export class PdIdentityKeeper {
   readonly #storage: LogStorage
   readonly #path: string | undefined
@@ -44,8 +44,9 @@ export class PdIdentityKeeper {
   }
 
   /**
-   * undefined: a fresh folder. A member whose log is gone would vote twice, and hand out ids and timestamps again.
-   * @param own what the configuration says; without `members`, whatever the folder says is right
+   * Refuses a member whose log is gone, because it would vote twice and reissue ids and timestamps.
+   * @param own  the configured name and members; without `members`, any list in the folder is accepted
+   * @returns undefined for a new folder
    * @throws StartupError
    */
   load(own: { readonly name: string; readonly members: readonly string[] | undefined }): PdIdentity | undefined {
@@ -73,14 +74,14 @@ export class PdIdentityKeeper {
     return known
   }
 
-  /** Resolves when it is durable. @param more  what must not be there without it, nor it without that */
+  /** Resolves when the identity is durable. @param more  adds records to write atomically with it */
   async save(identity: PdIdentity, more?: (batch: LogBatch) => void): Promise<void> {
     const { raftLog } = this.#storage
     const batch = raftLog.batch()
     more?.(batch)
     batch.state(ownRecord, LogStateKind.Store, utf8(JSON.stringify(identity)))
     await new Promise<void>(resolve => { raftLog.append(batch, true, resolve) })
-    // Without an id there is nothing to lose, and nothing that an empty log would contradict.
+    // No file is written before there is an id, because a file beside an empty log means lost state.
     if (identity.memberId !== 0) this.#write(identity)
   }
 

@@ -15,18 +15,18 @@ import { PdIdentityKeeper } from './pd-identity.js'
 import { StartupError } from '../process/startup-error.js'
 import type { LogStorage } from '../data/storage.js'
 
-/** A store says only after a second whether PD answers it, and then goes to its disk. */
+/** A store needs up to a second to check whether PD responds, and then reads its disk. */
 const surveyMsMax = 5_000
 
 export interface Surveyed {
   readonly surveys: readonly StoreSurvey[]
-  /** By address, why a store has nothing to say. */
+  /** By address, why a store returned no survey. */
   readonly silent: ReadonlyMap<string, string>
 }
 
 /**
- * Asks the stores at `addresses`, and all that they know of.
- * @param generation  above 0: from now on none of them obeys an older PD
+ * Surveys the stores at `addresses`, and all other stores that they know of.
+ * @param generation  if above 0, the stores stop accepting any older PD
  */
 export async function surveyStores(
   addresses: readonly string[], open: (address: string) => RpcChannel, generation: number,
@@ -60,7 +60,7 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
   }
 }
 
-/** @returns why no PD may be made from these, whatever the operator says */
+/** @returns why PD must not be rebuilt from these stores; the operator cannot override it */
 export function rebuildRefusal({ surveys, silent }: Surveyed): string | undefined {
   if (surveys.length === 0) {
     const reasons = [...silent].map(([address, reason]) => `\n  ${address}: ${reason}`)
@@ -80,7 +80,7 @@ export function rebuildRefusal({ surveys, silent }: Surveyed): string | undefine
     + 'copied folder'
 }
 
-/** Above all that stores have obeyed; two PDs that are made at once differ. */
+/** A generation above all that the stores have seen. Two concurrent rebuilds get different ones. */
 export const nextGeneration = ({ surveys }: Surveyed, { random }: Env): number =>
   nextIncarnation(surveys.map(survey => survey.generation), random)
 
@@ -88,8 +88,8 @@ export const rebuildFrom = ({ surveys }: Surveyed, { clock }: Env, generation: n
   rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
 
 /**
- * Makes an empty folder that of `name`, which knows what was found out and leads alone. The other members of `members` come in on empty
- * folders, as those do that were replaced. All have new ids: whoever comes back from the old group is a stranger to them.
+ * Initializes an empty folder as member `name`, with the rebuilt state and as the only voter. The other `members` join with
+ * empty folders, like replaced members. All get new ids, so a returning member of the old group is not recognized.
  * @throws StartupError
  */
 export async function writeRebuiltPd(

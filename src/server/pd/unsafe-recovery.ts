@@ -13,47 +13,50 @@ import type { RegionRoute, Requests, Responses, StoreMeta } from '../../wire/mes
 export interface RecoveryOptions {
   readonly env: Env
   readonly pd: PdClient
-  /** To a store, as one who knows the cluster's secret. */
+  /** Opens a channel to a store, authenticated with the cluster secret. */
   readonly channel: (address: string) => RpcChannel
   readonly failed: readonly StoreId[]
-  /** Asked between steps. */
+  /** Checked between steps. */
   readonly isAborted?: () => boolean
-  /** Told at once, for a run that does not live to report. */
+  /** Called immediately, in case the run is killed before it reports. */
   readonly onRecovered?: (loss: RecoveredLoss) => void
 }
 
-/** `regionId`: of the region that has these keys now; undefined: none is known to. */
+/** `regionId` is the region that now holds these keys, or undefined if none is known. */
 export interface RecoveredLoss extends Loss { readonly regionId?: RegionId | undefined }
 
 export interface RecoveryReport {
   readonly outcome: 'planned' | 'finished' | 'aborted' | 'stuck'
-  /** In the order of keys: what this run has recovered, and what is still open. */
+  /** The ranges that this run has recovered and those that remain, in key order. */
   readonly losses: readonly RecoveredLoss[]
-  /** What is in the way, in words. */
+  /** Descriptions of what blocks progress. */
   readonly obstacles: readonly string[]
 }
 
-/** The stores are not as the operator says, or one of them refuses. */
+/** The state of the stores contradicts the request, or a store has refused it. */
 export class RecoveryRefusedError extends Error { override readonly name = 'RecoveryRefusedError' }
 
 const callMsMax = 30_000
 const knockMsMax = 2_000
 const roundPauseMs = 250
 const stepsAtOnce = 128
-/** With the same steps left to do. */
+/** The run is stuck after this long without completing a step. */
 const stuckMs = 90_000
 
 const nameOf = ({ action, replica, losses }: SalvageStep): string =>
   [action, replica?.storeId, replica?.peerId, replica?.lastIndex, ...losses.flatMap(one => [one.startKey, one.endKey].map(toHex))].join()
 
 /**
- * Brings the keys back into service whose majority was on stores that are lost for good (docs/design/recovery.md): looks, does
- * what the plan says, and looks again. It keeps no state that a second run would need.
+ * Restores service for keys whose majority was on permanently lost stores (docs/design/recovery.md). It surveys the stores,
+ * executes the plan, and repeats. A second run needs no state from the first.
  */
 export class UnsafeRecovery {
   readonly #options: RecoveryOptions
   #living: readonly StoreMeta[] = []
-  /** Asked for and not seen yet, by start key: an answer may be lost, and the region be split before the next look. */
+  /**
+   * Requested repairs that have not been observed yet, by start key. A response may be lost, and the region may split before
+   * the next survey.
+   */
   readonly #asked = new Map<string, { readonly loss: Loss; readonly version: number }>()
   readonly #recovered: RecoveredLoss[] = []
   #obstacles: string[] = []
@@ -66,13 +69,13 @@ export class UnsafeRecovery {
     return this.#report('planned', await this.#look())
   }
 
-  /** @throws RecoveryRefusedError, PdUnavailableError: before any replica was touched */
+  /** @throws RecoveryRefusedError, PdUnavailableError, but only before any replica has been changed */
   async run(): Promise<RecoveryReport> {
     const { env, pd, isAborted } = this.#options
     const failed = await this.#failedStores()
     let plan = await this.#look()
     if (isAborted?.() === true) return this.#report('aborted', plan)
-    // First of all: should one come back, it must not serve beside what takes its place.
+    // Tombstone the lost stores first, so that one that returns cannot serve alongside its replacement.
     for (const store of failed.filter(one => one.state !== 'tombstone')) {
       for (const state of ['offline', 'tombstone'] as const) await pd.putStore({ ...store, state }, true)
     }
@@ -84,7 +87,7 @@ export class UnsafeRecovery {
       plan = next ?? plan
       if (plan.isDone) return this.#report('finished', plan)
       if (isAborted?.() === true) return this.#report('aborted', plan)
-      // Stores are not asked in the same instant: a region that splits or moves may be missed once.
+      // Only steps found in two consecutive surveys are run. Stores are surveyed at different times, so a moving region can be missed once.
       const steps = plan.steps.filter(step => before.has(nameOf(step)))
       if (steps.length < before.size) movedAtMs = env.clock.monotonicMs()
       const isStuck = env.clock.monotonicMs() - movedAtMs > stuckMs
@@ -142,7 +145,7 @@ export class UnsafeRecovery {
   }
 
   async #carryOut(steps: readonly SalvageStep[], version: number): Promise<void> {
-    // Always the same one, which refuses to fill a hole twice.
+    // Always the same store, because it refuses to fill a hole twice.
     const filler = this.#living.find(store => store.state === 'up') ?? this.#living[0]!
     for (let at = 0; at < steps.length && this.#options.isAborted?.() !== true; at += stepsAtOnce) {
       await Promise.all(steps.slice(at, at + stepsAtOnce).map(async ({ action, replica, losses }) => {

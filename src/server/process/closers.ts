@@ -1,10 +1,10 @@
-/** What was opened, closed in the opposite order: each step of a start adds its own. */
+/** Cleanup steps that run in reverse order of registration. Each step of a startup adds its own. */
 export class Closers {
   #steps: (() => void | Promise<void>)[] = []
 
   add(close: () => void | Promise<void>): void { this.#steps.push(close) }
 
-  /** Every step runs, also behind one that fails; the first failure is thrown at the end. Idempotent. */
+  /** Runs every step, even after one fails, and then throws the first failure. Idempotent. */
   async run(): Promise<void> {
     const steps = this.#steps.reverse()
     this.#steps = []

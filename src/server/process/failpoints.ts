@@ -1,9 +1,9 @@
 import { writeSync } from 'node:fs'
 
-/** What a hidden test flag `--failpoint name=action` asks for. `kill`: SIGKILL to ourselves. */
+/** The action of the hidden test flag `--failpoint name=action`. `kill` sends SIGKILL to this process. */
 export type FailAction = { readonly kind: 'kill' | 'exit' | 'throw' } | { readonly kind: 'sleep'; readonly ms: number }
 
-/** `name=kill|exit|throw|sleep:MS`, optionally `name=3*kill`: the third time. */
+/** Parses `name=kill|exit|throw|sleep:MS`. `name=3*kill` acts on the third hit. */
 export function parseFailpoint(text: string): { name: string; action: FailAction; nth: number } | undefined {
   const match = /^([A-Za-z0-9_.-]+)=(?:(\d{1,9})\*)?(kill|exit|throw|sleep:(\d{1,7}))$/.exec(text)
   if (match === null) return undefined
@@ -13,7 +13,7 @@ export function parseFailpoint(text: string): { name: string; action: FailAction
   return { name, action, nth: Number(nth ?? 1) }
 }
 
-/** @returns the Env hook; undefined when there is nothing to do, so that production pays one comparison. */
+/** @returns the Env hook, or undefined without fail-points, so that production pays only for a comparison */
 export function createFailpoints(texts: readonly string[]): ((name: string) => void) | undefined {
   if (texts.length === 0) return undefined
   const points = new Map<string, { action: FailAction; nth: number; hits: number }>()

@@ -7,23 +7,23 @@ import type { LogOutput } from './log-output.js'
 export interface LogOptions {
   readonly level: LogLevel
   readonly format: 'text' | 'json'
-  /** Appended to; empty: standard error. */
+  /** The file to append to; empty for standard error. */
   readonly file: string
 }
 
-/** A log that may go on in another file, or at another level. */
+/** A log whose file and level can be changed at run time. */
 export interface NodeLog extends LogSink {
   isFile(): boolean
   /**
-   * Begins the file anew, which may have been renamed, in the way that is wished for now.
-   * @throws StartupError; then the old file is gone on with, as before
+   * Reopens the file, which may have been renamed, with the new options.
+   * @throws StartupError, in which case the old file stays in use
    */
   reopen(options: LogOptions): void
 }
 
 export type LogSink = (node: string, level: LogLevel, event: string, fields?: LogFields) => void
 
-/** One event, one line. Written at once: the line that explains the end of a process must not stay in a buffer. */
+/** Writes one line per event, without buffering, so that the line that explains an exit is not lost. */
 export function createLog(options: LogOptions): NodeLog {
   let { lines, sink } = openSink(options)
   const log: LogSink = (node, level, event, fields) => { sink(node, level, event, fields) }
@@ -50,7 +50,7 @@ function openSink({ level, format, file }: LogOptions): { readonly lines: LogOut
   return { lines, sink: (node, at, event, fields) => { logger[at]({ node: lastNode = node, ...plain(fields) }, event) } }
 }
 
-/** The same line for people. */
+/** Converts a JSON log line to the text format. */
 function textOf(json: string): string {
   const { time, level, node, event, ...fields } = JSON.parse(json) as Record<string, string> & { readonly level: LogLevel }
   return `${formatLine(time!, node!, level, event!, fields)}\n`

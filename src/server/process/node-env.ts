@@ -13,24 +13,24 @@ export interface NodeEnv {
   readonly env: Env
   /** undefined: plaintext. */
   readonly tls: NodeTls | undefined
-  /** Figures of its sockets. */
+  /** The metrics of its sockets. */
   metrics(): Record<string, number>
-  /** Ends connections, timers and deferred calls of this node; nothing of it runs any more. Idempotent. */
+  /** Closes the node's connections and cancels its timers and deferred calls. Idempotent. */
   close(): void
 }
 
 export interface NodeEnvOptions {
   readonly name: string
   readonly log: LogSink
-  /** How many may connect to it. */
+  /** Limits on incoming connections. */
   readonly connections?: ListenerLimits | undefined
   readonly tls?: TlsSettings | undefined
-  /** Texts of `--failpoint`. */
+  /** The values of `--failpoint`. */
   readonly failpoints?: readonly string[]
   readonly faults?: StoreFaults | undefined
 }
 
-/** The real world for one node: its own sockets, timers and randomness. @throws StartupError('config') */
+/** The production Env for one node, with its own sockets, timers and randomness. @throws StartupError('config') */
 export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
   let network: ReturnType<typeof createWsNetwork> | undefined
   const tls = options.tls && new NodeTls(options.tls, (level, event, fields) => { options.log(options.name, level, event, fields) })

@@ -5,18 +5,18 @@ import { StartupError } from './startup-error.js'
 
 /** Table files hold at most this share of the limit (native/engine/table_files.h). The others are opened for each read. */
 const tablesShare = 1 / 4
-/** For the runtime, the raft log's newest segments, files being written, outgoing connections and the status server. */
+/** Descriptors for the runtime, the Raft log's newest segments, files being written, outgoing connections and the status server. */
 const otherFiles = 96
 /** gRPC clients get this share of the descriptors that are left for incoming connections. TiKV's clients open four to each store. */
 const grpcShare = 1 / 4
 const grpcConnectionsCap = 4_096
 /** The listener closes while fewer descriptors than this are free. */
 const freeFilesMin = 80
-/** Connections may come faster than they are looked at. */
+/** Headroom for connections that arrive faster than they are checked. */
 const burstShare = 0.05
-/** With fewer a node does not begin: it could serve nobody. */
+/** The minimum limit with which a node starts. With less it could serve no client. */
 const filesMin = 200
-/** A server of a few thousand clients, and an engine of a few hundred tables. */
+/** Enough for a few thousand clients and a few hundred table files. A lower limit causes a warning. */
 const filesSafe = 4_096
 
 /** The soft limit of open files of this process, or undefined where it cannot be read. */
@@ -39,7 +39,7 @@ export const grpcConnectionsMax = (filesMax: number | undefined): number =>
 /** For the HTTP server. `otherFiles` includes the smaller number. */
 export const httpConnectionsMax = (filesMax: number | undefined): number => (filesMax ?? Infinity) >= 20_000 ? 512 : 64
 
-/** What was configured, as far as the open files of this process allow. */
+/** The configured limits, lowered to what the open-file limit allows. */
 export function connectionLimits(configured: ListenerLimits, filesMax: number | undefined): ListenerLimits {
   if (filesMax === undefined) return configured
   return {

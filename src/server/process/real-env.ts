@@ -8,22 +8,22 @@ export interface RealEnvOptions {
   readonly log: LogSink
   /** Default: the process clock, which needs no addon. Nodes that hold leases pass `bootClock()`. */
   readonly clock?: Clock
-  /** Made for this Env: the network's connections end with it. */
+  /** Creates the network for this Env. */
   readonly network: (env: Env) => Network
   readonly failpoint?: ((name: string) => void) | undefined
 }
 
-/** How late timers of this process were, in ns. */
+/** How late this process's timers have fired, in ns. */
 export const timerDelays = createHistogram()
 
-/** What need not be exact, and waits for so long or longer, is done at the next full step of the clock. */
+/** A rough timer of at least `fromMs` fires at the next multiple of `stepMs`, so that such timers share wake-ups. */
 const coarse = [{ fromMs: 1_000, stepMs: 250 }, { fromMs: 500, stepMs: 100 }] as const
-/** And so little before its time, that what is done every second is not done every one and a quarter. */
+/** A rough timer may fire this early, so that a one-second interval does not become 1.25 s. */
 const earlyMsMax = 20
-/** A timer that is this far off need not be right to the ms. */
+/** A timer with a longer delay is armed 1 ms late, so that it does not fire early and need rearming. */
 const roughMs = 20
 const longRoundMs = 2
-/** Of Node: what is longer ends at once. */
+/** Node's limit. A longer timer fires at once. */
 const timeoutMsMax = 2 ** 31 - 1
 
 /** The production Env: a real clock, Node's timers and randomness seeded by the kernel. */
@@ -56,7 +56,7 @@ export class RealEnv implements Env {
     const wait = (leftMs: number): NodeJS.Timeout => {
       const armed = setTimeout(() => {
         this.#timers.delete(armed)
-        // Node counts whole milliseconds, so it may be up to one early, and knows no long ones.
+        // Node counts whole milliseconds, so a timer can fire up to 1 ms early, and long delays are capped. Wait for the rest.
         const stillMs = dueMs - this.clock.monotonicMs()
         if (stillMs > 0) {
           timeout = wait(stillMs)
@@ -77,16 +77,15 @@ export class RealEnv implements Env {
     }
   }
 
-  /** One setImmediate for all that is deferred in a turn: it runs after everything that this poll brought was handled. */
+  /** All calls deferred in a turn share one setImmediate, which runs after all I/O of this poll has been handled. */
   defer(run: () => void): void {
     if (this.#isDead) return
     if (this.#deferred.push(run) === 1 && !this.#isRunning) setImmediate(this.#runDeferred)
   }
 
   /**
-   * What deferred calls defer in their turn (a store's turn its answers, which wait for the socket's flush) runs in the
-   * same pass, once: a further poll would only delay it. Whatever comes after that lets the poll go first, and so does all
-   * that follows a long round: nobody else is served until the pass ends.
+   * Calls that deferred calls defer run in the same pass, once, because another poll would only delay them (e.g. the socket flush after a
+   * store's turn). Further ones wait for the next poll, and so do all after a long round, because no I/O is served during a pass.
    */
   readonly #runDeferred = (): void => {
     this.#isRunning = true
@@ -113,7 +112,7 @@ export class RealEnv implements Env {
 
   failpoint(name: string): void { if (this.#failpoint !== undefined) this.#failpoint(name) }
 
-  /** Timers and deferred calls never run again. Connections are ended by whoever listens and dials. */
+  /** Cancels all timers and deferred calls. Connections are closed by their owners. */
   close(): void {
     this.#isDead = true
     this.#deferred = []
@@ -122,7 +121,7 @@ export class RealEnv implements Env {
   }
 }
 
-/** sfc32 seeded by the kernel: dice for time-outs and back-off, not for secrets. */
+/** sfc32 seeded by the kernel, for timeouts and back-off. `float` and `below` are not for secrets. */
 class SeededRandom implements Random {
   readonly #state = new Uint32Array(4)
 

@@ -9,33 +9,34 @@ import { StartupError } from './startup-error.js'
 export interface Runnable extends Reported {
   readonly name: string
   start(): Promise<void>
-  /** @param handOverMs how long leaderships may take to go elsewhere; absent: as configured */
+  /** @param handOverMs  the time limit for transferring leaders; absent: as configured */
   stop(handOverMs?: number): Promise<void>
 }
 
 export interface RunOptions<T extends Runnable> {
   readonly log: NodeLog
-  /** What HUP reads again. */
+  /** Reloaded on SIGHUP. */
   readonly config: LiveConfig
   readonly create: (onFatal: (error: Error) => void) => T
   readonly onReady: (node: T) => void
-  /** `config` was read again. */
+  /** Called after `config` has been reloaded. */
   readonly onReloaded?: (node: T) => void
-  /** The end of standard input is the end of the whole cluster: stop, hand nothing over. For who starts many nodes. */
+  /** Stop without transferring leaders when standard input ends. For a parent process that runs a whole cluster. */
   readonly stopWithStdin: boolean
-  /** How long a stop may take in all, beyond what the hand-over is given; then the process ends as it is. */
+  /** The time limit for stopping, in addition to the longest leader transfer. After it the process exits regardless. */
   readonly closeMsMax?: number
 }
 
-/** Beside 0 (stopped as asked), 1 (does not start, or PD does not want it) and 2 (configuration). */
+/** The other exit codes are 0 (stopped on request), 1 (cannot start, or refused by PD) and 2 (configuration). */
 export const fatalExitCode = 70
 const signals = { SIGINT: 2, SIGTERM: 15 } as const
 const closeMsMaxDefault = 60_000
 const handOverMsMax = 10 * 60_000
 
 /**
- * Runs one node until it is asked to stop. The first signal stops it in order, the second one at once.
- * @returns the exit code @throws StartupError when it does not start
+ * Runs one node until it is asked to stop. The first signal stops it gracefully, and the second at once.
+ * @returns the exit code
+ * @throws StartupError if it does not start
  */
 export async function runNode<T extends Runnable>(options: RunOptions<T>): Promise<number> {
   const { log } = options
@@ -44,7 +45,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     const isWanted = error instanceof StartupError
     sayFatal(log, node.name, error)
     manager?.failed(reasonOf(error))
-    // An exit would wait for the thread that hangs.
+    // A normal exit would wait for the hung thread.
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
     process.exit(isWanted ? 1 : fatalExitCode)
   }
@@ -76,7 +77,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     })
     if (options.stopWithStdin) onStdinEnd(() => { if (stopping.reason === undefined) stop('end of input', 0) })
   })
-  // What rejects before somebody waits for it is not lost: it is looked at below.
+  // Avoids an unhandled rejection before `ended` is awaited below.
   ended.catch(() => {})
   try {
     manager?.watch(node)
@@ -86,25 +87,25 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   } catch (error) {
     if (stopping.reason === undefined) {
       manager?.failed(reasonOf(error))
-      // Whoever called us tells it to people; the log file has it too.
+      // The caller prints the error, so it is logged only if the log is a file.
       if (log.isFile()) log(node.name, 'error', 'node.fatal', { reason: reasonOf(error) })
       throw error
     }
   }
   const code = await ended
-  // It would keep the process alive for as long as whoever started us lives.
+  // An open stdin would keep the process alive for as long as its parent lives.
   if (options.stopWithStdin) process.stdin.destroy()
   return code
 }
 
-/** Into the log, and to standard error as well where that is another place: who looks at one of them sees it. */
+/** Logs the error, and also writes it to standard error if the log is a file. */
 function sayFatal(log: NodeLog, name: string, error: unknown): void {
   const fields = { reason: reasonOf(error) }
   log(name, 'error', 'node.fatal', fields)
   if (log.isFile()) process.stderr.write(`${formatLine(new Date().toISOString(), name, 'error', 'node.fatal', fields)}\n`)
 }
 
-/** What rotates log files says so with HUP: the node goes on in a new one, whatever its configuration looks like by now. */
+/** Log rotation signals with SIGHUP, so the file is reopened first, even if the new configuration turns out to be invalid. */
 async function reload({ log, config }: Pick<RunOptions<Runnable>, 'log' | 'config'>, name: string): Promise<void> {
   try {
     log.reopen(config.log)

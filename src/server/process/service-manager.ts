@@ -3,30 +3,30 @@ import type { LogSink } from './logging.js'
 /** What `systemctl status` shows of a node, and when it counts as started. */
 export interface Reported {
   readonly name: string
-  /** It answers requests. */
+  /** True once the node serves requests. */
   readonly isServing: boolean
-  /** One line for an operator. Asked for at any time. */
+  /** A one-line status for operators. It may be read at any time. */
   readonly statusLine: string
 }
 
-/** How it is heard: the addon's, since Node sends no datagrams to unix sockets. */
+/** The addon's functions. Node itself cannot send datagrams to unix sockets. */
 interface Voice {
   /** @returns 0, or an errno */
   notify(address: string, message: string): number
-  /** For how long the raft log has waited for its disk. */
+  /** How long the Raft log has been waiting for its disk. */
   logWaitsMs(): number
 }
 
 const beatMsMax = 5_000
-/** A watchdog is fed this often within its time. */
+/** The number of watchdog pings per watchdog timeout. */
 const beatsPerWatch = 4
 const servingPollMs = 50
-/** While a node starts or stops it may take so much longer, from each beat on: recovery reads the log in one go. */
+/** Each beat during startup or shutdown extends systemd's timeout by this much, because recovery reads the log without yielding. */
 const patienceMs = 120_000
 
 /**
- * systemd's side of a node (sd_notify's protocol): when it serves, what it does, and that it lives. The watchdog is fed by the event
- * loop, and only while the raft log moves: a node whose disk hangs does nothing for anybody, and its leaderships are better elsewhere.
+ * Reports a node's readiness, status and liveness to systemd (the sd_notify protocol). The event loop pings the watchdog only
+ * while the Raft log makes progress: a node with a hung disk is useless, and its leaders are better off elsewhere.
  */
 export class ServiceManager {
   readonly #address: string
@@ -37,11 +37,11 @@ export class ServiceManager {
   #phase: 'starting' | 'serving' | 'stopping' = 'starting'
   #node: Reported | undefined
   #status = ''
-  /** The last news that was not taken: it goes with the next beat. */
+  /** The last notification that could not be sent. It is retried with the next beat. */
   #owed: readonly string[] = []
   #isUnheard = false
 
-  /** @param watchMs  after so long without a sign of life the process is ended; 0: nobody watches */
+  /** @param watchMs  the watchdog timeout; 0 if there is no watchdog */
   constructor(address: string, watchMs: number, voice: Voice, log: LogSink) {
     this.#address = address
     this.#voice = voice
@@ -50,14 +50,14 @@ export class ServiceManager {
     this.#beatMs = watchMs > 0 ? Math.min(beatMsMax, watchMs / beatsPerWatch) : beatMsMax
   }
 
-  /** From now on until the process ends. */
+  /** Reports on the node until the process ends. */
   watch(node: Reported): void {
     this.#node = node
     this.#beat()
     setInterval(() => { this.#beat() }, this.#beatMs).unref()
   }
 
-  /** `start` is over: whoever waits for this unit goes on when it serves. */
+  /** Call it after `start`. It sends READY once the node serves, which releases the units that wait for this one. */
   async started(): Promise<void> {
     while (this.#phase === 'starting' && this.#node?.isServing !== true) {
       await new Promise(resolve => { setTimeout(resolve, servingPollMs) })
@@ -68,7 +68,7 @@ export class ServiceManager {
   }
 
   async reloading(run: () => Promise<void>): Promise<void> {
-    // Ready is a node that serves: one that starts, or ends, has nothing to say about a reload.
+    // A reload ends with READY, so it is reported only while the node is serving.
     const isTold = this.#phase === 'serving'
     if (isTold) this.#beat('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1_000n}`)
     await run()
@@ -80,7 +80,7 @@ export class ServiceManager {
     this.#beat('STOPPING=1')
   }
 
-  /** The process ends; its last status stays to be read. */
+  /** Sets the final status before the process exits. */
   failed(reason: string): void { this.#tell([`STATUS=${oneLine(reason)}`]) }
 
   #isServing(): boolean { return this.#phase === 'serving' }
@@ -92,7 +92,7 @@ export class ServiceManager {
     const lines: string[] = []
     const stuck = isStuck ? `the disk of the raft log has not responded for ${Math.round(waitsMs / 1_000)} s; ` : ''
     const status = oneLine(`${stuck}${this.#node?.statusLine ?? ''}`)
-    // News say what they are about, also when an earlier beat told the status.
+    // A notification always includes the status, even if it has not changed.
     if (status !== this.#status || this.#owed.length > 0) lines.push(`STATUS=${status}`)
     if (!isStuck && this.#phase !== 'serving') lines.push(`EXTEND_TIMEOUT_USEC=${patienceMs * 1_000}`)
     if (!isStuck && this.#isWatching) lines.push('WATCHDOG=1')
@@ -114,12 +114,12 @@ export class ServiceManager {
 
 const oneLine = (text: string): string => text.replace(/\s+/g, ' ')
 
-/** undefined: nobody asked to be told (NOTIFY_SOCKET). */
+/** Returns undefined unless NOTIFY_SOCKET is set. */
 export async function openServiceManager(log: LogSink, environment = process.env): Promise<ServiceManager | undefined> {
   const { NOTIFY_SOCKET: address = '', WATCHDOG_USEC: watch = '0', WATCHDOG_PID: watched = '' } = environment
   if (address === '') return undefined
   const isWatched = watched === '' || Number(watched) === process.pid
   const watchMs = isWatched && /^\d{1,15}$/.test(watch) ? Number(watch) / 1_000 : 0
-  // Loaded late: without a service manager nothing here is needed.
+  // Imported lazily, because the addon is needed here only with a service manager.
   return new ServiceManager(address, watchMs, await import('../../engine/native.js'), log)
 }

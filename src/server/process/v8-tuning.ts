@@ -1,15 +1,15 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 
-/** By how much the heap may exceed what was alive at the last full collection. */
+/** How far the heap may grow beyond what survived the last full collection. */
 const growingPercent = {
-  // Its heap is small and its buffers, which V8 counts with it, come and go by the megabyte: with V8's own factor that was a full
-  // collection every 60 ms under 50 MB/s of writes.
+  // A store's heap is small, but V8 also counts its large, short-lived buffers. With V8's default factor, 50 MB/s of writes
+  // caused a full collection every 60 ms.
   store: 400,
-  // Its heap is the region tree, 450 MB with a million regions.
+  // PD's heap is mostly the region tree: 450 MB for a million regions.
   pd: 50,
 } as const
 
-/** For the whole process. */
+/** Affects the whole process. */
 export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`) }
 
 /**
@@ -31,12 +31,12 @@ export function collectYoungGarbageInline(): void {
 }
 
 const lookMs = 2_000
-/** Share of the time in which the event loop of an idle process works, at most. */
+/** A process counts as idle up to this event-loop utilization. */
 const idleShareMax = 0.05
-/** In a row. Shrinking discards optimized code, which halves the next load's rate for seconds, so a short pause is no reason. */
+/** Consecutive idle checks before shrinking. It discards optimized code and halves throughput for seconds, so short pauses are ignored. */
 const idleLooksMin = 18
 const grownBytesMin = 16 << 20
-/** V8's memory reducer asks every 8 s whether it should begin. */
+/** Long enough for V8's memory reducer, which checks every 8 s whether to start. */
 const shrinkLooks = 6
 
 /** Calls `look` every `lookMs`, with whether the event loop was busy meanwhile. */
@@ -51,8 +51,8 @@ function watchEventLoop(look: (isBusy: boolean) => void): void {
 }
 
 /**
- * Has the heap given back what a busy time has left in it, once the process is idle. By itself V8 does that minutes later; while it is
- * told that size matters, at once, and still in small steps. For the whole process.
+ * Shrinks the heap once the process is idle. V8 would otherwise wait for minutes; with `--optimize-for-size` it starts at once,
+ * and still works incrementally. Affects the whole process.
  */
 export function shrinkHeapWhenIdle(): void {
   const heapBytes = (): number => getHeapStatistics().total_heap_size

@@ -12,7 +12,7 @@ export interface BadRecordsPorts {
 }
 
 const checkMsMax = 120_000
-/** A check reads the whole region on every replica, so a region rests after one. */
+/** The pause before a region is checked again, because a check reads all of it on every replica. */
 const restMs = { conclusive: 600_000, inconclusive: 10_000 } as const
 
 /**
@@ -21,7 +21,7 @@ const restMs = { conclusive: 600_000, inconclusive: 10_000 } as const
  */
 export class BadRecords {
   readonly #ports: BadRecordsPorts
-  /** Regions that are being checked or rest after a check. */
+  /** Regions that are being checked, or were checked recently. */
   readonly #examined = new Set<RegionId>()
 
   constructor(ports: BadRecordsPorts) { this.#ports = ports }

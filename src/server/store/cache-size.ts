@@ -1,7 +1,7 @@
 import { usableMemoryBytes } from '../process/memory-limit.js'
 
 const mib = 1 << 20
-/** Several stores may share a machine, and each has its own heap, memtables and log beside the cache. */
+/** Only a tenth of the memory, because several stores may share a machine, and each also has a heap, memtables and a log. */
 const partOfMemory = 10
 const automaticMin = 64 * mib
 const automaticMax = 1024 * mib

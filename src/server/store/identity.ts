@@ -13,15 +13,15 @@ import { readFileIfThere, writeFileDurably } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
 
 /**
- * Who a store is. Kept three times: in the raft log, which is what counts; in a file that people can read; and in the engine,
- * so that log and data of two stores are never taken for one.
+ * A store's identity. It is kept in three places: the Raft log, which is authoritative; STORE.json, a readable copy; and the
+ * engine, so that one store's log cannot be combined with another's data.
  */
 export interface StoreIdentity {
   readonly clusterId: bigint
   readonly storeId: StoreId
 }
 
-/** The first region, offered to PD and perhaps not yet written: repeated after a crash until it is. */
+/** The first region, which is offered to PD but may not be written yet. After a crash the offer is repeated. */
 export interface BootstrapIntent {
   readonly regionId: number
   readonly peerId: number
@@ -32,27 +32,27 @@ interface IdentityFile {
   readonly clusterId: string
   readonly storeId: number
   readonly bootstrap?: BootstrapIntent
-  /** In the record of the raft log alone: the life that PD knew last, and those after it that it may know. */
+  /** Only in the Raft log's record: the last incarnation that PD confirmed, followed by later ones that it may know. */
   readonly lives?: readonly number[]
-  /** There as well: the highest generation of PD that this store has obeyed. */
+  /** Only in the record: the highest PD generation that this store has accepted. */
   readonly pdGeneration?: number
-  /** And where PD's members were last: all that `--pd` names may have left since. */
+  /** Only in the record: the last known addresses of PD's members, because all those in `--pd` may have left. */
   readonly pdAddresses?: readonly string[]
-  /** And the key view that the cluster has recorded for its standard ports. */
+  /** Only in the record: the key view that the cluster has recorded for its standard ports. */
   readonly standardView?: KeyView | undefined
 }
 
 const storeRecord = regionId(0)
-/** Starts in a row that PD may have heard of without our hearing that it did. */
+/** The most incarnations kept. Each start that PD did not confirm adds one. */
 const livesMax = 32
-/** A new life is higher than all before it by up to so much: copies of one folder that start at once differ. */
+/** A new incarnation exceeds the previous ones by a random step up to this, so that copies of a folder get different ones. */
 const incarnationStepMax = 2 ** 26
 
-/** @param previous  lives before this one, as far as the folder knows */
+/** @param previous  the earlier incarnations that the folder records */
 export const nextIncarnation = (previous: readonly number[], random: Random): number =>
   Math.max(0, ...previous) + 1 + random.below(incarnationStepMax)
 
-/** In CF raft, behind the keys of regions (store/state-records). */
+/** In CF raft, after the keys of regions (store/state-records). */
 const markKey = Uint8Array.of(2)
 
 export class IdentityKeeper {
@@ -61,7 +61,7 @@ export class IdentityKeeper {
   readonly #path: string | undefined
   #file: IdentityFile | undefined
 
-  /** @param folder undefined: a store in memory has no file */
+  /** @param folder  undefined for an in-memory store, which has no file */
   constructor(parts: { readonly raftLog: RaftLog; readonly engine: Engine; readonly folder: string | undefined }) {
     const { folder } = parts
     this.#log = parts.raftLog
@@ -70,7 +70,7 @@ export class IdentityKeeper {
     this.#file = this.#readFile()
   }
 
-  /** undefined: a fresh folder. @throws StartupError('dataDirDamaged') when log and file do not tell the same */
+  /** @returns undefined for a new folder @throws StartupError('dataDirDamaged') if the log, the file and the engine disagree */
   load(): StoreIdentity | undefined {
     const record = this.#readRecord()
     const file = this.#file
@@ -105,7 +105,7 @@ export class IdentityKeeper {
     return { clusterId: BigInt(record.clusterId), storeId: storeId(record.storeId) }
   }
 
-  /** Resolves when it is durable: the engine's mark first, then the record, then the file. */
+  /** Resolves when the identity is durable. It writes the engine's mark first, then the record, and then the file. */
   async save(identity: StoreIdentity, bootstrap: BootstrapIntent | undefined): Promise<void> {
     const file: IdentityFile = {
       format: 1, clusterId: identity.clusterId.toString(), storeId: identity.storeId, ...(bootstrap && { bootstrap }),
@@ -117,9 +117,9 @@ export class IdentityKeeper {
   }
 
   /**
-   * A new life begins: durable before PD hears of it, beside those that PD may know instead. Two processes on copies of one
-   * folder draw two; PD goes on with one of them, and the other's folder does not know that one. So each life that PD takes
-   * is higher than the one before: other nodes need no PD to tell which of two is the newer.
+   * Starts a new incarnation, and persists it with the earlier ones that PD may know before PD hears of it. Two copies of a
+   * folder get different incarnations. PD accepts one, and then refuses the other copy, which does not know that one. So each
+   * incarnation that PD accepts is higher than the last, and other nodes can tell which of two is newer without PD.
    */
   async beginLife(random: Random): Promise<StoreBearer> {
     const previous = this.#readRecord()?.lives ?? []
@@ -129,15 +129,15 @@ export class IdentityKeeper {
     return { incarnation, previous }
   }
 
-  /** PD knows this life. */
+  /** Records that PD has accepted this incarnation. */
   async lifeIsKnown(incarnation: number): Promise<void> { await this.#writeLives([incarnation]) }
 
-  /** The life that PD knows, or may know: the last that it took for certain. */
+  /** The last incarnation that PD certainly accepted. */
   get knownLife(): number | undefined { return this.#readRecord()?.lives?.[0] }
-  /** 0: PD was never made anew, as far as this store knows. */
+  /** 0 if PD has never been rebuilt, as far as this store knows. */
   get pdGeneration(): number { return this.#readRecord()?.pdGeneration ?? 0 }
 
-  /** Durable before it is told to anybody that no older PD is obeyed. */
+  /** Persists the generation. Await it before promising to reject older PDs. */
   async obeyPd(generation: number): Promise<void> {
     const record = this.#readRecord()
     if (record !== undefined && generation > this.pdGeneration) await this.#writeRecord({ ...record, pdGeneration: generation })
@@ -186,7 +186,7 @@ export class IdentityKeeper {
     const known = this.#readMark()
     if (known !== undefined && known.clusterId === clusterId && known.storeId === storeId) return
     const mark: IdentityFile = { format: 1, clusterId, storeId }
-    // The store may be at work already: behind what it has handed to the engine.
+    // The store may already be running, so this goes through the engine's queue, after the store's own batches.
     this.#engine.submit(new BatchWriter().put(Cf.Raft, markKey, utf8(JSON.stringify(mark))).finish(), () => {})
     await new Promise<void>(resolve => { this.#engine.flush(resolve) })
   }

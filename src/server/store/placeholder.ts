@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import { isCode, removeFile } from '../data/files.js'
 import type { DiskSpace } from '../data/files.js'
 
-/** Made only where so many of them fit; given back when less than half of one is free. */
+/** The file is created only if the free space is this many times its size. It is released when less than half its size is free. */
 const fitsTimes = 8
 const fileName = 'space_placeholder_file'
 
 /**
- * Blocks that are held for the day when the disk is full (TiKV's `space_placeholder_file`): given back then, so that deletes,
- * compactions and a restart find room. It has blocks but was never written: `fallocate` of util-linux makes it, because Node has
- * no such call and zeros would have to travel to the disk. Without that program, or on a file system that cannot, there is none.
+ * Reserves disk space, like TiKV's `space_placeholder_file`. The file is deleted when the disk is full, so that deletes,
+ * compactions and a restart have space. util-linux's `fallocate` creates it, because Node has no such call and writing zeros
+ * would be slow. Without that program or file system support, there is no placeholder.
  */
 export class Placeholder {
   readonly #path: string
@@ -19,7 +19,7 @@ export class Placeholder {
   #heldBytes: number
   #isMaking = false
   #isImpossible = false
-  /** Was given back: what the disk has free because of that is not for writes. */
+  /** The file was released. The space that this freed is not for new writes. */
   #isGivenBack = false
 
   constructor(folder: string, bytes: number) {
@@ -30,7 +30,7 @@ export class Placeholder {
 
   get isHeld(): boolean { return this.#heldBytes > 0 }
 
-  /** Asked about once a second, and before anything is opened. @returns what is free, and how much of it is held back */
+  /** Called about once a second, and before anything is opened. @returns the free space, and how much of it is held back */
   watch(space: DiskSpace): DiskSpace & { readonly heldBackBytes: number } {
     const { availableBytes } = space
     if (this.#heldBytes > 0 && availableBytes < this.#bytes / 2) {
@@ -46,7 +46,7 @@ export class Placeholder {
 
   #make(): void {
     if (this.#bytes === 0 || this.#isMaking || this.#isImpossible) return
-    // fallocate would follow a link, and karst makes none.
+    // fallocate would follow a link, and karst never creates one.
     if (lstatSync(this.#path, { throwIfNoEntry: false })?.isFile() === false) return
     this.#isMaking = true
     execFile('fallocate', ['-l', String(this.#bytes), this.#path], error => {
@@ -63,7 +63,7 @@ function bytesOf(path: string): number {
     const stats = lstatSync(path)
     return stats.isFile() ? stats.size : 0
   } catch (error) {
-    // Whoever opens the folder says what is wrong with it.
+    // The code that opens the folder reports the problem.
     if (isCode(error, 'ENOENT') || isCode(error, 'ENOTDIR') || isCode(error, 'EACCES')) return 0
     throw error
   }

@@ -18,21 +18,23 @@ export interface ChecksPlace {
 
 type Digest = Responses['GetDigest']
 
-/** Anybody may ask for a check, so the store decides what that may cost: so many regions are read at a time, and so many compared. */
+/** Any client may request a check, so the store limits the cost: concurrent digests and comparisons, and digests kept. */
 const runningMax = 2
 const keptMax = 64
 const checkMsMax = 600_000
-/** For a replica to come to the entry. */
+/** How long a replica may take to reach the check's entry. */
 const lagMsMax = 3_000
 const pollMs = 20
 
 const without = (state: string, reason = ''): Digest => ({ state, reason, parts: [] })
 const keyOf = ({ regionId, index }: Requests['GetDigest']): string => `${regionId}/${index}`
 
-/** Consistency checks: each replica makes a digest of its rows at one entry, and the leader compares them. Nothing is repaired. */
+/**
+ * Consistency checks: each replica computes a digest of its rows at the same log entry, and the leader compares them. It repairs nothing.
+ */
 export class RegionChecks {
   readonly #place: ChecksPlace
-  /** The latest, oldest first. */
+  /** The most recent digests, oldest first. */
   readonly #digests = new Map<string, Digest>()
   readonly #reading = new Set<Pin>()
   readonly #verdicts = new Map(['equal', 'differs', 'unreadable', 'skipped'].map(verdict => [verdict, 0]))
@@ -52,7 +54,7 @@ export class RegionChecks {
         this.#comparing--
         respond(result)
       }
-      // A tenth of the time is left for the answer, which says who was not done.
+      // A tenth of the time is left for the response, which names the replicas that did not finish.
       const deadlineMs = arrivedAtMs + 0.9 * Math.min(context.timeoutMs > 0 ? context.timeoutMs : checkMsMax, checkMsMax)
       this.#place.checks.propose(context, safePoint, point => {
         if (!point.ok) finish(point)
@@ -121,11 +123,11 @@ export class RegionChecks {
     return Object.fromEntries([...this.#verdicts].map(([verdict, count]) => [`store_replicas_checked_total{verdict="${verdict}"}`, count]))
   }
 
-  /** Before the engine is closed. */
+  /** Call it before the engine is closed. */
   close(): void { for (const pin of this.#reading) pin.release() }
 }
 
-/** What most replicas have counts as right, whoever leads. Without such a majority all of them differ. */
+/** The majority's digest counts as correct, even against the leader's. Without a majority, all replicas are reported as different. */
 function judge(digests: readonly (Digest & { readonly storeId: StoreId })[]): readonly ReplicaVerdict[] {
   const done = digests.filter(one => one.state === 'done')
   const most = done.find(one => 2 * done.filter(other => other.parts.join() === one.parts.join()).length > done.length)

@@ -13,7 +13,7 @@ import type { CheckPoint, Pin } from '../../store/api.js'
 
 export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as const
 
-/** Read on another thread, and hashed in one turn of the loop. */
+/** A page is read on another thread, and hashed in one event-loop turn. */
 const page = { rowsMax: 512, bytesMax: 256 << 10 } as const
 const crowdedPauseMs = 20
 
@@ -30,10 +30,10 @@ class Part {
 }
 
 /**
- * What a reader may see of a replica: live raw rows, all locks, the versions that mvcc/gc.ts keeps at the horizon, and the long values of
- * those locks and versions. It depends neither on how far garbage has been collected nor on files, settings or the size of pages.
+ * Hashes what a reader can see of a replica: live raw rows, all locks, the versions that mvcc/gc.ts keeps at the horizon, and
+ * the long values of those locks and versions. The result does not depend on GC progress, files, settings or page size.
  * @returns one text for each of `digestParts`
- * @throws StorageError; PinEndedError when the rows went meanwhile
+ * @throws StorageError; PinEndedError if the rows were removed meanwhile
  */
 export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoint): Promise<readonly string[]> {
   const [raw, locks, versions, values] = [new Part(), new Part(), new Part(), new Part()]
@@ -81,7 +81,7 @@ class PinReader {
     }
   }
 
-  /** Gives way while enough reads wait; if that lasts, the pin's time ends it. */
+  /** Retries while the read queue is full. If that lasts, the pin expires and ends the read. */
   #read<T>(start: (done: ReadDone<T>) => PendingRead | undefined): Promise<T> {
     this.pin.renew()
     return new Promise((resolve, reject) => {

@@ -5,7 +5,7 @@ import type { PdClient } from '../../pd/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 
-/** PD is asked about an unknown store no more often than this. */
+/** The minimum interval between requests to PD for an unknown store. */
 const askMsMin = 100
 
 export interface DirectoryOptions {
@@ -15,8 +15,8 @@ export interface DirectoryOptions {
 }
 
 /**
- * Where the other stores are. PD says so with every store heartbeat; who asks for a store that is not known, such as the
- * first replica on a store that joined a moment ago, makes the directory ask PD at once.
+ * The addresses of the other stores, from PD's store heartbeat responses. A lookup of an unknown store, such as one that has
+ * just joined, triggers an immediate request to PD.
  */
 export class StoreDirectory {
   readonly #options: DirectoryOptions
@@ -28,7 +28,7 @@ export class StoreDirectory {
 
   constructor(options: DirectoryOptions) { this.#options = options }
 
-  /** All stores that PD lists; those that it does not list any more are forgotten. */
+  /** Takes PD's complete list. Stores that are no longer in it are forgotten. */
   learn(stores: readonly StoreMeta[]): void {
     const listed = new Set<StoreId>()
     for (const { storeId, address, state } of stores) {
@@ -40,7 +40,7 @@ export class StoreDirectory {
     for (const channels of [this.#bulk, this.#requests]) this.#closeOthers(channels)
   }
 
-  /** A store that has moved, or is gone, is not where it was. */
+  /** Closes the channels to stores that have moved or are gone. */
   #closeOthers(channels: Map<StoreId, RpcChannel>): void {
     for (const [storeId, channel] of channels) {
       if (this.#addresses.get(storeId) === channel.address) continue
@@ -55,9 +55,9 @@ export class StoreDirectory {
     return address
   }
 
-  /** A connection of its own for bulk: neither raft messages nor requests wait behind a snapshot. */
+  /** A separate connection for snapshots, so that Raft messages and requests do not wait behind them. */
   bulkChannel(storeId: StoreId): RpcChannel | undefined { return this.#open(this.#bulk, storeId) }
-  /** For what one store asks another. */
+  /** The connection for ordinary requests between stores. */
   requestChannel(storeId: StoreId): RpcChannel | undefined { return this.#open(this.#requests, storeId) }
 
   #open(channels: Map<StoreId, RpcChannel>, storeId: StoreId): RpcChannel | undefined {

@@ -3,11 +3,11 @@ import type { RaftLog } from '../../engine/api.js'
 
 export type InnerFault = 'slow' | 'cut' | 'none'
 
-/** Well above what makes a store slow, well below an election. */
+/** Well above the threshold for a slow store, and well below the election timeout. */
 export const slowDiskMs = 120
 const cutReason = 'cut off by the playground'
 
-/** The faults that a playground causes inside a store. Other stores have none of this between them and the world. */
+/** Injects the playground's faults into a store. Stores outside a playground do not have these wrappers. */
 export class StoreFaults {
   readonly #connections = new Set<Connection>()
   #fault: InnerFault = 'none'

@@ -20,38 +20,38 @@ export interface JoinOptions {
   readonly keeper: IdentityKeeper
   readonly raftLog: RaftLog
   readonly metaOf: (storeId: StoreId) => StoreMeta
-  /** Ends the wait for PD. */
+  /** Aborts the wait for PD. */
   readonly signal: AbortSignal
-  /** A fresh store asks for its id when PD knows so many stores, or after a while: then names and ids agree. */
+  /** A new store requests its id once PD knows this many stores, or after a timeout, so that ids follow the stores' names. */
   readonly registerAfter?: number
-  /** And serves when PD knows so many: before, no replica is made, which would take the id of a store that is late. */
+  /** A new store serves once PD knows this many stores. A replica created earlier would take the id meant for a late store. */
   readonly serveAfter?: number
   /** Gets PD's stores before `metaOf` is used, and again when the cluster is known to be bootstrapped. */
   readonly prepare?: (stores: readonly StoreMeta[]) => Promise<void>
-  /** Who answers at an address. Default: nobody is asked. */
+  /** Returns the Hello of the node at an address. Default: no probing. */
   readonly probeIdentity?: (address: string) => Promise<Hello | undefined>
 }
 
 export interface Joined {
   readonly identity: StoreIdentity
-  /** The first region of the cluster is this store's to write, perhaps again, before it starts. */
+  /** Set if this store must write the cluster's first region before it starts, possibly for a second time. */
   readonly firstRegion: Region | undefined
-  /** This life of the store, as PD knows it. */
+  /** This start's incarnation, which PD has accepted. */
   readonly incarnation: number
 }
 
 const logAgainMs = 10_000
-/** Others are waited for, as long as that costs nobody much. */
+/** The longest wait for other stores. It only makes ids predictable, so it is bounded. */
 const othersMsMax = 30_000
 const othersPollMs = 10
 
 /**
- * Finds this node's place in the cluster. A fresh one gets an id from PD and offers the first region; one store of all is
- * told that the cluster is its own. Every step may be repeated after a crash:
+ * Joins the cluster. A new store gets an id from PD and offers the first region, and PD accepts exactly one store's offer.
+ * Every step can be repeated after a crash:
  *
  *   ids from PD ─► identity and intent, durable ─► offer to PD ─► first region, durable ─► intent cleared
  *
- * Who comes back with an intent offers the same region again, and PD answers it as the first time.
+ * A store that restarts with an intent offers the same region again, and gets the same response.
  * @throws StartupError
  */
 export async function joinCluster(options: JoinOptions): Promise<Joined> {
@@ -86,8 +86,8 @@ class Join {
   }
 
   /**
-   * A copy of a folder does not take over from a process that lives: what that one has promised since is not in the copy. PD
-   * knows where the store was last; who answers there in its name, and bears it, is another process than this one.
+   * Refuses to start a copied folder while the original is running, because the copy lacks what the original has promised
+   * since. It probes the store's last address in PD: a node there with this id and an incarnation is another process.
    */
   async #lookForBearer({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
     const { pd, metaOf, probeIdentity } = this.#options
@@ -102,11 +102,11 @@ class Join {
   async #takeIdentity(): Promise<StoreIdentity> {
     const { env, pd, keeper, registerAfter = 0 } = this.#options
     await this.#waitForOthers(registerAfter)
-    // One id each: the stores of a fresh cluster are called 1, 2, 3.
+    // One id per store, so that the stores of a new cluster are numbered 1, 2, 3.
     const identity = { clusterId: pd.clusterId, storeId: storeId(await this.#ask(() => pd.allocIds(1))) }
     const isBootstrapped = await this.#ask(() => pd.isBootstrapped())
     env.failpoint('join.before-identity')
-    // Nobody else has this number: it serves as the id of the first region and of its replica as well.
+    // The id is unique, so it also serves as the id of the first region and of its replica.
     await keeper.save(identity, isBootstrapped ? undefined : { regionId: identity.storeId, peerId: identity.storeId })
     env.failpoint('join.after-identity')
     env.log('info', 'store.identity', { store: identity.storeId, cluster: identity.clusterId })
@@ -121,7 +121,7 @@ class Join {
     }
   }
 
-  /** @returns the region when the cluster is ours */
+  /** @returns the region if PD accepted this store's offer */
   async #offer(identity: StoreIdentity, intent: BootstrapIntent): Promise<Region | undefined> {
     const { env, pd, metaOf } = this.#options
     const region: Region = {
@@ -135,7 +135,7 @@ class Join {
     return region
   }
 
-  /** Where it lives, which may have changed, and which of its lives this is. Nothing is served before. */
+  /** Registers the store's current address and a new incarnation. Nothing is served before that. */
   async #register(identity: StoreIdentity): Promise<number> {
     const { env, pd, metaOf, keeper, raftLog } = this.#options
     const stores = await this.#ask(() => pd.getStores())
@@ -160,7 +160,7 @@ class Join {
     }
   }
 
-  /** Asks until PD answers; says so while it does not. */
+  /** Retries until PD responds, and logs a warning meanwhile. */
   async #ask<T>(call: () => Promise<T>): Promise<T> {
     const { env, pdAddresses, signal } = this.#options
     let saidAtMs = Number.NEGATIVE_INFINITY
@@ -180,7 +180,7 @@ class Join {
   }
 }
 
-/** Keys that one store finds must be found by all, also by this one in its next life. */
+/** All stores must use the same key format, including this store after a restart, or they would not find each other's keys. */
 function checkApi({ labels }: StoreMeta, stores: readonly StoreMeta[]): void {
   const own = labels[apiLabel]
   const other = stores.find(store => store.labels[apiLabel] !== own)

@@ -12,12 +12,12 @@ import type { RpcHandlers } from '../../transport/api.js'
 import type { Txns } from '../../txn/txn-service.js'
 import { surveyLocks } from '../pd/lock-survey.js'
 
-/** New regions that one SplitRegion request asks for. */
+/** The most split keys in one SplitRegion request. */
 export const splitKeysMax = 1_024
-/** Engine keys are memcomparable: 9 bytes for each 8 of the key, and the prefix of API v2. */
+/** Engine keys are memcomparable: 9 bytes for every 8 of the key and its API v2 prefix. */
 const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
 
-/** Everything a store answers: raw keys, transactions, operators' requests, snapshots from other stores. */
+/** A store's request handlers: raw keys, transactions, administration, and snapshots from other stores. */
 export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock): RpcHandlers {
   return {
     ...createRawHandlers(store, env, ttlClock),
@@ -50,7 +50,7 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
   }
 }
 
-/** Of all replicas here with a key in [start, end). */
+/** The lowest safe timestamp of the replicas on this store that overlap [start, end). */
 function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8Array): Ts {
   let lowest: Ts | undefined
   for (const { region } of store.peers(0)) {

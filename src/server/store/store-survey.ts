@@ -14,7 +14,7 @@ import type { StoreMeta } from '../../wire/messages.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { loadPdPosition } from './pd-position.js'
 
-/** What a store can say of itself, whether it serves or still waits for PD. */
+/** What a store can report about itself, even while it still waits for PD. */
 export interface SurveyedStore {
   readonly identity: StoreIdentity | undefined
   readonly keeper: IdentityKeeper
@@ -31,8 +31,8 @@ export interface SurveyedStore {
 const rowsPerAnswer = 4_096
 
 /**
- * Answers whoever makes PD anew. With a generation it also promises to obey no older PD, durably, before it says what it knows:
- * nothing that an older one still gives away can be missing from the answer and be believed here.
+ * Serves the survey for rebuilding PD. Given a generation, the store first durably promises to reject older PDs, so that it
+ * cannot later accept anything from one that the survey does not cover.
  */
 export const surveyHandler = (look: () => SurveyedStore | undefined): RpcHandler<'SurveyStore'> => (request, respond) => {
   const store = look()
@@ -42,7 +42,7 @@ export const surveyHandler = (look: () => SurveyedStore | undefined): RpcHandler
   }
   const { identity, keeper, pd } = store
   const answer = async (): Promise<void> => {
-    // It is asked first: who claims generation after generation while PD lives would cut the store off from it.
+    // Check for a live PD first. Otherwise a caller could cut the store off from it by claiming a higher generation.
     const pdAnswers = await pd.answering(identity.clusterId)
     if (request.generation > 0 && pdAnswers.length === 0) {
       await keeper.obeyPd(request.generation)
@@ -74,7 +74,7 @@ const highestOf = (regions: readonly Region[]): number =>
   regions.reduce((highest, { regionId, peers }) => peers.reduce((most, peer) => Math.max(most, peer.peerId, peer.storeId),
     Math.max(highest, regionId)), 0)
 
-/** Also of replicas that are gone: their ids are never given again. */
+/** Includes removed replicas, because their ids must never be reused. */
 function highestInLog(log: RaftLog): number {
   let highest = 0
   for (const { regionId } of log.regions()) {

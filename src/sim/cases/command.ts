@@ -14,7 +14,7 @@ interface Flags {
 
 const say = (text: string): void => { process.stdout.write(`${text}\n`) }
 
-/** `karst sim cases`; its flags are those of `karst sim`. */
+/** Registers `karst sim cases`, which shares the flags of `karst sim`. */
 export function addCases(sim: Command): void {
   sim.command('cases').description('run TinyKV\'s cluster test cases; accepts --seed, --seeds, --from, --log and --json')
     .addArgument(new Argument('[names...]', 'cases to run (default: all)').choices(caseNames))
@@ -23,7 +23,7 @@ export function addCases(sim: Command): void {
     })
 }
 
-/** Seed by seed, so that a run which is cut short has tried all cases equally. @returns the exit code */
+/** Runs all cases for each seed in turn, so that an interrupted run has covered them equally. @returns the exit code */
 async function runCases(names: readonly CaseName[], flags: Flags): Promise<number> {
   const first = flags.seed ?? flags.from
   const count = flags.seed !== undefined ? 1 : flags.seeds ?? 1

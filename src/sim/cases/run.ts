@@ -14,7 +14,7 @@ import { SimRandom } from '../random.js'
 import { Trace } from '../trace.js'
 
 export interface CaseOutcome {
-  /** undefined: it passed. */
+  /** Undefined if the case passed. */
   readonly failure: string | undefined
   readonly hash: string
   readonly simulatedMs: number
@@ -22,7 +22,7 @@ export interface CaseOutcome {
   readonly logged: Readonly<Record<string, number>>
 }
 
-/** One seed of a case of verify/cases. The oracles of the cluster level judge it, too. */
+/** Runs one seed of a case from verify/cases, with the cluster-level oracles checking it too. */
 export async function simulateCase(name: CaseName, seed: number, print?: (text: string) => void): Promise<CaseOutcome> {
   const random = new SimRandom(seed, name)
   const world = new ClusterWorld(planOf(name, random.fork('plan')), random, new Trace(print))

@@ -7,7 +7,7 @@ import type { Operator } from '../../wire/messages.js'
 import { touches } from '../../store/merge/merge-rules.js'
 import type { Scene } from './scene.js'
 
-/** Splits regions, moves leaders and replicas at drawn moments: by PD's operators, or by asking a store. */
+/** Splits and merges regions and moves leaders and replicas at random times, through PD operators or direct store requests. */
 export class ClusterAdmin {
   #isStopped = false
 
@@ -87,7 +87,7 @@ export class ClusterAdmin {
     this.#operator({ kind: 'transferLeader', regionId: region.regionId, epoch: region.epoch, peer })
   }
 
-  /** A replica more, or one less: PD then puts the number right again. */
+  /** Adds or removes one replica. PD then restores the replica count. */
   #move(): void {
     const { random } = this.world
     const region = this.#anyRegion()
@@ -106,7 +106,7 @@ export class ClusterAdmin {
     this.#operator({ kind: 'removePeer', ...base, peer })
   }
 
-  /** Voters go and others come, all in one change; the leader may be among those who go, and fewer may come than go. */
+  /** Replaces voters in one joint change. It may remove the leader, and may add fewer voters than it removes. */
   #replace(): void {
     const { random } = this.world
     const region = this.#anyRegion()
@@ -121,7 +121,7 @@ export class ClusterAdmin {
     this.#operator({ kind: 'changePeers', regionId: region.regionId, epoch: region.epoch, peers })
   }
 
-  /** Better two that can: both have a replica on each of the same stores. */
+  /** Prefers neighbours with replicas on the same stores, which can merge without moving replicas. */
   #merge(): void {
     const { random } = this.world
     const regions = this.world.leaders().map(({ region }) => region)
@@ -137,7 +137,7 @@ export class ClusterAdmin {
     this.onMerge(wish)
   }
 
-  /** One replica does not answer; somebody wants another one away, or leadership there, or both at once. */
+  /** While one replica is down, asks PD to remove another one, and sometimes also to transfer leadership to the dead one. */
   #takeAnother(): void {
     const { random } = this.world
     const missing = new Set(this.world.storeHosts.filter(host => !host.node.isAlive).map(host => host.identity?.storeId))

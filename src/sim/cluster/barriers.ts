@@ -9,9 +9,9 @@ import type { Scene } from './scene.js'
 import type { VersionBook } from './version-book.js'
 
 const file = 'sim/cluster/barriers.ts'
-/** Short: whoever cannot be asked to let a barrier go keeps it for so long, and nothing is collected meanwhile. */
+/** Short, because a barrier that cannot be dropped blocks GC until it expires. */
 const ttlMs = 7_000
-/** Of its time, as far as the reader trusts it: PD's clock may run at twice the speed of his. */
+/** The part of the TTL that the reader relies on. PD's clock may run twice as fast as the reader's. */
 const trustedMs = 3_000
 
 interface Held {
@@ -19,7 +19,7 @@ interface Held {
   readonly untilMs: number
 }
 
-/** Readers who need old versions, and say so at PD: as long as they do, the safe point does not pass them. */
+/** Simulates readers that set GC barriers, and checks that the safe point never passes a barrier that is still held. */
 export class Barriers {
   readonly #scene: Scene
   readonly #book: VersionBook
@@ -45,13 +45,13 @@ export class Barriers {
     })
   }
 
-  /** Who still holds something lets it go. */
+  /** Drops the barriers that are still held. */
   stop(): void {
     this.#isStopped = true
     for (const owner of [...this.#held.keys()]) void this.#drop(owner)
   }
 
-  /** Never rejects: a PD that cannot be asked has promised nothing. */
+  /** Never rejects. If the request to PD fails, there is no barrier to check. */
   async #hold(owner: string): Promise<void> {
     const { scheduler } = this.#scene
     try {
@@ -66,7 +66,7 @@ export class Barriers {
     }
   }
 
-  /** As old as it may be: what is about to go is asked for more often. */
+  /** A random timestamp between the safe point and now, biased towards the safe point. */
   #between({ safePoint, now }: GcStatus): Ts {
     return safePoint === tsZero ? now : ts(safePoint + BigInt(Math.floor(Number(now - safePoint) * this.#random.float() ** 2)))
   }

@@ -5,20 +5,20 @@ import { OracleFailure } from '../failure.js'
 import type { Scene } from './scene.js'
 
 const file = 'sim/cluster/client-crashes.ts'
-/** Of a lifetime in whole seconds the last one may be longer. */
+/** TTLs are in whole seconds, so a value may live up to a second longer. */
 const roundedMs = 1_000
 
 /**
- * Values that live for a few seconds, under keys of their own. To the register an expiry is a "delete if it is still this
- * value" that nobody saw and that happens from the end of its time on; soon after that nobody reads the value any more. Only
- * where no wall clock jumps: after a step back what was gone is there again.
+ * Checks values with short TTLs, under keys of their own. The register model sees an expiry as a compare-and-delete with an
+ * unknown outcome that starts when the TTL ends. Soon after that, no read may return the value. It runs only without wall-clock
+ * jumps, because a step back makes an expired value visible again.
  */
 export class ClientCrashes {
   readonly keys = ['m0', 'm1'] as const
-  /** value → no read that begins later may find it */
+  /** value → the time after which no new read may return it */
   readonly #deadAt = new Map<string, number>()
 
-  /** Operations in the history that never end. */
+  /** The number of expiries, which stay open in the history. */
   deaths = 0
 
   constructor(readonly world: Scene) {}
@@ -43,7 +43,7 @@ export class ClientCrashes {
     const name = `v${this.world.nextValue()}`
     const ttlSeconds = 1 + random.below(4)
     let hasFailed = false
-    // Also while the answer is still on its way: what a leader wrote and then fell silent over ends in its time.
+    // Scheduled before the response arrives: a value that a leader wrote but never acknowledged expires too.
     scheduler.at(scheduler.now + ttlSeconds * 1_000, () => {
       if (hasFailed) return
       this.deaths++

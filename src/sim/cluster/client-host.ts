@@ -13,10 +13,10 @@ const clientTimeoutMs = 4_000
 const lateMsMax = 100
 
 const textOf = (bytes: Uint8Array | undefined): string | null => bytes === undefined ? null : fromUtf8(bytes)
-/** A value is its name and what fills it up to size: only the name goes into the history. */
+/** A value is a name plus padding. Only the name goes into the history. */
 const nameOf = (value: string | null): string | null => value === null ? null : value.slice(0, value.indexOf(';'))
 
-/** A machine with the client library and what uses it: register operations, scans, timestamps. */
+/** A machine that runs the client library and a workload of register operations, scans and timestamp requests. */
 export class ClientHost {
   readonly client: KarstClient
   #isStopped = false
@@ -30,13 +30,13 @@ export class ClientHost {
     this.#thinkOfTime()
     this.#thinkOfFleeting(this.world.random.fork(`fleeting-${this.node.name}`))
     this.#thinkOfDeath()
-    // A row that nobody writes again, so that no replay brings it back to a replica that has lost it. Splits give it to a new region.
+    // A row that is never rewritten, so no log replay restores it on a replica that lost it. Splits move it to a new region.
     this.#later(1, async () => { await this.write('cold') }, () => {})
   }
 
   stop(): void { this.#isStopped = true }
 
-  /** A region is about to change under it: that is when requests over several keys show what they do with half an answer. */
+  /** Starts a multi-key request just as a region is about to change, to test how such requests handle partial failure. */
   stir(): void {
     const { world, node } = this
     const env = node.env!
@@ -68,7 +68,7 @@ export class ClientHost {
     this.#later(this.world.plan.fleetingMs, () => this.#writeFleeting(random), () => { this.#thinkOfFleeting(random) })
   }
 
-  /** Rows that end, at times that no history knows: what is watched is that all replicas agree on them (RegionAudit). */
+  /** Writes rows with TTLs, which stay out of the history. RegionAudit checks that all replicas agree on them. */
   async #writeFleeting(random: SimRandom): Promise<void> {
     const key = `t${random.below(30)}`
     const { value } = this.#fresh()
@@ -116,14 +116,14 @@ export class ClientHost {
     return { name, value: `${name};${'x'.repeat(this.world.plan.valueBytes)}` }
   }
 
-  /** @returns undefined when it failed */
+  /** @returns undefined if the call failed */
   async #settle<T>(f: string, on: string | readonly string[], value: unknown, run: () => Promise<T>,
     said?: (result: T) => unknown): Promise<T | undefined> {
     const end = this.world.history.invoke(f, on, value)
     const { clock } = this.node
     const startedMs = clock.monotonicMs()
     const checkTime = (): void => {
-      // A scan is as many calls as it has pages, and each has its time.
+      // A scan makes one call per page, and each call has its own timeout.
       const tookMs = clock.monotonicMs() - startedMs
       if (f === 'scan' || tookMs <= clientTimeoutMs + lateMsMax) return
       throw new OracleFailure('a call of the client ends in its time', file, `${f} took ${Math.round(tookMs)} of ${clientTimeoutMs} ms`)
@@ -150,7 +150,7 @@ export class ClientHost {
     return found
   }
 
-  /** @returns did it certainly succeed? */
+  /** @returns true if the write certainly succeeded */
   async write(key: string): Promise<boolean> {
     const { name, value } = this.#fresh()
     const done = await this.#settle('write', key, name, async () => {
@@ -195,7 +195,7 @@ export class ClientHost {
     await this.#settle('batch_delete', keys.slice(from, to), undefined, () => this.client.raw.deleteRange(range))
   }
 
-  /** A scan is sorted gets: rows in order, none twice, none from outside; each row a read of its key. */
+  /** Checks that rows are in order, unique and within the range, and records the scan as a read of each key. */
   async scan(isReverse: boolean): Promise<void> {
     const { random, keys } = this.world
     const from = random.below(keys.length)

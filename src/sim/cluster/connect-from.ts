@@ -12,7 +12,7 @@ type Options = ClientOptions & { readonly pdTimeoutMs: number }
 
 const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
 
-/** For who asks nodes without the library: one channel an address, opened when it is first wanted. */
+/** For tests that call nodes without the client library: one channel per address, opened on first use. */
 export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
   const channels = new Map<string, RpcChannel>()
   return address => {
@@ -21,7 +21,7 @@ export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
   }
 }
 
-/** The client library on a simulated machine, as `connect` puts it together on a real one. */
+/** Assembles the client library on a simulated machine, as `connect` does on a real one. */
 export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
   const { pdTimeoutMs, ...rest } = options
   const aborts = new AbortWatch()

@@ -13,15 +13,15 @@ interface Letter {
   readonly atMs: number
 }
 
-/** Who can post a letter: the machine that wrote it, in whatever life it is now. */
+/** The machine that originally sent a message, in its current process. */
 export interface Sender {
   readonly node: SimNode
   readonly links: RaftLinks | undefined
 }
 
 /**
- * Raft messages that a wire held back for seconds: copies of some of each kind, so that the rare ones are there, too. They
- * arrive when terms, leaders, members and lives have moved on. Letters of stores, or of the members of PD.
+ * Redelivers copies of Raft messages seconds later, after terms, leaders, members and processes have changed. It keeps a few of
+ * each message type, so that rare types are covered too. One instance serves the stores, another PD's members.
  */
 export class DelayedMessages {
   readonly #kept = new Map<number, Letter[]>()

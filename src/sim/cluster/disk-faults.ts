@@ -7,13 +7,13 @@ import type { Scheduler } from '../scheduler.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimNode } from '../sim-env.js'
 
-/** Mean ms between faults of a kind; 0: never. */
+/** The mean interval between faults of each kind, in ms; 0 for never. */
 export interface DiskFaultPlan {
-  /** A block of the engine's files rots. */
+  /** A block of the engine's files is corrupted. */
   readonly rot: number
-  /** Bits flip in the raft log, before its durable end: its process and the next one meet them. */
+  /** Bits flip in the durable part of the Raft log. Both the running process and the next one see the damage. */
   readonly log: number
-  /** Somebody else fills the disk, for a while. */
+  /** Another program fills the disk for a while. */
   readonly full: number
 }
 
@@ -28,18 +28,18 @@ export interface DiskScene {
   readonly scheduler: Scheduler
   readonly nemesis: Nemesis
   readonly storeHosts: readonly Machine[]
-  /** Would the cluster have all it acknowledged without this machine's data? */
+  /** True if the cluster would keep every acknowledged write without this machine's data. */
   mayWipe(node: SimNode): boolean
 }
 
-/** The process lives on so long with a log that it cannot read, at most. */
+/** The longest time that a process keeps running with an unreadable log. */
 const brokenLogMs = 300
-/** What was under way when a store looked at its disk is written, too. */
+/** Grace period for writes that were already in flight when the store measured its disk. */
 const underWayMs = 200
 
 /**
- * Disks that lie, and disks that are full. One replica of a region at a time is damaged, so that whatever the cluster has
- * acknowledged is there: a damaged row costs its replica, a damaged log its store, a full disk only writes.
+ * Injects corruption and full disks. Only one replica of a region is damaged at a time, so no acknowledged write may be lost. A
+ * corrupt row costs its replica, a corrupt log costs its store, and a full disk only refuses writes.
  */
 export class DiskFaults {
   #isStopped = false
@@ -86,7 +86,7 @@ export class DiskFaults {
     return 'entries cannot be read'
   }
 
-  /** Below the reserve no writes are taken, below a quarter of it no entries of others. */
+  /** Below the reserve a store refuses writes, and below a quarter of it also replicated entries. */
   #fill({ disk }: Machine): string | undefined {
     if (disk.isFull) return undefined
     const { scheduler, plan: { store: { reserveDiskBytes } } } = this.scene
@@ -97,7 +97,7 @@ export class DiskFaults {
     return `${disk.availableBytes} bytes are free for ${ms.toFixed(0)} ms${isEngineFull ? ', the engine finds no room' : ''}`
   }
 
-  /** A store that knows that nearly nothing is left keeps it for itself. */
+  /** Checks that a store that knows its disk is nearly full appends no entries as a follower. */
   onLog(disk: SimDisk, ops: readonly LogOp[]): void {
     const { scheduler, storeHosts, plan: { store: { reserveDiskBytes } } } = this.scene
     const { told } = disk

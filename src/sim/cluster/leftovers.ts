@@ -5,15 +5,15 @@ import { userCfs } from './region-audit.js'
 import type { StoreHost } from './store-host.js'
 import { leakedValue } from './version-book.js'
 
-/** What is under way in a store, and has ended when nobody wants anything of it. */
+/** Metrics of work in progress, which must be 0 on an idle store. */
 const endsInQuiet = [
   'store_parked_votes', 'store_pins', 'store_writes_pending', 'store_write_bytes_pending', 'store_apply_bytes_pending', 'snapshots_sending',
   'snapshots_receiving', 'engine_reads_waiting', 'engine_damaged_files', 'store_peers_damaged',
 ]
 
 /**
- * Of a peer that was removed, replaced or never born nothing stays but its tombstone: no log, no rows, no records, nothing in
- * memory. @returns what is there after all
+ * Checks that a peer that was removed, replaced or never initialized leaves only its tombstone: no log, rows, records or
+ * in-memory state. @returns a description of the first leftover
  */
 export function leftoversOf({ node, disk, store }: StoreHost): string | undefined {
   if (store === undefined) return undefined

@@ -17,22 +17,22 @@ interface MergeScene extends Scene {
   diskOf(node: SimNode): SimDisk | undefined
 }
 
-/** PD's wish reaches the source with one of its next heartbeats. */
+/** Long enough for PD's merge operator to reach the source with one of its next heartbeats. */
 const stallMs = 1_500
-/** Long enough for the oracles to look once. */
+/** Long enough for the oracles to run once. */
 const commitStallMs = 200
 const transferMs = 20
 
-/** A merge is over in milliseconds, so that uniform draws hardly ever strike within one. These aim at its steps. */
+/** Injects faults at the steps of a merge. A merge takes milliseconds, so faults at uniformly random times would rarely hit one. */
 export class MergeFaults {
   readonly #random: SimRandom
-  /** By source, as it was wished last. */
+  /** The latest requested merge target of each source. */
   readonly #targets = new Map<RegionId, RegionId>()
   #calmUntil = 0
 
   constructor(readonly world: MergeScene) { this.#random = world.random.fork('merge-faults') }
 
-  /** The engine of the target's leader may lack the last writes of the source when it takes it. */
+  /** Arranges for the engine of the target's leader to lack the source's last writes when the merge commits. */
   onWished({ regionId, target }: MergeWish): void {
     const { world } = this
     this.#targets.set(regionId, target)
@@ -42,7 +42,7 @@ export class MergeFaults {
       if (world.isHealed || source === undefined || world.prober.keysOf(source.region).length === 0) return
       if (unequalText(source.region, region) !== undefined) return
       if (source.role !== 'leader') return this.#writePast(node, regionId)
-      // Neighbours are mostly led by the store that cut them, and a stalled leader acknowledges nothing.
+      // Neighbours are usually led by the store that split them, and a stalled leader acknowledges nothing, so move the target's leader.
       const other = peers.find(peer => peer.peerId !== peerId)
       if (other !== undefined) store.transferLeader({ regionId: target, epoch, peerId, timeoutMs: 0 }, other.storeId, () => {})
       world.scheduler.after(transferMs, () => {
@@ -51,7 +51,7 @@ export class MergeFaults {
     })
   }
 
-  /** Writes to the source that this node's engine does not get for a while. */
+  /** Writes to the source while this node's engine is stalled. */
   #writePast(node: SimNode, source: RegionId): void {
     this.#stall(node, stallMs)
     this.#calmUntil = this.world.scheduler.now + 2 * stallMs
@@ -63,7 +63,7 @@ export class MergeFaults {
     disk.stalledUntil = Math.max(disk.stalledUntil, this.world.scheduler.now + ms)
   }
 
-  /** @param event  a line of the node's log */
+  /** @param event  the name of an event that the node logged */
   onLogged(node: SimNode, event: string): void {
     if (this.world.isHealed) return
     if (event === 'merge.frozen' || event === 'merge.grown') this.world.prober.burst()
@@ -75,13 +75,13 @@ export class MergeFaults {
     if (this.#random.chance(!isStalled && this.#hasUnflushedRegion(node) ? 0.5 : 0.15)) this.#kill(node)
   }
 
-  /** After a crash the split that made it is replayed, and then perhaps its merge. */
+  /** True if a region's creation is not flushed yet. After a crash its split is replayed, and then perhaps its merge. */
   #hasUnflushedRegion(node: SimNode): boolean {
     const { log, engine } = this.world.diskOf(node)!
     return log.regions().some(({ regionId, lastIndex }) => lastIndex > 0 && engine.getPersisted(Cf.Raft, regionKey(regionId)) === undefined)
   }
 
-  /** The split and the commit of the merge race for the target's log. */
+  /** Splits the merge targets, so that the split and the merge commit race for the target's log. */
   #cutTargets(node: SimNode): void {
     const { world } = this
     for (const { host, info } of world.infos()) {
@@ -95,7 +95,7 @@ export class MergeFaults {
     }
   }
 
-  /** When the log has the source's tombstone, and the engine has not flushed. */
+  /** Kills the node when the log has the source's tombstone but the engine has not flushed. */
   #kill(node: SimNode): void {
     const { world } = this
     world.scheduler.after(this.#random.exponential(1), () => {

@@ -4,7 +4,7 @@ import type { RaftEnvelope } from '../../wire/messages.js'
 import type { SimEnv } from '../sim-env.js'
 import type { RaftNoise } from './plan.js'
 
-/** Raft links that lose, repeat and delay single messages. Everything that leaves is shown to `tap` first. */
+/** Raft links that drop, duplicate and delay individual messages. Every outgoing message is passed to `tap` first. */
 export class NoisyLinks implements RaftLinks {
   isCalm = false
   readonly #env: SimEnv

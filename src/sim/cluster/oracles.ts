@@ -22,7 +22,7 @@ import { checkReadable, RegionAudit } from './region-audit.js'
 import type { Replica } from './region-audit.js'
 
 const file = 'sim/cluster/oracles.ts'
-/** A leader takes answers of the last two election times for new; its own disk may take a while before the change is in its log. */
+/** A leader counts a follower as active for two election timeouts, and its own disk may delay appending the change. */
 const knownSilentMs = 3_000
 
 /** A store and the disk under it. */
@@ -37,14 +37,14 @@ export interface ClusterView {
   readonly leaseMs: number
   readonly pdLeaseMs: number
   readonly nowMs: () => number
-  /** The highest that anybody has heard of. */
+  /** The highest safe point that any node knows. */
   readonly safePoint: () => Ts
-  /** What the living stores say of a region. */
+  /** The region's peers on running stores. */
   infosOf(regionId: RegionId): readonly { readonly host: StoreMachine; readonly info: PeerInfo }[]
-  /** The machine that is this store now; undefined: its disk is lost. */
+  /** The machine that currently runs this store; undefined if its disk was wiped. */
   hostOf(storeId: StoreId): StoreMachine | undefined
   onLeader(host: StoreMachine): void
-  /** For how long nothing was heard of the store, as far as anybody can know; 0: it is there. */
+  /** How long the store has certainly been down; 0 if it is running. */
   silentMs(storeId: StoreId): number
 }
 
@@ -59,7 +59,7 @@ interface SeenPeer {
 const votersOf = ({ region }: PeerInfo, ...roles: readonly PeerRole[]): readonly PeerRef[] =>
   region.peers.filter(peer => roles.includes(peer.role))
 
-/** By the rules of the roles, and not by what the store makes of them for its raft. */
+/** Derives the configuration from the peer roles independently of the store's own conversion. */
 function confOf(info: PeerInfo): ConfState {
   const ids = (...roles: readonly PeerRole[]): PeerInfo['peerId'][] => votersOf(info, ...roles).map(peer => peer.peerId)
   const isBetween = ids('incomingVoter', 'demotingVoter').length > 0
@@ -69,7 +69,7 @@ function confOf(info: PeerInfo): ConfState {
   }
 }
 
-/** Everything that is watched in a cluster: each region and PD's group by raft's rules, all regions by the store's. */
+/** The cluster's safety checks: Raft's rules for each region and for PD's group, and the store's rules across regions. */
 export class ClusterOracles {
   readonly safety = new RaftSafety()
   readonly pdSafety = new RaftSafety()
@@ -80,7 +80,7 @@ export class ClusterOracles {
   readonly #changes = new ChangeWatch()
   readonly #seen = new Map<string, SeenPeer>()
   readonly #storeOf = new Map<number, StoreId>()
-  /** Peers whose logs went with half of a raft snapshot. Leaders of before count on what they had. */
+  /** Peers whose log was removed for a partly applied Raft snapshot. Earlier leaders still assume that they have it. */
   readonly #amnesic = new Set<number>()
   #newLeaders: { readonly host: StoreMachine; readonly regionId: RegionId; readonly message: Message }[] = []
 
@@ -128,7 +128,7 @@ export class ClusterOracles {
     if (message.type === MessageType.Heartbeat || message.type === MessageType.Append) this.#onCommitTold(host, regionId, message)
   }
 
-  /** The members that had to agree are those of before the change: the store applies it only when its commit is durable. */
+  /** Checks the quorum against the members before the change, because the store applies it only once its commit is durable. */
   #onCommitTold(host: StoreMachine, regionId: RegionId, { commit, term }: Message): void {
     for (const change of this.#changes.committed(regionId, commit, term)) {
       const info = host.store?.peers(regionId)[0]
@@ -138,7 +138,7 @@ export class ClusterOracles {
     }
   }
 
-  /** What this peer would have after a crash; undefined: it is lost, or removed, and its store may have another one now. */
+  /** The log that this peer would have after a crash. Undefined if the peer is lost or removed; its store may have a newer peer. */
   #durableOf(regionId: RegionId, id: number): LogView | undefined {
     const storeId = this.#storeOf.get(id)
     const host = storeId === undefined ? undefined : this.view.hostOf(storeId)
@@ -147,7 +147,7 @@ export class ClusterOracles {
     return record !== undefined && (record.peerId !== id || record.state === 'tombstone') ? undefined : host.disk.durable
   }
 
-  /** After each event. */
+  /** Runs after each simulated event. */
   afterEvent(now: number, disks: readonly SimDisk[]): void {
     if (this.#newLeaders.length > 0) this.#onNewLeaders()
     for (const { syncFailedAt, name } of disks) {
@@ -179,7 +179,7 @@ export class ClusterOracles {
     this.leases.checkClaims(regionId, this.safety.leaderTerm(regionId), claims)
   }
 
-  /** Now and then: what a store says of its peers, against its log and its engine. */
+  /** Runs periodically: checks what a store reports about its peers against its log and its engine. */
   look(host: StoreMachine): readonly Replica[] {
     const { store, node, disk } = host
     if (store === undefined) return []
@@ -191,7 +191,7 @@ export class ClusterOracles {
     return replicas
   }
 
-  /** The leader has just changed them. Who fell silent when the change was on its way was none that it could have spared. */
+  /** Checks a membership change that the leader has just applied. Stores that failed while the change was in flight are not counted. */
   #checkMembers(info: PeerInfo, confVerBefore: number): void {
     const { region } = info
     const voters = votersOf(info, 'voter', 'incomingVoter')

@@ -12,7 +12,7 @@ interface Known {
 
 const textOf = ({ confVer, version, term }: Known): string => `epoch ${confVer}:${version}, term ${term}`
 
-/** What a leader of PD knows of a region only gets newer, whoever reports it and however late. */
+/** Checks that a PD leader's record of a region never goes back, however late a report arrives. */
 export class PdAudit {
   /** `leadership:region` */
   readonly #seen = new Map<string, Known>()
@@ -34,7 +34,7 @@ export class PdAudit {
   }
 }
 
-/** Does PD route to these leaders, in their epochs? If they tile, its ranges do then. @returns what is wrong */
+/** Checks that PD routes to these leaders at their current epochs. @returns the first mismatch */
 export function routeMistake(tree: RegionTree, leaders: readonly Pick<PeerInfo, 'region' | 'peerId'>[]): string | undefined {
   for (const { region: { regionId, epoch }, peerId } of leaders) {
     const known = tree.byId(regionId)

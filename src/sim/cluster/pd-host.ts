@@ -20,17 +20,17 @@ import type { Scene } from './scene.js'
 export const pdClientPort = 2379
 const pdPeerPort = 2380
 
-/** A PD member's machine: what the process is put together from, each time it starts. */
+/** The machine of a PD member. It assembles the process on each start. */
 export class PdHost {
   pd: PdNode | undefined
   links: RaftLinks | undefined
-  /** 0: the machine is spare, or waits to be let in. */
+  /** 0 if the machine is spare or is waiting to join. */
   memberId: number
-  /** No process of PD runs on it. */
+  /** True if no PD process runs on it. */
   isSpare: boolean
   readonly #founders: readonly PdMember[]
 
-  /** @param own  with the id that it has if it is among the founders */
+  /** @param own  this member, with the id it has if it is a founder */
   constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly own: PdMember) {
     this.#founders = world.members.slice(0, world.plan.pds)
     this.isSpare = !this.#founders.includes(own)
@@ -43,13 +43,13 @@ export class PdHost {
     if (!this.isSpare) this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
   }
 
-  /** As `karst pd --join` on an empty folder. */
+  /** Starts like `karst pd --join` on an empty directory. */
   join(): void {
     this.isSpare = false
     this.boot()
   }
 
-  /** Its member was removed: the folder is thrown away, and a later member gets the same name and address. */
+  /** Wipes the disk of a removed member. A later member reuses the name and address. */
   retire(): void {
     this.node.env?.log('info', 'pd.machine-spare', { member: this.memberId })
     this.isSpare = true
@@ -82,7 +82,7 @@ export class PdHost {
     this.#collectVersions(env, this.pd)
   }
 
-  /** Asks to be let in, unless its folder says that it was. @returns the members as it was told them then */
+  /** Joins the group, unless the log shows that it already has. @returns the member list from the join */
   async #enter(env: SimEnv, raftLog: RaftLog, { hello }: PdAssembly): Promise<readonly PdMember[]> {
     const { own, own: { name }, world: { secret, pdAddresses } } = this
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })

@@ -4,7 +4,7 @@ import type { SimRandom } from '../random.js'
 import type { PdHost } from './pd-host.js'
 import type { Scene } from './scene.js'
 
-/** Somebody starts members of PD on spare machines, removes members, and hands its leadership over. */
+/** Changes PD's membership at random: starts members on spare machines, removes members and transfers leadership. */
 export class PdMembers {
   readonly #random: SimRandom
   #asking = 0
@@ -28,7 +28,7 @@ export class PdMembers {
     if (host.isSpare) return host.join()
     if (memberId === 0) return
     if (this.#random.chance(0.4)) return this.#ask(host, 'to lead', this.pd.transferPdLeader(memberId))
-    // Else it has to end by itself.
+    // Otherwise the removed member must stop by itself.
     const isStopped = this.#random.chance(0.5)
     this.#ask(host, 'to leave', this.pd.removeMember(memberId).then(() => { if (isStopped && host.memberId === memberId) host.retire() }))
   }
@@ -39,7 +39,7 @@ export class PdMembers {
     void answer.catch((error: unknown) => { node.note('refused', String(error)) }).then(() => { this.#asking-- })
   }
 
-  /** In the end those that run are the voters, by the list of each of them. @returns what is not so yet */
+  /** Checks that every running member lists exactly the running members, as voters. @returns the first mismatch */
   mistake(leader: PdNode): string | undefined {
     if (this.#asking > 0) return 'PD has not answered about its members'
     const running = this.hosts.filter(host => !host.isSpare)

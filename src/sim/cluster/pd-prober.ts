@@ -10,7 +10,7 @@ import type { Scene } from './scene.js'
 
 const timeoutMs = 1_500
 
-/** Ids are given out once, whoever leads PD and whatever it has forgotten. */
+/** Checks that no id is allocated twice, across all PD leaders and restarts. */
 export class Ids {
   readonly #taken: { readonly first: number; readonly end: number }[] = []
 
@@ -26,8 +26,8 @@ export class Ids {
 }
 
 /**
- * Asks members of PD without a library: any of them, also one that was the leader before it fell asleep. Now and then for so
- * many timestamps that PD gets ahead of its clock.
+ * Requests ids and timestamps from any PD member without the client library, including a paused former leader. Some requests
+ * are large enough to push PD ahead of its clock.
  */
 export class PdProber {
   readonly #ids = new Ids()

@@ -9,7 +9,7 @@ import type { Scene } from './scene.js'
 
 const zones = 3
 const zoneNames = ['z0', 'z1', 'z2']
-/** Each zone has a store, however few there are. */
+/** Assigns zones round-robin, so that each zone has a store. */
 export const zoneAt = (index: number): string => zoneNames[index % zones]!
 const border = engineKeyOf(wireKeyOfText(0, 'k1'))
 const againMs = 400
@@ -21,7 +21,7 @@ const leadIn = (name: string, first: number): object[] =>
   [inZone(`${name}-lead`, 'leader', first), ...[1, 2].map(next => inZone(`${name}-${next}`, 'follower', (first + next) % zones))]
 const voters = (name: string): object => ({ id: `${name}-voters`, role: 'voter', count: 3, location_labels: ['zone'] })
 
-/** All of PD's rules, in its JSON. */
+/** The complete rule set, in PD's JSON format. */
 function rulesOf(set: RuleSet, name: string): string {
   const all = set === 'leaders' || set === 'halves' ? leadIn(name, 0) : [voters(name)]
   const learner = { id: `${name}-learner`, role: 'learner', count: 1, location_labels: ['zone'] }
@@ -32,7 +32,7 @@ function rulesOf(set: RuleSet, name: string): string {
   ])
 }
 
-/** Somebody changes the placement rules again and again; the last ones hold in the end. */
+/** Changes the placement rules repeatedly, and checks that the cluster ends up satisfying the last set. */
 export class Placement {
   readonly #scene: Scene
   readonly #pd: PdClient
@@ -62,7 +62,7 @@ export class Placement {
 
   stop(): void { this.#isStopped = true }
 
-  /** Until PD has taken them, or others are wanted. */
+  /** Retries until PD accepts the rules or a newer set replaces them. */
   #ask(set: RuleSet, name: string): void {
     const { scheduler, trace } = this.#scene
     trace.event({ time: scheduler.now, node: 'operator', region: 0, kind: 'rules', detail: `${set} ${name}` })
@@ -73,8 +73,8 @@ export class Placement {
   }
 
   /**
-   * What is not as the last rules want it.
-   * @param known  the rules that PD has: a wish that was given up may have been carried out after the last
+   * Describes the first violation of the last rule set.
+   * @param known  PD's current rules. An abandoned request may have been applied after the last one.
    */
   mistake(leaders: readonly PeerInfo[], known: string): string | undefined {
     const set = this.#set

@@ -29,33 +29,36 @@ export interface ClusterPlan {
   readonly keys: number
   readonly valueBytes: number
   readonly thinkMs: number
-  /** Mean ms between writes of rows that expire. */
+  /** Mean ms between writes of rows with a TTL. */
   readonly fleetingMs: number
-  /** Mean ms between requests of the client that knows who claims to lead; 0: there is none. */
+  /** Mean ms between the Prober's requests; 0 for none. */
   readonly probeMs: number
-  /** The same for who asks each member of PD. */
+  /** The same for the PdProber. */
   readonly pdProbeMs: number
-  /** Mean ms between readers who need old versions for seconds; 0: there are none. */
+  /** Mean ms between readers that set a GC barrier; 0 for none. */
   readonly barrierMs: number
-  /** Mean ms between changes of PD's schedulers; 0: none, and nothing is balanced. */
+  /** Mean ms between changes of PD's schedulers; 0 also turns balancing off. */
   readonly schedulersMs: number
-  /** Mean ms between joins, removals and transfers among the members of PD; 0: none. */
+  /** Mean ms between joins, removals and leader transfers among PD's members; 0 for none. */
   readonly pdMembersMs: number
-  /** Mean ms between consistency checks; 0: none. */
+  /** Mean ms between consistency checks; 0 for none. */
   readonly checksMs: number
-  /** Mean ms between raft messages that arrive seconds late. */
+  /** Mean ms between Raft messages that are redelivered seconds late. */
   readonly oldLettersMs: number
-  /** So many processes end while the cluster forms, each at some step of that. */
+  /** The number of processes that are killed at some step of the cluster's bootstrap. */
   readonly birthKills: number
   readonly admin: AdminPlan
   readonly transactions: TransactionPlan
-  /** undefined: stores tell no labels, and nobody speaks of rules. */
+  /** Undefined: stores have no labels, and no rules are set. */
   readonly placement: PlacementPlan | undefined
 }
 
 /**
- * Sets of placement rules, each of which three zones can always obey. `spread`: three voters. `leaders`: these lead in one zone. `learner`:
- * and one replica that only learns. `halves`: above a key another zone leads.
+ * Sets of placement rules that three zones can always satisfy:
+ * - `spread`: three voters
+ * - `leaders`: three voters, with all leaders in one zone
+ * - `learner`: three voters and a learner
+ * - `halves`: like `leaders`, but another zone leads above a boundary key
  */
 const ruleSets = ['spread', 'leaders', 'learner', 'halves'] as const
 export type RuleSet = (typeof ruleSets)[number]
@@ -66,59 +69,59 @@ export interface PlacementPlan {
   readonly everyMs: number
 }
 
-/** Clients of transactions, each with one at a time; 0 clients: the run has none. */
+/** The transaction workload. Each client runs one transaction at a time, and 0 clients turn it off. */
 export interface TransactionPlan {
   readonly clients: number
-  /** All clients together end after so many. */
+  /** The total number of transactions after which the clients stop. */
   readonly most: number
   readonly workload: 'append' | 'bank' | 'skew'
-  /** Lists, or accounts. */
+  /** The number of lists or accounts. */
   readonly keys: number
   readonly thinkMs: number
-  /** Of locks that nobody prolongs: slow transactions lose them, too. */
+  /** Locks get no heartbeats, so slow transactions can lose them. */
   readonly lockTtlMs: number
-  /** Their keys lie in two regions from the start. */
+  /** Split the workload's keys into two regions at the start. */
   readonly isCut: boolean
-  /** Probability that a client ends, at each of its steps. */
+  /** The probability that a client crashes at each step. */
   readonly death: number
-  /** And that it sleeps, before each of its requests. */
+  /** The probability that a client sleeps before each request. */
   readonly nap: number
 }
 
-/** What happens to single raft messages on top of what the streams do: as if links broke between them. */
+/** Faults for individual Raft messages, on top of the stream faults, as if connections broke between messages. */
 export interface RaftNoise {
   readonly loss: number
   readonly duplicate: number
-  /** Copies come back this much later, on average; some of them much later. */
+  /** The mean delay of a duplicate. Some are delayed ten times as long. */
   readonly lateMs: number
 }
 
-/** Mean ms between actions of a kind; 0: never. */
+/** Mean ms between actions of each kind; 0 for never. */
 export interface AdminPlan {
   readonly split: number
   readonly transfer: number
   readonly move: number
   readonly pdOperators: number
-  /** Wishes for regions that miss a replica already. */
+  /** Operators for regions that already have a replica down. */
   readonly nearLoss: number
-  /** Several replicas at once, by a joint configuration. */
+  /** Replacements of several replicas in one joint change. */
   readonly replace: number
-  /** A region becomes part of its neighbour. */
+  /** Merges of a region into its neighbour. */
   readonly merge: number
 }
 
-/** @param disksFail  blocks rot, bits flip and disks run full, in some of the runs; all else is drawn as without */
+/** @param disksFail  add corruption and full disks to some runs, without changing the rest of the plan */
 export function drawClusterPlan(random: SimRandom, disksFail: boolean): ClusterPlan {
   const plan = drawSwarm(random, disksFail)
   return random.fork('everything').chance(0.1) ? withEverything(plan) : plan
 }
 
-/** What is drawn one by one is hardly ever on together. Each fault is rare then, so that the cluster gets something done. */
+/** Turns all features and faults on, which independent choices rarely do. Fault rates are low, so that the cluster makes progress. */
 function withEverything(plan: ClusterPlan): ClusterPlan {
   const { faults, admin, store, pd } = plan
   const { leaderScheduleLimit, regionScheduleLimit, mergeScheduleLimit } = defaultPdConfig
   const rates = { ...faults.rates }
-  // A lost disk stays as drawn: the wishes that take replicas away depend on it.
+  // The wipe rate is kept, because the rates of manual replica removal were chosen from it.
   for (const kind of Object.keys(rates) as FaultKind[]) if (kind !== 'wipe') rates[kind] = kind === 'killAll' ? 0.01 : 0.04
   return {
     ...plan, stores: Math.max(4, plan.stores), schedulersMs: 1_000, pdMembersMs: 2_000, checksMs: 700,
@@ -142,7 +145,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
   const faults = drawFaults(random)
   const transactions = drawTransactions(random.fork('transactions'))
   const diskFaults = disksFail ? drawDiskFaults(random.fork('disk-faults')) : soundDisks
-  // Who takes replicas away by hand while a disk is lost may take the last ones.
+  // No manual replica removal in runs that wipe disks: it could remove the last copies.
   const isKept = faults.rates.wipe > 0
   const isSpoilt = diskFaults.rot + diskFaults.log > 0
   const mean = (probability: number, low: number, high: number): number =>
@@ -155,12 +158,12 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
       hibernateAfterMs: random.fork('sleep').pick([100, 100, 700, 5_000])!, ...drawSplitSizes(random.fork('sizes')) },
     pd: {
       storeDisconnectMs: 3_000, maxStoreDownMs: 10_000, operatorTimeoutMs: 5_000, idWindowIds: 20,
-      // Who comes back knows what was saved, and the rest from the log: there is much of one, or of the other.
+      // A restarted member recovers from saved state plus log. One variant has a long log, the other frequent saves.
       ...random.fork('pd-log').pick([{ compactEntries: 60, compactKeepEntries: 10 }, { compactEntries: 6, compactKeepEntries: 3 }])!,
       cooldownMs: 1_000, slowRecoveryMs: 1_000, tolerantRegions: 1,
       ...(schedulersMs === 0 && { leaderScheduleLimit: 0, regionScheduleLimit: 0 }),
       gcLifeTimeMs: gc.pick([0, 300, 1_500, 6_000])!,
-      // All regions of a run are small.
+      // All regions in a run are small enough to merge.
       mergeScheduleLimit: merging.pick([0, 0, 1, 8])!, splitMergeIntervalMs: merging.pick([300, 3_000])!,
     },
     disk: { inlineBytesMax: random.pick([64, 16 << 10])!, persistChance: random.pick([0, 0.01, 0.2])!, ...drawStalls(stalls) },
@@ -169,7 +172,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
       loss: noisy ? random.pick([0, 0.01, 0.1])! : 0, duplicate: noisy ? random.pick([0.02, 0.1, 0.3])! : 0,
       lateMs: random.pick([20, 200, 2_000])!,
     },
-    // Whoever serves transactions has less time for others, and a run takes as long as ever.
+    // Fewer raw loops in runs with transactions keep the run time about the same.
     clients: 1 + random.below(3), loops: Math.ceil((2 + random.below(4)) / (transactions.clients > 0 ? 2 : 1)),
     keys: random.pick([2, 4, 8])!, valueBytes: random.pick([0, 0, 300])!,
     fleetingMs: expiry.pick([15, 80, 400])!, thinkMs: random.pick([10, 40, 150])!, probeMs: random.pick([0, 15, 40, 120])!,
@@ -213,14 +216,14 @@ const describeTransactions = ({ clients, workload, keys, thinkMs, lockTtlMs, dea
   clients === 0 ? 'no transactions'
     : `${clients} clients of ${workload} over ${keys} think=${thinkMs}ms ttl=${lockTtlMs}ms death=${death} nap=${nap}`
 
-/** Most engines stall now and then: for a moment often, or for seconds. Some take seconds for a read. */
+/** In most runs engines stall: often and briefly, or rarely and for seconds. In some, a read can take seconds. */
 function drawStalls(random: SimRandom): Pick<ClusterPlan['disk'], 'stallChance' | 'stallMeanMs' | 'slowReadChance'> {
   const stallMeanMs = random.pick([5, 80, 1_000, 3_000])!
   const stallChance = random.chance(0.6) ? random.pick([1, 8, 30])! / (stallMeanMs * 10) : 0
   return { stallChance, stallMeanMs, slowReadChance: random.pick([0, 0, 0.01])! }
 }
 
-/** Some clusters hold regions of a few keys. */
+/** In some runs regions split after only a few keys. */
 function drawSplitSizes(random: SimRandom): Pick<StoreConfig, 'regionSplitBytes' | 'regionMaxBytes' | 'splitCheckMs'> {
   const regionSplitBytes = random.pick([1_000, 4_000, 1e9, 1e9, 1e9])!
   return { regionSplitBytes, regionMaxBytes: 1.5 * regionSplitBytes, splitCheckMs: 1_000 }

@@ -13,8 +13,8 @@ const timeoutMs = 1_500
 const burstRequests = 3
 
 /**
- * A client without a library: it knows by magic who claims to lead, reads from any of them, deposed ones too, and writes to
- * the newest. Where leases or read indexes are wrong, old and new meet here.
+ * A client that bypasses the library and uses the simulator's knowledge of which peers claim to lead. It reads from any of
+ * them, including deposed ones, and writes to the newest, which exposes bugs in leases and read indexes.
  */
 export class Prober {
   readonly #env: SimEnv
@@ -29,7 +29,7 @@ export class Prober {
   start(): void { if (this.meanMs > 0) this.#next() }
   stop(): void { this.#isStopped = true }
 
-  /** Some requests at once, with whatever epochs the stores have just now. */
+  /** Sends a few requests at once, with the stores' current epochs. */
   burst(): void {
     this.world.scheduler.after(0, () => {
       if (this.#isStopped || this.meanMs === 0) return
@@ -41,7 +41,7 @@ export class Prober {
     return this.world.keys.filter(key => regionContains(region, engineKeyOf(wireKeyOfText(0, key))))
   }
 
-  /** Each key of these replicas once, if they claim to lead. */
+  /** Reads or writes each key once on the selected replicas that claim to lead. */
   sweep(what: 'read' | 'write', isMeant: (host: StoreMachine, info: PeerInfo) => boolean): void {
     this.#env.post(0, () => {
       for (const { host, info } of this.#isStopped ? [] : this.world.infos()) {

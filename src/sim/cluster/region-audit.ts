@@ -13,10 +13,10 @@ import { visibleHash } from './version-book.js'
 const file = 'sim/cluster/region-audit.ts'
 const rawMode = 0x72
 
-/** Where rows of clients are. */
+/** The column families that hold user data. */
 export const userCfs = [Cf.Default, Cf.Lock, Cf.Write] as const
 
-/** A replica as its engine has it. */
+/** A replica's state in its engine. */
 export interface Replica {
   readonly region: Region
   readonly appliedIndex: number
@@ -36,25 +36,25 @@ interface Look {
 }
 
 /**
- * What the engines of all stores say of regions, compared with everything that was seen before: one shape an epoch, ranges
- * that never overlap, peers that never move, replicas that are equal wherever they are equally far.
+ * Checks the regions in all engines against everything seen earlier: each epoch has one range and membership, ranges never
+ * overlap, peers never change stores, and replicas are equal at equal applied indexes.
  */
 export class RegionAudit {
   readonly #shapes = new Map<string, { readonly text: string; readonly node: string }>()
   /** version → regions that ever had it */
   readonly #byVersion = new Map<number, Map<number, Region>>()
-  /** By region, the replica that had applied most. */
+  /** Per region, the replica with the highest applied index. */
   readonly #furthest = new Map<number, Replica>()
   readonly #homes = new Map<number, string>()
-  /** `region:index` → hash of rows; of versions `region:index:safe point` */
+  /** `region:index` → hash of raw rows and locks; `region:index:safe point` → hash of MVCC versions */
   readonly #contents = new Map<string, { readonly hash: number; readonly node: string }>()
 
-  /** What was found last: who has not changed since says nothing new. */
+  /** The last result per node, reused while its engine is unchanged. */
   readonly #looks = new Map<string, Look>()
 
   get seen(): number { return this.#contents.size }
 
-  /** One store's engine as it is now. @returns its replicas */
+  /** Checks one store's engine. @returns its replicas */
   look(node: string, engine: MemEngine, safePoint = tsZero): readonly Replica[] {
     const before = this.#looks.get(node)
     if (before?.engine === engine && before.changes === engine.changes && before.safePoint === safePoint) return before.replicas
@@ -89,7 +89,7 @@ export class RegionAudit {
     for (const cf of [Cf.Default, Cf.Lock]) {
       hash = Math.imul(hash, 31) + cf
       engine.walk(cf, startKey, endKey, (key, value) => {
-        // Values of transactions are looked at with their commit records.
+        // Transactional values are hashed with their commit records.
         if (cf === Cf.Default && key[0] !== rawMode) return true
         hash = Math.imul(hash ^ hashBytes(key), 0x01000193) ^ hashBytes(value)
         return true
@@ -126,7 +126,7 @@ export class RegionAudit {
     if (peers === undefined) this.#byVersion.set(version, peers = new Map())
     for (const other of peers.values()) {
       if (other.regionId === regionId || !regionsOverlap(region, other)) continue
-      // Versions grow with each split along a line of descent, so two regions of one version are no relatives.
+      // Each split increases the version, so two regions with the same version cannot descend from one another.
       throw new OracleFailure('regions of one version do not overlap', file, `version ${version}: region ${regionId} ` +
         `${shapeOf(region)} (${node}), region ${other.regionId} ${shapeOf(other)}`, [regionId, other.regionId])
     }
@@ -165,7 +165,10 @@ export class RegionAudit {
   }
 }
 
-/** A leader would answer a read of `led` now. While its engine has some of these keys as a neighbour's, it may lack their last writes. */
+/**
+ * Checks a leader that would serve reads of `led` now. While its engine assigns some of those keys to a neighbour, it may lack
+ * their last writes.
+ */
 export function checkReadable(node: string, led: Region, replicas: readonly Replica[]): void {
   const other = replicas.find(({ region }) => region.regionId !== led.regionId && regionsOverlap(region, led))?.region
   if (other === undefined) return
@@ -173,7 +176,7 @@ export function checkReadable(node: string, led: Region, replicas: readonly Repl
     `${node}: region ${led.regionId} ${shapeOf(led)}; the engine has ${other.regionId} ${shapeOf(other)}`, [led.regionId, other.regionId])
 }
 
-/** Do these regions cover all keys, each once? @returns what is wrong */
+/** Checks that the regions cover every key exactly once. @returns the first gap or overlap */
 export function tilingMistake(regions: readonly Region[]): string | undefined {
   const sorted = [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))
   let edge: Uint8Array | undefined = new Uint8Array(0)

@@ -8,7 +8,7 @@ import type { VersionBook } from './version-book.js'
 
 const timeoutMs = 3_000
 
-/** Asks for consistency checks amid everything else. RegionAudit knows that replicas are equal, so an alarm is a false one. */
+/** Runs consistency checks during the faults. RegionAudit verifies that replicas are equal, so any reported difference is false. */
 export class RegionChecker {
   readonly #random: SimRandom
   readonly #channel: (address: string) => RpcChannel

@@ -19,7 +19,7 @@ import type { StoreHost } from './store-host.js'
 
 const file = 'sim/cluster/replica-prober.ts'
 const meanMs = 70
-/** Longer than a slow disk takes. */
+/** Longer than a slow disk's delay. */
 const timeoutMs = 8_000
 const txnRange = { start: engineKeyOf('t'), end: engineKeyOf('u') }
 
@@ -38,28 +38,28 @@ interface Scanned {
   readonly rows: readonly string[]
 }
 
-/** `ts` was given out when a leader of `term` had been elected. */
+/** `ts` was issued after a leader of `term` had been elected. */
 interface Succession {
   readonly term: number
   ts: Ts | undefined
 }
 
 /**
- * Scans the keys of transactions on any replica, at the edges of what it may answer: at its safe timestamp, at its safe point, and at PD's
- * now by way of its leader. In the end each answer is compared with all versions that there ever were.
+ * Scans the transactional keys on any replica at the limits of what it may serve: its safe timestamp, its safe point, and a
+ * fresh timestamp through its leader. At the end, each result is compared with the full version history.
  */
 export class ReplicaProber {
   readonly #random: SimRandom
   readonly #channels = new Map<string, RpcChannel>()
   readonly #scanned: Scanned[] = []
-  /** Leaders that did not know of their successor. */
+  /** Leaders that were seen unaware of their successor. */
   readonly #deposed = new Map<PeerId, Succession>()
 
   constructor(readonly world: Scene, readonly env: SimEnv, readonly pd: PdClient, readonly replicas: () => readonly Replica[]) {
     this.#random = world.random.fork('replica-prober')
   }
 
-  /** Until the cluster is healed. */
+  /** Runs until the cluster is healed. */
   start(): void {
     this.world.scheduler.after(this.#random.exponential(meanMs), () => {
       if (this.world.isHealed) return
@@ -83,12 +83,12 @@ export class ReplicaProber {
 
   #withNow(use: (ts: Ts) => void): void { this.pd.tso(1).then(use, (error: unknown) => { ignore(error, 'PD may be down') }) }
 
-  /** A successor rarely commits within the moment in which that would show, so the promise itself is judged. */
+  /** Checks a deposed leader's safe timestamp directly, because a successor rarely commits in time for a read to expose the bug. */
   #checkDeposed(leaders: readonly Replica[]): void {
     for (const { host, info: { region, peerId, term } } of leaders) {
       const successors = leaders.filter(({ info }) => info.region.regionId === region.regionId && info.term > term)
       if (successors.length === 0) continue
-      // What they know, they may have told it.
+      // A safe timestamp that a successor has reached too may have come from the successor, and is valid.
       const isOwn = successors.every(one => one.host.safeTs(region) < host.safeTs(region))
       const known = this.#deposed.get(peerId)
       if (known === undefined || known.term <= term) {
@@ -145,7 +145,7 @@ export class ReplicaProber {
 const without = (rows: readonly string[], others: readonly string[]): string =>
   rows.filter(row => !others.includes(row)).map(row => row.slice(0, 200)).join(' ') || 'nothing'
 
-/** undefined: the region holds no key of a transaction. */
+/** Undefined if the region holds no transactional key. */
 function rangeIn({ region }: PeerInfo): typeof txnRange | undefined {
   const start = compareBytes(region.startKey, txnRange.start) > 0 ? region.startKey : txnRange.start
   const end = endWithin(txnRange.end, region)

@@ -16,7 +16,7 @@ import type { Times } from './times.js'
 
 export interface LetterBox { keep(to: StoreId, envelope: RaftEnvelope): void }
 
-/** What machines, clients and operators know of the world that they are in. */
+/** The view that simulated machines, clients and administrators have of their world. */
 export interface Scene {
   readonly plan: ClusterPlan
   readonly random: SimRandom
@@ -27,17 +27,17 @@ export interface Scene {
   readonly oracles: ClusterOracles
   readonly nemesis: Nemesis
   readonly secret: ClusterSecret
-  /** One for each machine of PD: the founders, then the spare ones. */
+  /** One per PD machine: the founders, then the spares. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]
   readonly keys: readonly string[]
-  /** Of transactions. */
+  /** The keys of the transaction workload. */
   readonly txnKeys: readonly string[]
   readonly isHealed: boolean
   readonly clients: readonly { stir(): void }[]
   readonly storeHosts: readonly { readonly node: SimNode; readonly identity: { readonly storeId: StoreId } | undefined }[]
   readonly mortals: { act(client: KarstClient): Promise<void> }
-  /** Of stores, and of members of PD: what they sent, to be delivered late. */
+  /** Messages sent by stores and by PD members, kept for late redelivery. */
   readonly letters: LetterBox
   readonly pdLetters: LetterBox
   nextValue(): number

@@ -7,7 +7,7 @@ import type { Scene } from './scene.js'
 
 type Wish = readonly [action: string, scheduler: string]
 
-/** Somebody adds, pauses and removes schedulers, and scatters regions. In the end the default ones run, and have to come to rest. */
+/** Adds, pauses and removes schedulers, and scatters regions, at random. At the end it restores the defaults, which must converge. */
 export class Schedulers {
   readonly #scene: Scene
   readonly #pd: PdClient
@@ -54,7 +54,7 @@ export class Schedulers {
     void answer.catch((error: unknown) => { note('refused', String(error)) }).then(() => { this.#asking-- })
   }
 
-  /** What is not as in a new cluster yet; it is asked for. @param state  of PD's leader */
+  /** Requests a return to the default schedulers, and describes what is still missing. @param state  the PD leader's */
   mistake(state: SchedulingState): string | undefined {
     if (this.#scene.plan.schedulersMs === 0) return undefined
     if (this.#asking > 0) return 'PD has not answered about its schedulers'

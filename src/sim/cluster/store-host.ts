@@ -18,18 +18,18 @@ import type { Scene } from './scene.js'
 
 const firstPort = 20_160
 
-/** Node's own class: a signal that never fires is asked for once, outside of runs. */
+/** Created once, outside any run, because AbortController is Node's own class. */
 const never = new AbortController().signal
 
-/** A store's machine: what a StoreAssembly stands on, each time it starts. server/store-node is its twin. */
+/** A store's machine, which starts a StoreAssembly on each boot. It is the simulated counterpart of server/store-node. */
 export class StoreHost {
   #assembly: StoreAssembly | undefined
-  /** As they are, without noise. */
+  /** The underlying links, without injected faults. */
   links: RaftLinks | undefined
-  /** A new store lives at a new address: PD does not give an address away twice. */
+  /** Gives each new store a new port, because PD does not let two stores share an address. */
   #generation = 0
 
-  /** @param zone  where the machine stands */
+  /** @param zone  the machine's zone label */
   constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly zone: string) {}
 
   get store(): StoreApi | undefined { return this.#assembly?.store }
@@ -37,7 +37,7 @@ export class StoreHost {
   get address(): string { return `${this.node.name}:${firstPort + this.#generation}` }
   safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region) ?? tsZero }
 
-  /** The process is gone. Others still know who it was. */
+  /** Called when the process has ended. The identity stays available. */
   ended(): void { if (this.#assembly !== undefined) this.#assembly.store = undefined }
 
   boot(): void {
@@ -46,7 +46,7 @@ export class StoreHost {
     this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
   }
 
-  /** The disk is lost, and with it the name. */
+  /** Wipes the disk, and with it the store's identity. */
   wipe(): void {
     this.#assembly = undefined
     this.#generation++
@@ -76,7 +76,7 @@ export class StoreHost {
     await assembly.join()
   }
 
-  /** A damaged log does not open. The operator does as he is told (server/data/storage.ts): an empty disk, and a new name. */
+  /** If the log is corrupt, follows the advice in server/data/storage.ts and starts a new store on an empty disk. */
   #openLog(env: SimEnv): RaftLog {
     const { world, disk, node } = this
     const open = (): RaftLog => disk.openLog(env, error => { world.fatal(node, env, error) })

@@ -2,7 +2,7 @@ import { OracleFailure } from '../failure.js'
 
 const file = 'sim/cluster/times.ts'
 
-/** Timestamps: each one once, and each greater than all that were known when it was asked for. */
+/** Checks that timestamps are unique, and greater than all that were issued before the request started. */
 export class Times {
   highest = 0n
   #count = 0

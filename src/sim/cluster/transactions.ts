@@ -34,20 +34,20 @@ const file = 'sim/cluster/transactions.ts'
 const timeoutMs = 4_000
 const balance = 100
 const napMeanMs = 1_500
-/** Between two transactions that come late, and how late they come. */
+/** The mean interval between late transactions, and their maximum delay. */
 const lateEveryMs = 2_500
 const lateMsMax = 12_000
-/** After its time to live, until somebody has seen to a lock. */
+/** How long a lock may remain after its TTL has expired. */
 const lockMsMax = 15_000
 
-/** The client's process ends at this point; what it has sent is on its way. */
+/** Simulates a client crash. Requests that it has already sent are still delivered. */
 class ClientDied extends Error {
   override readonly name = 'ClientDied'
 }
 
 interface Machine { readonly node: SimNode; readonly env: SimEnv; readonly client: TxnClient }
 
-/** Every call is a process of its own: ids are not used again after an unknown outcome. */
+/** Gives each call its own process id, because an id must not be reused after an unknown outcome. */
 class LinesInOrder implements TxnHistory {
   readonly lines: TxnLine[] = []
   #process = 0
@@ -61,7 +61,7 @@ class LinesInOrder implements TxnHistory {
   }
 }
 
-/** Machines whose clients read and write in transactions of all kinds, and die in the middle of them. */
+/** Clients that run all kinds of transactions and crash in the middle of them. */
 export class Transactions {
   readonly #history = new LinesInOrder()
   readonly #book = new RecordBook()
@@ -104,7 +104,7 @@ export class Transactions {
     if (death > 0 && !this.world.isHealed && this.#random.chance(death)) throw new ClientDied()
   }
 
-  /** Longer than its locks live, and often than what it has read is kept: others decide, and forget what they have decided. */
+  /** Sleeps past the lock TTL, and often past the GC life time, so that others roll the transaction back and GC removes the evidence. */
   async #nap(env: SimEnv): Promise<void> {
     if (this.world.isHealed || !this.#random.chance(this.world.plan.transactions.nap)) return
     await new Promise<void>(resolve => { env.setTimer(this.#random.exponential(napMeanMs), resolve) })
@@ -127,7 +127,7 @@ export class Transactions {
 
   stop(): void { this.#isStopped = true }
 
-  /** Else one request has all of a transaction, until somebody splits its region. */
+  /** Splits the keys at the start. Otherwise each transaction would fit in one request until a split happened by chance. */
   #cut(): void {
     const { txnKeys } = this.world
     const key = engineKeyOf(txnKeys[txnKeys.length >>> 1]!)
@@ -136,7 +136,7 @@ export class Transactions {
     this.world.askPd({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [key] })
   }
 
-  /** A transaction is rolled back by a visitor, and its prewrite arrives when the record of that may have been collected. */
+  /** Rolls a transaction back from outside, and sends its prewrite when the rollback record may have been collected. */
   #beginLate(): void {
     const { client } = this.#clients[0]!
     this.#once(this.#random.exponential(lateEveryMs), async () => {
@@ -149,7 +149,7 @@ export class Transactions {
     })
   }
 
-  /** Not repeated when the cluster fails it, or its client dies. */
+  /** Runs `act` once, without a retry if it fails or its client crashes. */
   #once(afterMs: number, act: () => Promise<void>): void {
     const attempt = (): Promise<void> => act().catch((error: unknown) => {
       if (!(error instanceof TxnFailed) && !isTrouble(error)) throw error
@@ -189,9 +189,9 @@ export class Transactions {
   }
 
   /**
-   * Nobody dies any more: calls end, whoever finds a lock sees to it when its time is over, and everything can be read.
+   * After the faults: checks that all calls end, that expired locks can be resolved, and that everything is readable.
    *
-   * @param pass  lets the cluster go on for a moment
+   * @param pass  advances the simulation a little
    */
   async settle(leaders: () => readonly LedRange[], pass: () => Promise<void>): Promise<void> {
     if (!this.hasAny) return
@@ -237,7 +237,7 @@ export class Transactions {
     throw new OracleFailure('transactions have snapshots (strict snapshot isolation)', 'verify/isolation', text, regions)
   }
 
-  /** Committed, failed, unknown: for who wants to know whether anything has happened. */
+  /** Committed, failed and unknown transactions. */
   get counts(): Readonly<Record<'ok' | 'fail' | 'info', number>> {
     const counts = { ok: 0, fail: 0, info: 0 }
     for (const { type } of this.#history.lines) if (type !== 'invoke') counts[type]++

@@ -16,8 +16,8 @@ const rawMode = 0x72
 const everything = { start: new Uint8Array(0), end: new Uint8Array(0) }
 
 /**
- * A second opinion on what may go, which shares nothing with mvcc/gc.ts: a reader at the safe point or above may ask for all that is
- * above it, and for the newest change at or below it, unless that says that there is nothing.
+ * An independent model of what GC must keep, which shares no code with mvcc/gc.ts. A reader at or above the safe point may need
+ * every version above it, and the newest version at or below it unless that is a delete.
  */
 class Readable {
   readonly #safePoint: Ts
@@ -25,7 +25,7 @@ class Readable {
 
   constructor(safePoint: Ts) { this.#safePoint = safePoint }
 
-  /** Rows of CF write in order. */
+  /** Call it with the rows of CF write in key order. */
   has({ key, value }: Row): boolean {
     if (readTs(key, key.length - tsBytes) > this.#safePoint) return true
     const write = decodeWrite(value)
@@ -36,7 +36,7 @@ class Readable {
   }
 }
 
-/** A leader's engine, and what it leads. */
+/** A leader's engine and its region's range. */
 export interface LedRange {
   readonly engine: EngineReader
   readonly start: Uint8Array
@@ -44,24 +44,24 @@ export interface LedRange {
 }
 
 /**
- * All versions that any store ever had, for who judges transactions: the stores forget. And what they may forget: nothing that somebody
- * reads at the safe point or above.
+ * Records every version that any store has written, because GC removes versions that the transaction checker needs. Also checks
+ * that GC keeps everything readable at or above the safe point.
  */
 export class VersionBook {
   readonly #writes = new Map<string, Row>()
   readonly #values = new Map<string, Uint8Array>()
-  /** The highest that anybody has heard of. */
+  /** The highest safe point that any node knows. */
   safePoint = tsZero
 
-  /** A row as an engine gets it. */
+  /** Called for each row written to an engine. */
   onPut(cf: Cf, key: Uint8Array, value: Uint8Array): void {
     if (cf === Cf.Write && !this.#replacesCollected(key, value)) this.#writes.set(toHex(key), { key, value })
     else if (cf === Cf.Default && key[0] !== rawMode) this.#values.set(toHex(key), value)
   }
 
   /**
-   * A calculated commit timestamp may be another transaction's start. When that is rolled back after the version was collected, the
-   * rollback takes its key. In the place of a version that may still be read, it is a lost write.
+   * A computed commit timestamp can equal another transaction's start timestamp. If that transaction rolls back after GC
+   * removed the version, the rollback record reuses its key, which is harmless. Overwriting a readable version is a lost write.
    */
   #replacesCollected(key: Uint8Array, value: Uint8Array): boolean {
     const before = this.#writes.get(toHex(key))
@@ -74,7 +74,7 @@ export class VersionBook {
   get writes(): readonly Row[] { return [...this.#writes.values()].sort((left, right) => compareBytes(left.key, right.key)) }
   valueAt(key: Uint8Array): Uint8Array | undefined { return this.#values.get(toHex(key)) }
 
-  /** Leaders have all that a reader may still ask for. */
+  /** Checks that the leaders hold every version that is still readable. */
   checkKept(leaders: readonly LedRange[], regions: readonly number[]): void {
     const readable = new Readable(this.safePoint)
     const kept = this.writes.filter(row => readable.has(row) && isData(decodeWrite(row.value)))
@@ -92,7 +92,7 @@ export class VersionBook {
   }
 }
 
-/** Equal for replicas that show the same to everybody who reads at the safe point or above, whatever each of them has collected. */
+/** A hash that is equal for replicas that return the same results at or above the safe point, whatever each has collected. */
 export function visibleHash(engine: MemEngine, { start, end }: Omit<LedRange, 'engine'>, safePoint: Ts): number {
   const readable = new Readable(safePoint)
   let hash = 0
@@ -107,7 +107,7 @@ export function visibleHash(engine: MemEngine, { start, end }: Omit<LedRange, 'e
   return hash >>> 0
 }
 
-/** Rows of CF default that no commit record and no lock speaks of: nobody would ever delete them. */
+/** Finds a row of CF default that no commit record or lock refers to, and that GC would therefore never delete. */
 export function leakedValue(engine: EngineReader): string | undefined {
   const owned = new Set<string>()
   const all = { ...everything, rowsMax: 1e6, bytesMax: Infinity }

@@ -15,22 +15,22 @@ import type { SimNode } from '../sim-env.js'
 import type { Scene } from './scene.js'
 
 const file = 'sim/cluster/watcher.ts'
-/** Of a healed cluster. */
+/** How far the watch may lag once the cluster is healed. */
 const behindMsMax = 15_000
 const againMs = 200
 
 /**
- * Watches all that transactions commit, from before the first of them on, with the client library. It is slow at times, and leaves to go on
- * from where it was. What it was told is compared with all that the stores ever had.
+ * Watches all commits with the client library, starting before the first transaction. It sometimes stalls, and sometimes closes
+ * the watch and resumes. The changes it receives are compared with the full version history.
  */
 export class Watcher {
   readonly #client: KarstClient
   readonly #random: SimRandom
   #told: Change[] = []
-  /** What it had heard, each time that it had to begin again. */
+  /** The changes received before each forced restart. */
   readonly #earlier: { readonly told: readonly Change[]; readonly fromTs: bigint; readonly mark: bigint }[] = []
   #watch: Watch | undefined
-  /** Where it began, and up to where it has heard all. */
+  /** The start timestamp, and the timestamp up to which all changes have been received. */
   #fromTs = 0n
   #mark = 0n
 
@@ -40,12 +40,12 @@ export class Watcher {
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): ReturnType<typeof openChannel> => openChannel({ env, address, hello })
     const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor: open, deadlineMs: 3_000 })
-    // Its barrier moves three times a minute: with it, hardly anything is collected within a run.
+    // Most runs disable the watch's GC barrier. It advances only three times a minute, so almost nothing would be collected.
     if (this.#random.chance(0.75)) pd.setGcBarrier = () => Promise.reject(new Error('this watcher holds nothing back'))
     this.#client = new KarstClient({ env, pd, openChannel: open })
   }
 
-  /** @param begun  when it is certain to hear what comes */
+  /** @param begun  called once the watch is sure to receive all later commits */
   start(begun: () => void): void {
     const env = this.node.env!
     const follow = async (): Promise<void> => {
@@ -71,7 +71,7 @@ export class Watcher {
     }
   }
 
-  /** PD could not be asked to keep what it needs: it has missed some. */
+  /** Restarts from the safe point after GC has overtaken the watch, which happens when its barrier could not be set. */
   #beginAgain(safeTs: bigint): void {
     if (safeTs <= this.#mark) {
       const text = `it is at ${this.#mark}, and old versions are collected up to ${safeTs}`
@@ -83,10 +83,10 @@ export class Watcher {
     this.#fromTs = this.#mark = safeTs
   }
 
-  /** For some changes, or a while. */
+  /** Consumes a random number of changes, and then closes the watch. */
   async #follow(): Promise<void> {
     const last = this.#told.at(-1)
-    // A mark tells as much as the last change, or more.
+    // Resume from the last change or the resolved timestamp, whichever is later.
     const from: WatchOptions['from'] = last !== undefined && last.commitTs > this.#mark ? last : this.#mark
     const watch = this.#watch = this.#client.watch({ prefix: 't', from })
     let left = this.#random.below(60)
@@ -117,9 +117,9 @@ export class Watcher {
   #pause(ms: number): Promise<void> { return new Promise(resolve => { this.node.env!.setTimer(ms, resolve) }) }
 
   /**
-   * Until it has heard all there is.
+   * Waits until the watch has received every commit.
    *
-   * @param pass  lets the cluster go on for a moment
+   * @param pass  advances the simulation a little
    */
   async settle(versions: () => readonly StoredVersion[], pass: () => Promise<void>): Promise<void> {
     const untilMs = this.world.scheduler.now + behindMsMax

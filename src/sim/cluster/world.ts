@@ -59,11 +59,11 @@ const wallClocksAgreeMs = 1_000
 const file = 'sim/cluster/world.ts'
 const lookMs = 120
 const sparePds = 2
-/** A bound on what may be under way; a cluster of this size has a tenth of it. */
+/** Bounds that detect leaks. A cluster of this size needs a tenth of them. */
 const pendingEventsMax = 200_000
 const openStreamsMax = 2_000
 
-/** Fail-points that are passed in every turn are no steps. */
+/** Fail-points that are hit in every turn do not count as steps for `Nemesis.onStep`. */
 const everyTurn = /^store\.(before|after)-(append|apply)$|^store\.durable$/
 const isStep = ({ kind }: LogOp): boolean => kind === 'state' || kind === 'reset' || kind === 'remove'
 const stepOf = (op: LogOp, isPd: boolean): string => {
@@ -71,7 +71,7 @@ const stepOf = (op: LogOp, isPd: boolean): string => {
   return `${isPd ? 'pd' : 'store'} log ${op.kind} ${state ?? ''}`
 }
 
-/** PD, stores and clients on simulated machines, with the wire between them. */
+/** PD, stores and clients on simulated machines, and the network between them. */
 export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly scheduler: Scheduler
   readonly links: Links
@@ -95,14 +95,14 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly replicaProber: ReplicaProber
   readonly mortals: ClientCrashes = new ClientCrashes(this)
   readonly transactions: Transactions
-  /** Where there are transactions. */
+  /** Present only in runs with transactions. */
   readonly watcher: Watcher | undefined
   readonly letters: DelayedMessages
   readonly pdLetters: DelayedMessages
   readonly #operatorPd: PdClient
   readonly secret = clusterSecretOf('the secret of the simulated cluster')
   isHealed = true
-  /** When a member of PD was last seen to hold a store for slow. */
+  /** When a PD member was last seen to have a store marked as slow. */
   slowStoreAtMs: number | undefined
   /** Log lines above 'info'. */
   readonly complaints: string[] = []
@@ -170,7 +170,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
   nextValue(): number { return ++this.#value }
 
-  /** A machine for whoever uses the cluster from outside; cuts of the network may strike it, too. */
+  /** Adds a machine for an external client. Network partitions can affect it too. */
   addGuest(name: string): SimNode {
     this.#guests.push(name)
     return this.#machine(name)
@@ -204,14 +204,14 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     return createPdClient({ env, addresses: this.pdAddresses, deadlineMs: 2_000, channelFor })
   }
 
-  /** Machines on, nothing wrong yet. */
+  /** Starts all machines, before the fault phase. */
   boot(): void {
     this.nemesis.atBirth(this.plan.birthKills)
     for (const host of [...this.pdHosts, ...this.storeHosts]) host.boot()
     this.#lookLater()
   }
 
-  /** From here on anything may fail. */
+  /** Starts the faults and the workloads. */
   startFaults(): void {
     this.isHealed = false
     const { stallChance, stallMeanMs, slowReadChance } = this.plan.disk
@@ -258,7 +258,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     throw new OracleFailure('what is under way has a bound', file, `${pending} events, ${openStreams} streams`)
   }
 
-  // What the cluster is like
+  // --- cluster state -----------------------------------------------------------------------------------------------
 
   /** The newest leader of each region, as the stores see it. */
   leaders(): readonly PeerInfo[] {
@@ -271,7 +271,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     return [...best.values()]
   }
 
-  /** What a leader has of its region, in its engine. */
+  /** The engine and range of each region's leader. */
   ledRanges(): readonly LedRange[] {
     return this.leaders().flatMap(({ region, peerId }) => {
       const host = this.infos().find(({ info }) => info.peerId === peerId)?.host
@@ -301,9 +301,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
   }
 
-  // Ends of processes
+  // --- process exits -----------------------------------------------------------------------------------------------
 
-  /** A promise of a node's process. */
+  /** Treats a rejection of `work` as a fatal error of the node's process. */
   watch(node: SimNode, env: SimEnv, work: Promise<unknown>): void {
     work.catch((error: unknown) => {
       if (env.isDead && !(error instanceof OracleFailure)) return
@@ -311,7 +311,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
   }
 
-  /** The process ends itself. Its disk keeps what a kill would have left; it comes back later. */
+  /** The process exits on a fatal error. Its disk is left as after a kill, and it restarts later. */
   fatal(node: SimNode, env: SimEnv, error: unknown): void {
     if (env.isDead) return
     const isDisk = error instanceof StorageError &&
@@ -369,7 +369,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     return host?.node.endedAt === undefined ? 0 : this.scheduler.now - host.node.endedAt
   }
 
-  // FaultTargets
+  // --- FaultTargets ------------------------------------------------------------------------------------------------
 
   #storeHost(node: SimNode): StoreHost | undefined { return this.storeHosts.find(host => host.node === node) }
   diskOf(node: SimNode): SimDisk | undefined { return [...this.storeHosts, ...this.pdHosts].find(host => host.node === node)?.disk }
@@ -385,13 +385,13 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   leadingPd(): SimNode | undefined { return this.pdHosts.find(host => host.node.isAlive && host.pd?.isLeader === true)?.node }
 
-  /** A disk may be lost when every region has three voters on machines that are there and agree on who they are. */
+  /** A disk may be wiped only while every region has at least three voters that are running, up to date and at the same epoch. */
   mayWipe(node: SimNode): boolean {
     if (this.#storeHost(node) === undefined || this.storeHosts.some(host => !host.node.isAlive || host.store === undefined)) return false
     if (this.storeHosts.some(({ disk }) => disk.isLogDamaged || disk.rot?.isThere === true)) return false
     const infos = this.infos().map(({ info }) => info)
     const leaders = this.leaders()
-    // A region without a leader says nothing of who is missing.
+    // Without a leader, a region's membership is unknown.
     if (tilingMistake(leaders.map(({ region }) => region)) !== undefined) return false
     return leaders.every(({ region }) => region.peers.length >= 3 && region.peers.every(peer => {
       const info = infos.find(one => one.peerId === peer.peerId)
@@ -401,7 +401,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   wipe(node: SimNode): void { this.#storeHost(node)?.wipe() }
 
-  // Verdicts
+  // --- verdicts ----------------------------------------------------------------------------------------------------
 
   afterEvent(): void {
     if (this.#failure === undefined) {
@@ -411,7 +411,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     throw this.#failure as Error
   }
 
-  /** An oracle's finding must not be caught by the code it watches. */
+  /** Records an oracle's failure instead of throwing it, so that the code under test cannot catch it. */
   guarded(run: () => void): void {
     try {
       run()

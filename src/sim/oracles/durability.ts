@@ -6,7 +6,7 @@ import type { LogView } from './raft-safety.js'
 
 const file = 'sim/oracles/durability.ts'
 
-/** Persist before you speak (Ongaro §3.8): judged when a message leaves, against what would survive a crash right then. */
+/** Checks that state is durable before a response promises it (Ongaro §3.8), against what would survive a crash at the time of sending. */
 export function checkPromise(node: string, regionId: RegionId, message: Message, durable: LogView): void {
   if (message.reject) return
   const { type, term } = message
@@ -20,7 +20,7 @@ export function checkPromise(node: string, regionId: RegionId, message: Message,
     fail(`answers in term ${term}, durable is ${hard === undefined ? 'nothing' : `term ${hard.term}`}`)
     return
   }
-  // A later term has replaced what was promised: the answer is late, not wrong.
+  // A later term has superseded the promise, so the response is late but not wrong.
   if (hard.term > term) return
   if (type === MessageType.VoteResponse && hard.vote !== message.to) {
     fail(`votes for ${message.to} in term ${term}, durable is a vote for ${hard.vote}`)

@@ -5,25 +5,27 @@ import { OracleFailure } from '../failure.js'
 
 const file = 'sim/oracles/leases.ts'
 
-/** Who leads a region now, or believes so. */
+/** A peer that may consider itself the region's leader. */
 export interface LeaseClaim {
   readonly node: string
   readonly term: number
-  /** Would it answer a read right now without asking anybody? */
+  /** True if it would serve a read from its lease now. */
   readonly mayRead: boolean
 }
 
 interface RegionVoices {
-  /** peer → the last leader that it answered. Answers to heartbeats leave at once: what they say is true at that moment. */
+  /** peer → the last leader it responded to. Heartbeat responses are sent at once, so the time is accurate. */
   readonly heard: Map<number, { readonly term: number; readonly leader: number; readonly atMs: number }>
-  /** `peer:term` of candidates that their leader chose: they pass every guard, and their leader has given its lease up. */
+  /** `peer:term` of transfer targets. They bypass the vote guard, and their leader has given up its lease. */
   readonly chosen: Set<string>
 }
 
 /**
- * Leases against elections. A voter that has answered a leader gives its vote to nobody else for as long as that answer may
- * be part of a lease, whatever it went through since (restarts, other terms, another start of the same peer); and nobody is
- * elected while another may still read. The second follows from the first, and is seen where the first cannot be.
+ * Checks leases against elections:
+ * - A voter that has responded to a leader votes for no other peer while that response may support a lease, even across
+ *   restarts and term changes.
+ * - No peer is elected while another may still serve lease reads. This follows from the first rule, but catches cases in which
+ *   that one cannot be observed.
  */
 export class LeaseWatch {
   readonly #regions = new Map<number, RegionVoices>()
@@ -58,7 +60,7 @@ export class LeaseWatch {
       `${Math.round(nowMs - last.atMs)} ms after it answered peer ${last.leader}, leader of term ${last.term}`, [regionId])
   }
 
-  /** @param leaderTerm highest term in which anyone was seen to lead */
+  /** @param leaderTerm  the highest term in which a leader has been seen */
   checkClaims(regionId: number, leaderTerm: number, claims: Iterable<LeaseClaim>): void {
     for (const { node, term, mayRead } of claims) {
       if (!mayRead || term >= leaderTerm) continue

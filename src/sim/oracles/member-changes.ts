@@ -8,13 +8,13 @@ const noContext = { context: new Uint8Array(0) }
 interface Change {
   readonly index: LogIndex
   readonly term: number
-  /** Of the members that have to agree. */
+  /** The configuration version of the members whose quorum is required. */
   readonly confVer: number
 }
 
 /**
- * Commits of changes of members, told when the first message speaks of each: soon after, the members are others, and who looks then
- * no longer sees whose consent was needed.
+ * Reports the commit of each membership change at the first message that mentions it. The members change soon afterwards, and a
+ * later check could no longer tell which quorum was required.
  */
 export class ChangeWatch {
   readonly #open = new Map<RegionId, Change[]>()
@@ -40,10 +40,10 @@ export class ChangeWatch {
     else if (!known.some(one => one.index === change.index && one.term === change.term)) known.push(change)
   }
 
-  /** When the change of these members came into a log: from then on no leader can take it back. */
+  /** When the change from this configuration was first appended to a log. From then on no leader can withdraw it. */
   begunMs(regionId: RegionId, confVer: number): number | undefined { return this.#begun.get(`${regionId}/${confVer}`)?.atMs }
 
-  /** @returns what a leader of `term` has committed by now, each once */
+  /** @returns the changes that the leader of `term` has committed since the last call */
   committed(regionId: RegionId, commit: LogIndex, term: number): readonly Change[] {
     const open = this.#open.get(regionId)
     if (open === undefined) return []

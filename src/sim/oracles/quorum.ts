@@ -5,7 +5,7 @@ import type { LogView } from './raft-safety.js'
 
 const file = 'sim/oracles/quorum.ts'
 
-/** Who says it, and what would survive a crash of each member now; undefined: that member is lost and may have agreed. */
+/** The claiming node, and what each member would keep after a crash now. Undefined means that the member is lost and may have agreed. */
 export interface QuorumView {
   readonly node: string
   readonly regionId: RegionId
@@ -13,7 +13,7 @@ export interface QuorumView {
   durableOf(id: number): LogView | undefined
 }
 
-/** A majority of each half of the configuration (Ongaro §4.3). */
+/** Requires a majority of each half of the configuration (Ongaro §4.3). @returns who agreed, if that is too few */
 function missing(conf: ConfState, agrees: (id: number) => boolean): string | undefined {
   for (const half of [conf.voters, conf.votersOutgoing]) {
     if (half.length === 0) continue
@@ -30,7 +30,7 @@ function isKept(log: LogView | undefined, regionId: RegionId, index: number, ter
   return shape.truncatedIndex >= index || log.term(regionId, index as never) === term
 }
 
-/** Committed means: durable on a majority. Judged when a leader moves its commit index to (index, term). */
+/** Checks that an entry is durable on a majority when a leader advances its commit index to it. */
 export function checkCommitQuorum(view: QuorumView, index: number, term: number, leaderTerm: number): void {
   if (term !== leaderTerm) {
     throw new OracleFailure('a leader counts replicas only of entries of its own term', file,
@@ -43,7 +43,7 @@ export function checkCommitQuorum(view: QuorumView, index: number, term: number,
   }
 }
 
-/** A leader was elected by durable votes of a majority. Judged when it begins to lead. */
+/** Checks that a new leader has durable votes from a majority. */
 export function checkElectionQuorum(view: QuorumView, peer: number, term: number): void {
   const voted = (id: number): boolean => {
     const log = view.durableOf(id)
@@ -58,11 +58,11 @@ export function checkElectionQuorum(view: QuorumView, peer: number, term: number
   }
 }
 
-/** A heartbeat tells a follower to commit only what it is known to hold; beyond that its log may differ. */
+/** Checks that a heartbeat commits only entries that the follower holds. Beyond those, the follower's log may differ. */
 export function checkHeartbeat(view: Omit<QuorumView, 'conf'>, message: Message, own: LogView): void {
   const { to, commit } = message
   const term = own.term(view.regionId, commit)
-  // Compacted away here: it was applied long ago.
+  // An entry that the leader has compacted was applied long ago.
   if (commit === 0 || term === undefined || isKept(view.durableOf(to), view.regionId, commit, term)) return
   throw new OracleFailure('a heartbeat commits only what the follower holds', file,
     `region ${view.regionId}: ${view.node} tells peer ${to} that ${commit} (term ${term}) is committed, which peer ${to} does not hold`,

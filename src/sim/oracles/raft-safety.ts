@@ -8,7 +8,7 @@ import { hashBytes } from '../trace.js'
 
 const file = 'sim/oracles/raft-safety.ts'
 
-/** The part of a log that the oracles read. RegionIndex (what is durable) has it as well. */
+/** The part of a log that the oracles read. RegionIndex, which models the durable state, implements it too. */
 export type LogView = Pick<RaftLog, 'region' | 'term'>
 
 export type FullLogView = LogView & Pick<RaftLog, 'entries'>
@@ -16,17 +16,17 @@ export type FullLogView = LogView & Pick<RaftLog, 'entries'>
 interface Commit {
   readonly term: number
   readonly hash: number
-  /** Term of the node that was first seen to know of it: it was committed in this term or before. */
+  /** The term of the first node seen to have it committed. It was committed in this term or an earlier one. */
   readonly seenInTerm: number
   readonly node: string
 }
 
 interface RegionHistory {
-  /** term → who leads it */
+  /** term → its leader */
   readonly leaders: Map<number, { readonly peer: number; readonly node: string }>
-  /** `peer:term` → voted for */
+  /** `peer:term` → the candidate it voted for */
   readonly votes: Map<string, number>
-  /** `peer:term` → end of the log with which it asked for votes */
+  /** `peer:term` → the last log position in its vote request */
   readonly candidates: Map<string, { readonly index: number; readonly logTerm: number }>
   /** index → term → entry */
   readonly entries: Map<number, Map<number, { readonly hash: number; readonly previousTerm: number; readonly node: string }>>
@@ -38,8 +38,8 @@ interface RegionHistory {
 }
 
 /**
- * Raft's promises (Ongaro fig. 3.2), judged from what nodes write into their logs and what they send: nothing is asked of
- * the nodes themselves. One history of every region for the whole run, over all crashes.
+ * Checks Raft's safety properties (Ongaro fig. 3.2) from what nodes write to their logs and send, without querying the nodes.
+ * It keeps one history per region for the whole run, across crashes.
  */
 export class RaftSafety {
   readonly #regions = new Map<number, RegionHistory>()
@@ -56,12 +56,12 @@ export class RaftSafety {
 
   get regionIds(): readonly number[] { return [...this.#regions.keys()] }
   committed(regionId: number): number { return this.#regions.get(regionId)?.committed ?? 0 }
-  /** Highest term in which anyone was seen to lead. */
+  /** The highest term in which a leader has been seen. */
   leaderTerm(regionId: number): number { return this.#regions.get(regionId)?.leaderTerm ?? 0 }
 
-  /** A node's log is about to be given these operations. A follower drops entries only where they conflict (Ongaro §3.5). */
+  /** Called before `ops` are applied to a node's log. Checks that a follower drops entries only on a conflict (Ongaro §3.5). */
   beforeLog(node: string, ops: readonly LogOp[], log: LogView): void {
-    /** Regions that this very batch has written entries of. */
+    /** The last index that this batch has written so far, per region. */
     const ends = new Map<number, number>()
     for (const op of ops) {
       if (op.kind === 'reset' || op.kind === 'remove') this.of(op.regionId).wroteIn.delete(node)
@@ -98,14 +98,14 @@ export class RaftSafety {
       fail('committed entries are never replaced', `replaces index ${conflict.index}, it had committed ${hardState!.commit}`)
     }
     const last = entries[entries.length - 1]!.index
-    // Two leaders between two writes may have put back what the first one changed.
+    // If two leaders were in office between two writes, the second may have restored what the first replaced.
     if (conflict === undefined && last < lastIndex && had.terms < 2) {
       fail('entries are dropped only where they conflict', `had entries up to ${lastIndex} and cuts them to ${last}; ` +
         `those from ${first} on are the same`)
     }
   }
 
-  /** A node's log was given these operations and shows them already. */
+  /** Called after `ops` have become visible in a node's log. */
   onLog(node: string, ops: readonly LogOp[], log: FullLogView): void {
     for (const op of ops) {
       if (op.regionId === 0) continue
@@ -138,7 +138,7 @@ export class RaftSafety {
     }
   }
 
-  /** A configuration change enters a log for the first time: the one before it must be committed (Ongaro §4.1). */
+  /** Called when a configuration change first appears in any log. The previous change must be committed (Ongaro §4.1). */
   #onChangeBorn(node: string, regionId: RegionId, change: Entry, log: FullLogView): void {
     const low = Math.max(this.committed(regionId), log.region(regionId)?.truncatedIndex ?? 0) + 1
     if (low >= change.index) return
@@ -157,7 +157,7 @@ export class RaftSafety {
     }
   }
 
-  /** @param state what a node holds to be committed, written or known */
+  /** @param state  the term and commit index that a node has written or holds in memory */
   onCommit(node: string, regionId: RegionId, state: { readonly term: number; readonly commit: number },
     log: FullLogView): void {
     const region = this.of(regionId)
@@ -184,7 +184,7 @@ export class RaftSafety {
     if (state.commit > region.committed) region.committed = state.commit
   }
 
-  /** A message leaves a node whose log is `log`. @returns a term when it shows, for the first time, that the sender leads in it */
+  /** Checks an outgoing message. @returns the term if the message is the first evidence that the sender leads in it */
   onSent(node: string, regionId: number, message: Message, log: LogView): number | undefined {
     switch (message.type) {
       case MessageType.Append:
@@ -205,12 +205,12 @@ export class RaftSafety {
     }
   }
 
-  /** Nobody votes for a log that is older than its own (Ongaro §3.6.1). */
+  /** Checks that a peer does not vote for a log that is older than its own (Ongaro §3.6.1). */
   #checkUpToDate(node: string, regionId: RegionId, { from, to, term }: Message, log: LogView): void {
     const asked = this.of(regionId).candidates.get(`${to}:${term}`)
     const last = log.region(regionId)?.lastIndex ?? 0
     const lastTerm = log.term(regionId, last as LogIndex) ?? 0
-    // The one it voted for may have won meanwhile, and have written here.
+    // The candidate may have won in the meantime and appended to this log.
     if (asked === undefined || lastTerm >= term) return
     if (asked.logTerm > lastTerm || (asked.logTerm === lastTerm && asked.index >= last)) return
     throw new OracleFailure('nobody votes for a log that is older than its own', file, `region ${regionId} term ${term}: peer ${from} ` +
@@ -228,7 +228,7 @@ export class RaftSafety {
     votes.set(key, to)
   }
 
-  /** @returns is that new? */
+  /** @returns true if this leader was not known yet */
   onLeader(node: string, regionId: number, peer: number, term: number): boolean {
     const region = this.of(regionId)
     const before = region.leaders.get(term)
@@ -243,7 +243,7 @@ export class RaftSafety {
     return true
   }
 
-  /** Does a new leader's log hold everything that was committed in earlier terms? (Ongaro §3.6.3) */
+  /** Checks that a new leader's log holds everything committed in earlier terms (Ongaro §3.6.3). */
   checkLeaderCompleteness(node: string, regionId: RegionId, term: number, log: LogView): void {
     const region = this.of(regionId)
     const shape = log.region(regionId)

@@ -15,8 +15,8 @@ interface Removal {
 }
 
 /**
- * Persist before you speak, of members: who hears that it was removed goes for ever, and its vote with it. Whoever tells it must
- * find the commit again after a crash, or it would wait for that vote.
+ * Checks that a leader persists the commit of a removal before the removed peer learns of it. That peer then destroys itself,
+ * so a leader that lost the commit in a crash would wait for its vote forever.
  */
 export class RemovalWatch {
   readonly #removals = new Map<RegionId, Removal[]>()
@@ -37,7 +37,10 @@ export class RemovalWatch {
     else if (!known.some(one => one.index === removal.index && one.term === removal.term)) known.push(removal)
   }
 
-  /** @param log  of the sender, @param durable  what it would have after a crash right now */
+  /**
+   * @param log  the sender's log
+   * @param durable  what the sender would have after a crash now
+   */
   onSent(node: string, regionId: RegionId, message: Message, log: LogView, durable: LogView): void {
     if (message.type !== MessageType.Append && message.type !== MessageType.Heartbeat) return
     for (const { peer, index, term } of this.#removals.get(regionId) ?? []) {

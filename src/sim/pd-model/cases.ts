@@ -1,4 +1,4 @@
-/** The canned cases of `karst sim pd`. Each disturbs a balanced cluster, and PD has to reach a goal and then come to rest. */
+/** The scenarios of `karst sim pd`. Each disturbs a balanced cluster, and PD must reach a goal and then stop moving regions. */
 import type { PdConfig } from '../../pd/config.js'
 import { OracleFailure } from '../failure.js'
 import { regionBytes } from './model-store.js'
@@ -14,12 +14,12 @@ export interface ModelSize {
 }
 
 export interface CaseFigures {
-  /** Simulated, from the disturbance to the goal. */
+  /** Simulated time from the disturbance to the goal. */
   readonly seconds: number
   readonly leaderMoves: number
   readonly replicaMoves: number
   readonly regions: number
-  /** In the end: the greatest distance of a store from the mean, as a share of it. */
+  /** At the end: the largest deviation of a store from the mean, as a fraction of the mean. */
   readonly leaderSpread: number
   readonly dataSpread: number
 }
@@ -27,13 +27,13 @@ export interface CaseFigures {
 interface Case {
   readonly config?: Partial<PdConfig>
   readonly labelsOf?: (at: number, stores: number) => Record<string, string>
-  /** @returns is the goal reached? */
+  /** @returns a function that is true once the goal is reached */
   readonly disturb: (model: PdModel) => () => boolean
 }
 
 export const caseMsMax = 24 * 3_600_000
 
-/** Within 10 % of the mean, or within the tolerance, which is more in a small cluster. */
+/** Within 10 % of the mean, or within PD's tolerance, which is larger in a small cluster. */
 export function isBalanced({ stores, pd }: PdModel): boolean {
   const isEven = (values: readonly number[], unit: number): boolean =>
     spreadOf(values) <= 0.1 || Math.max(...values) - Math.min(...values) <= pd.config.tolerantRegions * unit
@@ -88,7 +88,7 @@ export const cases = {
   'hot-write': { disturb: hotSpot('writes') },
   'region-split': {
     disturb: model => {
-      // An import: the last region grows and is split, again and again.
+      // Like an import: the last region grows and splits repeatedly.
       const last = model.regions.at(-1)!
       for (let left = Math.min(1_000, model.regions.length / 2); left > 0; left--) {
         model.groups.change(last, { bytes: 2 * regionBytes })

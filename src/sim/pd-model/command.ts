@@ -22,7 +22,7 @@ const between = (min: number, max: number) => (text: string): number => {
   return value
 }
 
-/** `karst sim pd`; --seed and --json are those of `karst sim`. */
+/** Registers `karst sim pd`, which shares --seed and --json with `karst sim`. */
 export function addPdModel(sim: Command): void {
   const names = Object.keys(cases) as CaseName[]
   sim.command('pd').description('run PD against modelled stores, to measure its cost or test scheduling; accepts --seed and --json')

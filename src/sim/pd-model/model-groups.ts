@@ -11,7 +11,7 @@ import type { ModelStore } from './model-store.js'
 
 const file = 'sim/pd-model/model-groups.ts'
 const nobody: readonly PeerRef[] = []
-/** A leader tells PD of a replica that has been silent for so long. */
+/** A leader reports a replica as down after this long. */
 const peerDownMs = 10_000
 
 export interface ModelMove {
@@ -21,13 +21,13 @@ export interface ModelMove {
   readonly to: StoreId
 }
 
-/** The raft groups of the model. Unlike a real leader they carry out whatever PD asks, so that its mistakes show. */
+/** The model's Raft groups. Unlike a real leader they execute every operator without safety checks, which exposes PD's mistakes. */
 export class ModelGroups {
   readonly stores = new Map<StoreId, ModelStore>()
   readonly regions = new Map<RegionId, ModelRegion>()
-  /** All that PD has caused. */
+  /** Every move that PD has requested. */
   readonly moves: ModelMove[] = []
-  /** The fewest living voters that a change of voters has left. */
+  /** The smallest number of live voters after any membership change. */
   leastVoters = Infinity
   snapshotBytesPerSecond = 100 << 20
   readonly #time: Scheduler
@@ -54,7 +54,7 @@ export class ModelGroups {
     return region
   }
 
-  /** The one way in which a region changes: its stores keep count, and PD will hear of it. */
+  /** All changes to a region go through here, to update the stores' totals and queue a report to PD. */
   change(region: ModelRegion, changes: Partial<ModelRegion>): void {
     this.#count(region, -1)
     Object.assign(region, changes)
@@ -73,7 +73,7 @@ export class ModelGroups {
 
   lead(region: ModelRegion, leader: PeerRef | undefined): void { this.change(region, { leader, term: region.term + 1 }) }
 
-  /** After a death, a return or a change of members. */
+  /** Call it after a store fails or returns, or the membership changes. */
   elect(region: ModelRegion): void {
     const living = this.#livingVoters(region)
     const hasMajority = 2 * living.length > region.peers.filter(peer => peer.role === 'voter').length
@@ -85,7 +85,7 @@ export class ModelGroups {
     return peers.filter(peer => peer.role === 'voter' && this.storeOf(peer).isAlive && !pending.some(one => one.peerId === peer.peerId))
   }
 
-  /** Size and load are halved; the old id stays on the right. @returns the left half */
+  /** Halves the size and load. The right half keeps the id. @returns the left half */
   split(region: ModelRegion, at = Math.floor((region.start + region.end) / 2), isAutomatic = false): ModelRegion {
     const left = this.create(region.start, at, region.peers.map(peer => peer.storeId), 0)
     const half = { bytes: Math.round(region.bytes / 2), reads: region.reads / 2, writes: region.writes / 2, version: region.version + 1 }

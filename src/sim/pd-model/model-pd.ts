@@ -14,7 +14,7 @@ import type { Scheduler } from '../scheduler.js'
 
 const epochWallMs = 1_800_000_000_000
 
-/** PD's real leader and replicated state, without raft and sockets. */
+/** PD's real Leadership and replicated state, without Raft or sockets. */
 export class ModelPd {
   state = new ClusterState()
   leadership: Leadership
@@ -35,7 +35,7 @@ export class ModelPd {
     this.leadership = this.#lead(1)
   }
 
-  /** Another member leads: it has the replicated state and the heat map, and has heard of nothing. */
+  /** Simulates a failover. The new leader has the replicated state and the heat map, but no heartbeats. */
   changeLeader(): void {
     this.leadership.end()
     this.state = ClusterState.decode(this.state.encode())

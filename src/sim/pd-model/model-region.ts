@@ -2,19 +2,19 @@ import { emptyBytes, fromUtf8, utf8 } from '../../common/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/region.js'
 
-/** A region without raft and rows. Keys are whole numbers. */
+/** A region without Raft or data. Keys are integers. */
 export interface ModelRegion {
   readonly regionId: RegionId
   start: number
-  /** `keysEnd`: no bound. */
+  /** `keysEnd` means unbounded. */
   end: number
   confVer: number
   version: number
   term: number
   peers: readonly PeerRef[]
-  /** undefined: no majority of its voters lives. */
+  /** Undefined if no majority of the voters is alive. */
   leader: PeerRef | undefined
-  /** Learners whose raft snapshot is on its way. */
+  /** Learners that are still receiving their Raft snapshot. */
   pending: readonly PeerRef[]
   bytes: number
   /** Per second. */
@@ -25,7 +25,7 @@ export interface ModelRegion {
 export const keysEnd = 2 ** 30
 export const bytesPerWrite = 1_024
 
-/** As long as the engine key of a short user key. */
+/** Padded to the length of a typical short engine key. */
 export const keyOf = (at: number): Uint8Array => at === 0 || at === keysEnd ? emptyBytes : utf8(String(at).padStart(27, '0'))
 export const numberOf = (key: Uint8Array): number => Number(fromUtf8(key))
 

@@ -11,19 +11,19 @@ import type { ModelRegion } from './model-region.js'
 export const reportMs = 10_000
 export const regionBytes = 96 << 20
 
-/** What a store holds, and what it tells PD of itself. */
+/** A modelled store: what it holds, and what it reports to PD. */
 export class ModelStore {
   readonly led = new Set<ModelRegion>()
-  /** PD has not heard of these as they are. */
+  /** Regions with changes that have not been reported to PD. */
   readonly changed = new Set<ModelRegion>()
   regions = 0
   bytes = 0
   syncMs = 1
   isStopping = false
-  /** It works, and PD hears nothing of it. */
+  /** The store runs, but its messages do not reach PD. */
   isMute = false
   diedAtMs: number | undefined
-  /** When it next does each. */
+  /** When the next heartbeat, region report and poll are due. */
   heartbeatAtMs = 0
   reportAtMs = 0
   pollAtMs = Infinity
@@ -40,7 +40,7 @@ export class ModelStore {
     return { storeId: this.storeId, count: this.led.size, digest: digest >>> 0 }
   }
 
-  /** As if it had led the same regions, at the same rates, since it last told. */
+  /** Assumes that the store has led the same regions at the same rates since its last report. */
   takeTraffic(nowMs: number): Traffic | undefined {
     const [sequence, ms] = [this.#told.sequence + 1, nowMs - this.#told.atMs]
     this.#told = { sequence, atMs: nowMs }
@@ -52,7 +52,7 @@ export class ModelStore {
     return rows.length === 0 ? undefined : { sequence, ms, rows }
   }
 
-  /** @param noise  a factor for each figure of load */
+  /** @param noise  returns a random factor for each load figure */
   stats(noise: () => number): StoreStats {
     const { storeId, capacityBytes, bytes, syncMs, isStopping } = this
     const flows: RegionFlow[] = []

@@ -13,17 +13,17 @@ import type { ModelRegion } from './model-region.js'
 import { ModelStore, regionBytes, reportMs } from './model-store.js'
 
 const beatsPerRequest = 256
-/** Stores measure their load this inexactly. */
+/** The relative error of the load that stores report. */
 const noiseShare = 0.05
 
-/** PD with stores that are only numbers, in simulated time. They talk to it as real ones do: unchanged regions are silent. */
+/** Runs PD against modelled stores in simulated time. Like real stores, they report only the regions that have changed. */
 export class PdModel {
   readonly random: SimRandom
   readonly time: Scheduler
   readonly pd: ModelPd
   readonly groups: ModelGroups
   storeHeartbeatMs = 5_000
-  /** Goes around all that PD does, for who measures it. */
+  /** Wraps all of PD's work, so that its cost can be measured. */
   meter: <T>(work: 'beats' | 'tick' | 'other', run: () => T) => T = (_work, run) => run()
 
   constructor(seed: number, config: Partial<PdConfig> = {}) {
@@ -36,7 +36,7 @@ export class PdModel {
     this.#tick()
   }
 
-  /** Those that live and are not being removed. */
+  /** The stores that are alive and not being removed. */
   get stores(): readonly ModelStore[] {
     return [...this.groups.stores.values()].filter(store => store.isAlive && this.pd.state.stores.get(store.storeId)?.state === 'up')
   }
@@ -55,7 +55,7 @@ export class PdModel {
     return store
   }
 
-  /** Cuts all keys into so many regions. @param storesOf  the first one leads */
+  /** Divides the key space into `count` regions. @param storesOf  a region's stores, with the leader's first */
   fill(count: number, storesOf: (at: number) => readonly ModelStore[], bytes = regionBytes): void {
     const borderOf = (at: number): number => Math.floor(at * keysEnd / count)
     for (let at = 0; at < count; at++) this.groups.create(borderOf(at), borderOf(at + 1), storesOf(at).map(one => one.storeId), bytes)
@@ -71,7 +71,7 @@ export class PdModel {
 
   run(ms: number): void { for (const untilMs = this.time.now + ms; this.time.step(untilMs);); }
 
-  /** @returns how long it took, in whole seconds of ms @throws OracleFailure */
+  /** @returns the time it took in ms, rounded up to whole seconds @throws OracleFailure */
   until(what: string, isSo: () => boolean, msMax: number): number {
     for (let tookMs = 0; tookMs <= msMax; tookMs += 1_000) {
       if (isSo()) return tookMs
@@ -81,7 +81,7 @@ export class PdModel {
     throw new OracleFailure(what, 'sim/pd-model/model.ts', `not within ${msMax / 1_000} s; ${verdicts.join(' | ')}`)
   }
 
-  /** Until nothing has moved for `quietMs`. @returns how long it took up to the last move @throws OracleFailure */
+  /** Runs until nothing has moved for `quietMs`. @returns the time until the last move @throws OracleFailure */
   settle(msMax: number, quietMs = 2 * this.pd.config.cooldownMs): number {
     const fromMs = this.time.now
     const lastMs = (): number => Math.max(fromMs, this.groups.moves.at(-1)?.atMs ?? 0)
@@ -125,7 +125,7 @@ export class PdModel {
     this.#carryOut(store, operators)
   }
 
-  /** @returns does PD know the same as the digest says? */
+  /** @returns true if the digest matches what PD knows */
   #tell(store: ModelStore, led: LedRegions | undefined): boolean {
     const all = [...store.changed].map(region => this.groups.beatOf(region))
     store.changed.clear()
@@ -143,13 +143,13 @@ export class PdModel {
   }
 }
 
-/** The greatest distance from the mean, as a share of it. */
+/** The largest deviation from the mean, as a fraction of the mean. */
 export function spreadOf(values: readonly number[]): number {
   const mean = values.reduce((sum, value) => sum + value, 0) / values.length
   return mean === 0 ? 0 : Math.max(...values.map(value => Math.abs(value - mean))) / mean
 }
 
-/** For `fill`: each store gets as many replicas and leaders as any other, in changing company. */
+/** A layout for `fill` that gives all stores equal replica and leader counts, and varies which stores share regions. */
 export const evenly = (stores: readonly ModelStore[], replicas = 3) => (at: number): readonly ModelStore[] => {
   const stride = 1 + Math.floor(at / stores.length) % Math.floor(stores.length / replicas)
   return Array.from({ length: replicas }, (_, index) => stores[(at + index * stride) % stores.length]!)

@@ -5,15 +5,15 @@ import { caseMsMax, figuresOf, isBalanced } from './cases.js'
 import type { CaseFigures, ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
 
-/** Times are processor time of PD's own code on this machine, without sockets and without decoding. */
+/** Times are the CPU time of PD's own code on this machine, excluding sockets and decoding. */
 export interface ScaleFigures extends CaseFigures {
-  /** Of regions that PD did not know, and of those that it did. */
+  /** Heartbeat rates for regions that are new to PD, and for known ones. */
   readonly firstBeatsPerSecond: number
   readonly beatsPerSecond: number
   readonly heapBytesPerRegion: number
-  /** The most that the process had, with the model's own copy of every region. */
+  /** The peak of the process, including the model's own copy of every region. */
   readonly rssBytes: number
-  /** Shares of one core. */
+  /** Fractions of one core. */
   readonly idleLoad: number
   readonly balancingLoad: number
   readonly storesAdded: number
@@ -21,7 +21,7 @@ export interface ScaleFigures extends CaseFigures {
 
 const idleMs = 20_000
 
-/** Of all threads, so with the collector's; other processes on the machine do not count. */
+/** Counts all threads, including the garbage collector's, and no other processes. */
 export function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
@@ -34,7 +34,7 @@ function heapBytes(): number {
   return process.memoryUsage().heapUsed
 }
 
-/** What a cluster of this size costs PD: hearing of it, keeping it, and filling new stores. @throws OracleFailure */
+/** Measures PD's cost for a cluster of this size: heartbeats, idle load, and filling new stores. @throws OracleFailure */
 export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, storesAdded = Math.ceil(stores / 100)): ScaleFigures {
   growHeapAs('pd')
   const model = new PdModel(seed, { storeLimit })

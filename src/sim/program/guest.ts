@@ -9,14 +9,14 @@ import { hashText } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import type { Dice, ProgramClock, Stage } from './scenario.js'
 
-/** A machine on which a part of the program runs. */
+/** A simulated machine that runs one part of the user's program. */
 export class Guest {
   readonly clock: ProgramClock
   readonly random: SimRandom
   readonly #node: SimNode
   readonly #env: SimEnv
 
-  /** @param onThrow  the program threw where nobody could catch it */
+  /** @param onThrow  receives exceptions that escape from the program's timer callbacks */
   constructor(readonly world: ClusterWorld, readonly name: string, readonly onThrow: (name: string, error: unknown) => void) {
     this.#node = world.addGuest(name)
     this.#env = this.#node.boot()

@@ -46,7 +46,7 @@ export interface SimulateOptions {
   readonly print?: (line: string) => void
 }
 
-/** All of them are there; `stores` and `pd` are undefined where the seed draws them. */
+/** Validated options with defaults applied. `stores` and `pd` are undefined if the seed chooses them. */
 export interface Settings {
   readonly from: number
   readonly count: number
@@ -66,7 +66,7 @@ const known: Readonly<Record<keyof SimulateOptions, true>> = {
   globals: true, print: true,
 }
 
-/** @param only  a seed that is asked for from outside; it wins. @throws InvalidArgumentError */
+/** @param only  a seed from the environment, which overrides the options @throws InvalidArgumentError */
 export function toSettings(options: SimulateOptions, only: number | undefined): Settings {
   const stranger = Object.keys(options).find(name => !(name in known))
   if (stranger !== undefined) {

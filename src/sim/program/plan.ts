@@ -6,20 +6,20 @@ import { calmLinks } from '../links.js'
 import type { SimRandom } from '../random.js'
 import type { FaultName, Settings } from './options.js'
 
-/** What must be allowed for a kind to strike. A disk that is lost is left out: there, replicas may not move. */
+/** The fault names that must all be allowed for each kind to occur. Wipes are off, because they cannot be combined with replica moves. */
 const needs: Readonly<Record<FaultKind, readonly FaultName[] | undefined>> = {
   kill: ['kill'], powerLoss: ['powerLoss'], killAll: ['powerLoss'], pause: ['pause'], partition: ['partition'], reset: ['partition'],
   clog: ['network'], slowDisk: ['disk'], syncFailure: ['disk'], wipe: undefined, wallJump: ['clock'], sleepAlone: ['pause', 'partition'],
   lostInTime: ['partition', 'clock'], pdLeader: ['kill', 'powerLoss', 'pause', 'partition', 'clock'],
 }
 
-/** Between two troubles a program should get something done: what breaks is soon mended, and not every new leader is struck. */
+/** Caps that let a program make progress between faults: faults end soon, and most new leaders are left alone. */
 const troubleMeanMsMax = 1_000
 const churnMax = 0.3
 const lossMax = 0.03
 const syncMeanMsMax = 10
 
-/** The cluster that a seed draws for somebody's program: ordinary settings, and faults of the allowed kinds. */
+/** The plan for a user's program: ordinary settings, and faults of the allowed kinds. */
 export function drawProgramPlan(random: SimRandom, settings: Pick<Settings, 'stores' | 'pd' | 'faults' | 'faultsMs'>): ClusterPlan {
   const { stores, pd, faults: allowed } = settings
   const drawn = { stores: random.pick([3, 3, 4, 5])!, pd: random.pick([1, 1, 3])! }

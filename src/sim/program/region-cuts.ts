@@ -7,7 +7,7 @@ import type { SimRandom } from '../random.js'
 
 const rowsMax = 1_000
 
-/** Cuts regions in two at keys that the program has written, so that its transactions and scans lie over several. */
+/** Splits regions at keys that the program has written, so that its transactions and scans span several regions. */
 export function cutRegions(world: ClusterWorld, random: SimRandom): void {
   const meanMs = random.pick([200, 1_000, 4_000])!
   const next = (): void => {
@@ -28,11 +28,11 @@ function cut(world: ClusterWorld, key: Uint8Array | undefined): void {
   world.askPd({ kind: 'splitRegion', regionId, epoch, keys: [key] })
 }
 
-/** Engine keys at which regions may meet. */
+/** Written keys that are valid region boundaries. */
 function writtenKeys(world: ClusterWorld): readonly Uint8Array[] {
   return world.ledRanges().flatMap(({ engine, start, end }) => {
     const keysOf = (cf: Cf): readonly Uint8Array[] => engine.scan({ cf, start, end, rowsMax, bytesMax: Infinity }).rows.map(row => row.key)
-    // Long values of transactions are in the default family, too, under keys with a timestamp: these are no boundaries.
+    // CF default also holds long transactional values. Their keys end in a timestamp, and are not valid boundaries.
     return [...keysOf(Cf.Write).map(engineKeyOfVersion), ...keysOf(Cf.Default)].filter(key => boundaryMistake(key) === undefined)
   })
 }

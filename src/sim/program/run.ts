@@ -16,7 +16,7 @@ import { Story } from './story.js'
 import { twinsOf } from './twins.js'
 
 const stepMs = 250
-/** A healed cluster serves everything after that. */
+/** A healed cluster must serve all keys within this time. */
 const recoverMsMax = 60_000
 
 /** Why a seed failed, and where: in an actor, `setup`, `check`, or karst itself. */
@@ -35,13 +35,13 @@ export interface ProgramOutcome {
 
 interface Seat { readonly guest: Guest; readonly client: KarstClient }
 
-/** One seed of somebody's program. */
+/** Runs a user's program for one seed. */
 export class ProgramRun<S> {
   readonly #world: ClusterWorld
   readonly #story: Story
   readonly #shield: Shield
   #breach: Breach | undefined
-  /** Who has not ended yet. */
+  /** The names of the acts that are still running. */
   #open: ReadonlySet<string> = new Set()
 
   constructor(readonly scenario: Scenario<S>, readonly settings: Settings, readonly seed: number) {
@@ -91,7 +91,7 @@ export class ProgramRun<S> {
     return { guest, client: guest.connect(this.settings.client) }
   }
 
-  /** All at the same time, until the last has ended. @returns false: the seed has failed */
+  /** Runs the acts concurrently until all have finished. @returns false if the seed has failed */
   async #perform<T>(seats: readonly Seat[], acts: readonly Act<T>[], state: T): Promise<boolean> {
     const { scheduler } = this.#world
     const open = this.#open = new Set(seats.map(({ guest }) => guest.name))
@@ -123,7 +123,7 @@ export class ProgramRun<S> {
     this.#story.mix(hashText(String(cause)))
   }
 
-  /** Who escapes and catches the error has escaped. */
+  /** An escape from the simulation fails the seed even if the program caught the error. */
   #verdict(): Breach | undefined {
     const { escape } = this.#shield
     return escape === undefined ? this.#breach : { where: this.#breach?.where ?? 'the program', cause: escape }

@@ -6,7 +6,7 @@ import type { Leak } from '../guard.js'
 import { GlobalsGuard } from '../guard.js'
 import { leaksOf } from './ways-out.js'
 
-/** The program did what a run from a seed cannot allow. */
+/** The program did something that makes the run impossible to replay. */
 export class Escape extends Error {
   override readonly name = 'Escape'
 }
@@ -15,24 +15,24 @@ const stackLinesMax = 60
 const sliceName = Symbol.for('karst.sim.slice')
 const callSlice = new Script(`globalThis[Symbol.for('karst.sim.slice')]()`)
 
-/** Async resources that Node itself makes for what leaves the thread: timers, sockets, files, processes, its pool of threads. */
+/** The types of Node's own async resources that leave the thread: timers, sockets, files, processes and the thread pool. */
 const leavesThread = /^(Timeout|Immediate|[A-Z0-9_]+)$/
 const staysInThread = new Set(['PROMISE', 'MESSAGEPORT'])
 
 /**
- * Surrounds the slices of a run that has somebody's program in it. Ways out of the simulation are shut or lead to twins, what
- * gets out all the same is noticed, promises that nobody handles are told, and a loop without end is ended.
+ * Guards each slice of a run that contains a user's program. It blocks or simulates nondeterministic globals, detects other
+ * real I/O, reports unhandled rejections, and interrupts endless loops.
  */
 export class Shield {
-  /** The first; more may have followed from it. */
+  /** The first escape. Later ones may be its consequences. */
   escape: Escape | undefined
   readonly #guard: GlobalsGuard
   readonly #hook = createHook({ init: (_id, type, _trigger, resource) => { this.#began(type, resource) } })
-  /** Whoever touches them first opens them: that must be here. */
+  /** Node opens these streams on first access, which must happen here and not inside a slice. */
   readonly #printing = [process.stdout, process.stderr].map(stream => (stream as { readonly _handle?: unknown })._handle)
   #isInside = false
 
-  /** @param onRejection  a promise was rejected, and nobody handles it */
+  /** @param onRejection  called for each unhandled rejection */
   constructor(twins: Readonly<Record<string, unknown>>, readonly stuckMs: number, readonly onRejection: (error: unknown) => void) {
     const leaks: readonly Leak[] = leaksOf(twins, what => { this.#report(what, true) })
     this.#guard = new GlobalsGuard(leaks)
@@ -41,7 +41,7 @@ export class Shield {
 
   close(): void { this.#hook.disable() }
 
-  /** @throws StoppedInMidst when `slice` does not end in its time */
+  /** @throws StoppedInMidst if `slice` runs for longer than `stuckMs` */
   run(slice: () => void): void {
     const others = process.rawListeners('unhandledRejection') as NodeJS.UnhandledRejectionListener[]
     process.removeAllListeners('unhandledRejection')
@@ -60,7 +60,7 @@ export class Shield {
     }
   }
 
-  /** Only a script of its own can be stopped from outside, with all that it has called. */
+  /** Runs the slice inside a vm script, because only a script can be interrupted by a timeout. */
   #runBounded(slice: () => void): void {
     Object.defineProperty(globalThis, sliceName, { value: slice, configurable: true })
     try {
@@ -81,7 +81,7 @@ export class Shield {
     this.#report(`${what} was started: the simulation does not wait for it, so a replay would differ`, false)
   }
 
-  /** The console of a test runner may look at the clock; that is no part of the program. */
+  /** Ignores calls from the console, because a test runner's console may read the clock. */
   #report(what: string, mayThrow: boolean): void {
     const { stackTraceLimit } = Error
     Error.stackTraceLimit = stackLinesMax

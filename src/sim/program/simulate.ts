@@ -60,7 +60,7 @@ export async function simulate<S = undefined>(options: SimulateOptions, scenario
   return { seeds: settings.count, hash, simulatedMs, faults }
 }
 
-/** A replay is promised, so it is tried; but not where it would take as long as the thread was kept. */
+/** Runs the seed again to check that it replays, except after an endless loop, which would block for as long again. */
 async function failureOf<S>(scenario: Scenario<S>, settings: Settings, outcome: ProgramOutcome, breach: Breach): Promise<SimulationError> {
   const { where, cause } = breach
   if (cause instanceof StoppedInMidst) return new SimulationError(outcome, where, cause, undefined)

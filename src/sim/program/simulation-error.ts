@@ -40,7 +40,7 @@ export class SimulationError extends Error {
   }
 }
 
-/** The message, and the first place in somebody's file. */
+/** The message, and the first stack frame in the user's code. */
 function describeCause(cause: unknown): readonly string[] {
   if (!(cause instanceof Error)) return [`thrown: ${String(cause)}`]
   const frames = (cause.stack ?? '').split('\n').filter(line => /^\s+at /.test(line))

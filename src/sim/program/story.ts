@@ -3,7 +3,7 @@ import { Trace } from '../trace.js'
 
 const linesMax = 1_000
 
-/** Of all that happens in a run, what a program's author wants to read: his own lines, and what struck the cluster. */
+/** The events that matter to a program's author: the program's own log lines, and the injected faults. */
 export class Story extends Trace {
   readonly lines: string[] = []
 

@@ -3,14 +3,14 @@ import type { Timer } from '../../common/env.js'
 import type { SimRandom } from '../random.js'
 import type { ProgramClock } from './scenario.js'
 
-/** Simulated time and dice, from which stand-ins for the globals are made. */
+/** The simulated time and randomness behind the replacements for globals. */
 export interface TwinSource {
   readonly clock: ProgramClock
   readonly random: SimRandom
   after(ms: number, run: () => void): Timer
 }
 
-/** What Node's timers return, as far as programs use it. */
+/** The part of Node's Timeout object that programs commonly use. */
 class TwinTimer {
   #timer: Timer | undefined
 
@@ -39,7 +39,7 @@ class TwinTimer {
 
 type Run = (...args: readonly unknown[]) => void
 
-/** Node takes what is no time for 1 ms. */
+/** Like Node, treats an invalid delay as 1 ms. */
 const delayOf = (ms: unknown): number => Math.max(1, Math.trunc(Number(ms)) || 1)
 
 function timers(source: TwinSource): Readonly<Record<string, unknown>> {
@@ -65,7 +65,7 @@ function hrtime({ clock }: TwinSource): unknown {
   return Object.assign(parts, { bigint: nanos })
 }
 
-/** `Date` as it is, but for who asks what time it is. */
+/** The real `Date`, except that the current time comes from `now`. */
 export function dateThatAsks(now: () => number): DateConstructor {
   return new Proxy(Date, {
     construct: (target, args: unknown[], newTarget) => Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget) as object,
@@ -81,7 +81,7 @@ function uuid(random: SimRandom): string {
   return Buffer.from(bytes).toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
-/** Stand-ins that tell simulated time and roll the seed's dice, by the names of ways-out.ts. */
+/** Replacements for globals that use simulated time and the seed's randomness, keyed by the names in ways-out.ts. */
 export function twinsOf(source: TwinSource): Readonly<Record<string, unknown>> {
   const { clock, random } = source
   const fill = <T extends ArrayBufferView>(target: T): T => {

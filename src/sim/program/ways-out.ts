@@ -4,7 +4,7 @@ import type { Leak } from '../guard.js'
 import { dateThatAsks } from './twins.js'
 
 interface WayOut {
-  /** As a program spells it, and as twins.ts names its stand-in. */
+  /** The name that a program uses, and the key of its replacement in twins.ts. */
   readonly name: string
   readonly owner: object
   readonly key: string
@@ -34,16 +34,16 @@ const waysOut: readonly WayOut[] = [
 ]
 
 /**
- * What stands in each way while a program runs.
+ * The replacement for each nondeterministic global while a program runs.
  *
- * @param twins   stand-ins that go on in simulated time, by name
- * @param report  is told of who takes a way that has no twin. It throws, or lets the call through
+ * @param twins   simulated replacements, by name
+ * @param report  called when a global without one is used. It either throws or lets the call through
  */
 export function leaksOf(twins: Readonly<Record<string, unknown>>, report: (what: string) => void): readonly Leak[] {
   return waysOut.flatMap(({ name, owner, key, isWhat }): readonly Leak[] => {
     const twin = twins[name]
     if (twin !== undefined) return [{ owner, name: key, standIn: twin }]
-    // To stop what has never begun is nothing.
+    // Clearing a timer is harmless, because no real one can have been started.
     if (name.startsWith('clear')) return []
     const real = Reflect.get(owner, key) as (...args: unknown[]) => unknown
     const told = (spelt: string): void => { report(`${spelt}: ${insteadOf[isWhat]}`) }

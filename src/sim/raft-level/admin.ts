@@ -7,7 +7,7 @@ import { isMember, theRegion } from './peer.js'
 import type { RaftPeer } from './peer.js'
 import type { Scene } from './scene.js'
 
-/** Changes the membership at drawn moments, one way or another, always through whoever leads. */
+/** Changes the membership and transfers leadership at random times, through the current leader. */
 export class Admin {
   #isStopped = false
 
@@ -20,7 +20,7 @@ export class Admin {
     this.world.scheduler.after(this.world.random.exponential(this.meanMs), () => {
       if (this.#isStopped) return
       this.act()
-      // Two in a row: the second must wait for the first.
+      // Two in a row test that the second change waits for the first.
       if (this.world.random.chance(0.3)) this.act()
       this.#next()
     })
@@ -44,8 +44,8 @@ export class Admin {
     const { random } = this.world
     const { conf } = leader.machine
     if (conf.votersOutgoing.length > 0) return leaveJoint
-    // A leader that removes itself by configurations that count from apply on can leave the others waiting for its vote
-    // for ever: they have not heard of the commit, and its log is longer. As in TiKV, nobody asks for that.
+    // As in TiKV, a leader is never asked to remove itself. Configurations take effect on apply, so the others could wait for
+    // its vote forever: they have not learned of the commit, and its log is longer.
     const others = conf.voters.filter(id => id !== leader.peerId)
     const gone = conf.voters.concat(conf.learners).filter(id => this.world.isGone(id))
     if (gone.length > 0) return one('removeNode', gone[0]!)
@@ -82,7 +82,7 @@ function one(type: ConfChangeSingle['type'], nodeId: number): ConfChangeV2 {
   return { changes: [{ type, nodeId: nodeId as ConfChangeSingle['nodeId'] }], transition: 'auto', context: emptyBytes }
 }
 
-/** Does any log hold a change that its peer has not applied? Then it is not clear who will be needed. */
+/** True if a log holds a change that its peer has not applied, so that the future quorum is not known yet. */
 export function hasPendingChange(peers: readonly RaftPeer[]): boolean {
   return peers.some(peer => {
     const shape = peer.log.region(theRegion)

@@ -3,7 +3,7 @@ import { theRegion } from './peer.js'
 import type { RaftPeer } from './peer.js'
 import type { Scene } from './scene.js'
 
-/** Clients that are always there: they propose to whom they believe leads, and wait. One operation at a time each. */
+/** Clients that never fail. Each sends one operation at a time to a peer that claims to lead, and waits. */
 export class Clients {
   readonly #waiting = new Map<number, { done: (result: CommandResult) => void }>()
   readonly #reading = new Map<number, { key: string; floor: number; done: (value: string | null) => void }>()
@@ -25,7 +25,7 @@ export class Clients {
     })
   }
 
-  /** Sometimes a deposed leader is asked: that is where stale reads come from. */
+  /** May pick a deposed leader, to provoke stale reads. */
   #target(): RaftPeer | undefined {
     const leaders = this.world.peers().filter(peer => peer.node.role === 'leader')
     return this.world.random.pick(leaders)
@@ -52,7 +52,7 @@ export class Clients {
     })
   }
 
-  /** @param done undefined: not carried out, or not known */
+  /** @param done  receives undefined if the write failed or its outcome is unknown */
   write(asked: { f: 'write' | 'cas' | 'delete'; key: string; value: string | readonly [string | null, string] | null },
     done: (result: CommandResult | undefined) => void): void {
     const { f, key, value } = asked

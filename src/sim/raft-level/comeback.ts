@@ -10,12 +10,12 @@ const lookMs = 2
 const patienceMs = 8_000
 
 /**
- * A leader loses its group and gets it back. First it is alone with one companion, who takes entries that nobody else will have;
- * others lead; then it leads again, without the companion, and hears once more what that one said to it then.
+ * A scenario in which a leader loses its group and regains it. First it is partitioned with one companion, which accepts entries that no
+ * other peer gets. Another peer leads. Then it leads again without the companion, and receives that peer's old responses.
  */
 export class Comeback {
   #isStopped = false
-  /** Who lost the group in which term, and who was with it. */
+  /** The leader that was partitioned, its term, and its companion. */
   #story: { readonly hero: RaftPeer; readonly term: number; readonly companion: number } | undefined
   #answers: Message[] = []
 
@@ -43,7 +43,7 @@ export class Comeback {
   #exile(): void {
     const hero = this.world.leader()
     const voters = hero?.machine.conf.voters ?? []
-    // Of fewer, two are half.
+    // With fewer than five voters, the two would be at least half of the group.
     if (hero === undefined || this.#story !== undefined || voters.length < 5 || hero.machine.conf.votersOutgoing.length > 0) return
     const companion = this.world.random.pick(voters.filter(id => id !== hero.peerId))!
     this.#story = { hero, term: hero.node.term, companion }

@@ -1,7 +1,7 @@
 import { fromUtf8, utf8 } from '../../common/bytes.js'
 import type { ConfState } from '../../raft/types.js'
 
-/** One client operation as it travels in an entry. */
+/** A client operation as it is stored in an entry. */
 export interface Command {
   readonly id: number
   readonly f: 'read' | 'write' | 'cas' | 'delete'

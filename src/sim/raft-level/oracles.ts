@@ -16,9 +16,9 @@ const file = 'sim/raft-level/oracles.ts'
 
 export interface RaftLevelView {
   readonly leaseMs: number
-  /** What would survive a crash of this peer's machine now; undefined: it is lost for good. */
+  /** What would survive a crash of this peer's machine now; undefined if the peer is lost permanently. */
   durableOf(id: number): LogView | undefined
-  /** Somebody leads a term that nobody led before. */
+  /** Called when a peer becomes the leader of a new term. */
   onLeader(peer: RaftPeer): void
 }
 
@@ -28,13 +28,13 @@ interface Seen {
   committed: number
 }
 
-/** Everything that is watched in a raft-level run. */
+/** The safety checks of a raft-level run. */
 export class RaftLevelOracles {
   readonly safety = new RaftSafety()
   readonly leases: LeaseWatch
   readonly #newLeaders: { readonly peer: RaftPeer; readonly term: number }[] = []
   readonly #seen = new WeakMap<RaftPeer, Seen>()
-  /** index → hash of everything applied up to it, and the configuration then. */
+  /** index → the hash of everything applied up to it, and the configuration at that point */
   readonly #applied = new Map<number, { readonly history: number; readonly conf: string; readonly node: string }>()
   #checks = 0
 
@@ -75,7 +75,7 @@ export class RaftLevelOracles {
     }
   }
 
-  /** @param peers alive */
+  /** @param peers  the running peers */
   afterEvent(peers: readonly RaftPeer[], now: number): void {
     while (this.#newLeaders.length > 0) {
       const { peer, term } = this.#newLeaders.pop()!
@@ -88,7 +88,7 @@ export class RaftLevelOracles {
     for (const peer of peers) this.#checkOrder(peer, now)
   }
 
-  /** After each event, so that the configuration is the one by which the node decided. @returns was it elected just now? */
+  /** Runs after each event, so that it sees the configuration that the node decided by. @returns true if the peer was just elected */
   #watch(peer: RaftPeer): boolean {
     const { node } = peer
     let seen = this.#seen.get(peer)
@@ -97,7 +97,7 @@ export class RaftLevelOracles {
     const isNew = isLeader && (!seen.isLeader || seen.term !== node.term)
     const view = { node: peer.name, regionId: theRegion, conf: node.confState, durableOf: this.view.durableOf }
     if (isNew) {
-      // A leader that is alone sends nothing that would show it.
+      // A sole voter sends no message that would reveal its leadership.
       if (this.safety.onLeader(peer.name, theRegion, node.id, node.term)) {
         this.safety.checkLeaderCompleteness(peer.name, theRegion, node.term, peer.log)
       }
@@ -128,7 +128,7 @@ export class RaftLevelOracles {
     }
   }
 
-  /** Linearizable reads (Ongaro §6.4): a read sees everything that was committed anywhere when it was asked. */
+  /** Linearizable reads (Ongaro §6.4): a read sees everything that was committed anywhere when it started. */
   checkRead(peer: RaftPeer, floor: number): void {
     if (peer.machine.index >= floor) return
     throw new OracleFailure('a read sees everything that was committed when it was asked', file,

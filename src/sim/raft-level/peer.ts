@@ -16,7 +16,7 @@ import type { Command, CommandResult } from './machine.js'
 /** The one region of a raft-level run. */
 export const theRegion = 1 as RegionId
 
-/** A peer's memory that outlives its process: the machine as it was last flushed. The raft log is the SimDisk's. */
+/** A peer's durable state: the state machine as last flushed, and the SimDisk with the Raft log. */
 export interface PeerDisk {
   readonly disk: SimDisk
   flushed: Machine
@@ -36,7 +36,7 @@ export interface PeerLimits {
   readonly applyMs: number
 }
 
-/** What a peer tells the run around it. */
+/** A peer's callbacks to the simulation. */
 export interface PeerEvents {
   send(peer: RaftPeer, message: Message): void
   /** After each applied entry. */
@@ -48,8 +48,8 @@ export interface PeerEvents {
 }
 
 /**
- * One process with one raft group on it: RawNode in async-storage mode over a simulated log, and a machine that is flushed
- * now and then. The smallest thing that owes all of raft's promises.
+ * A process with one Raft group: a RawNode in async-storage mode over a simulated log, and a state machine that is flushed
+ * periodically. It is the smallest system that must satisfy all of Raft's guarantees.
  */
 export class RaftPeer implements RaftStorage {
   readonly node: RawNode
@@ -63,7 +63,7 @@ export class RaftPeer implements RaftStorage {
   #turnIsDue = false
   readonly #applies: Message[] = []
   #reads: { readonly index: number; readonly id: number }[] = []
-  /** When which read was asked: the answer of a quorum is a lease from then on. */
+  /** When each read started. A quorum's response grants a lease from that time. */
   readonly #askedAt = new Map<number, number>()
   readonly #lease = new Lease()
 
@@ -92,7 +92,7 @@ export class RaftPeer implements RaftStorage {
   get name(): string { return this.#env.name }
   get disk(): SimDisk { return this.#stored.disk }
 
-  /** A crash between "snapshot flushed" and "log reset". */
+  /** Recovers from a crash between flushing a snapshot and resetting the log. */
   #redoSnapshot(): void {
     const shape = this.log.region(theRegion)
     const { index, term } = this.machine
@@ -105,12 +105,12 @@ export class RaftPeer implements RaftStorage {
     this.log.append(batch, true, () => {})
   }
 
-  /** Applies what is known to be committed before anything else: an old configuration must not vote. */
+  /** Applies the committed entries first, so that the peer does not vote with an old configuration. */
   #replay(): void {
     while (this.node.hasReady()) this.#turn()
   }
 
-  // RaftStorage
+  // --- RaftStorage -------------------------------------------------------------------------------------------------
   initialState(): { readonly hardState: HardState; readonly confState: ConfState } {
     const hardState = this.log.region(theRegion)?.hardState ?? { term: 0 as Term, vote: 0 as NodeId, commit: 0 as LogIndex }
     return { hardState: { ...hardState, commit: Math.max(hardState.commit, this.machine.index) as LogIndex }, confState: this.machine.conf }
@@ -167,7 +167,7 @@ export class RaftPeer implements RaftStorage {
     this.markDirty()
   }
 
-  /** @returns false when it cannot be asked now */
+  /** @returns false if the read is refused */
   read(id: number): boolean {
     if (this.node.role !== 'leader') return false
     const context = new Uint8Array(8)
@@ -184,7 +184,7 @@ export class RaftPeer implements RaftStorage {
     if (askedAt !== undefined) this.#lease.renew(this.node.term, askedAt)
   }
 
-  /** Would a store read here without asking anybody? Nobody does at this level: the oracle wants to know. */
+  /** True if a store would serve a lease read now. No client reads that way at this level; only the lease oracle uses it. */
   get mayRead(): boolean {
     const { node, machine } = this
     if (node.role !== 'leader' || machine.term !== node.term || node.leadTransferee !== 0 || node.timeoutNowSent) return false
@@ -217,7 +217,7 @@ export class RaftPeer implements RaftStorage {
     this.#serveReads()
   }
 
-  /** Nobody can say whether a snapshot arrived, so after a while it is given up; a needless repetition does no harm. */
+  /** Delivery of a snapshot is not confirmed, so it is reported as failed after a while. Sending it again is harmless. */
   #send(message: Message): void {
     this.#events.send(this, message)
     if (message.type !== MessageType.Snapshot) return

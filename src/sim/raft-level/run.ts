@@ -16,14 +16,14 @@ export interface RunOptions {
   readonly untilMs: number | undefined
   readonly print: ((text: string) => void) | undefined
   readonly wallMs: () => number
-  /** Cluster level alone. */
+  /** Applies only at cluster level. */
   readonly disksFail?: boolean
 }
 
 const healMsMax = 60_000
 const stepMs = 250
 
-/** One seed at raft level: faults, then healing, then the verdict of the history. */
+/** Runs one seed at raft level: faults, healing, and the history check. */
 export async function runRaftLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'raft')
@@ -56,7 +56,7 @@ export async function runRaftLevel(options: RunOptions): Promise<Outcome> {
   }
 }
 
-/** Faults stop; a healthy cluster owes progress: everyone catches up, writes succeed, all keys can be read. */
+/** Stops the faults and checks liveness: all peers catch up, writes succeed, and all keys are read. */
 async function converge(world: RaftLevel, runUntil: RunUntil): Promise<void> {
   world.nemesis.heal()
   world.admin.stop()

@@ -17,7 +17,7 @@ export interface Slot {
   env: SimEnv | undefined
 }
 
-/** What clients and operators know of the group that they use. */
+/** The view that simulated clients and administrators have of the group. */
 export interface Scene {
   readonly scheduler: Scheduler
   readonly random: SimRandom
@@ -34,6 +34,6 @@ export interface Scene {
   freeSlot(): Slot | undefined
   createPeer(slot: Slot): NodeId
   guarded(run: () => void): void
-  /** It arrives now, whatever the links are like. */
+  /** Delivers the message now, regardless of the links' state. */
   deliver(message: Message): void
 }

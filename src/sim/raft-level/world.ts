@@ -25,7 +25,7 @@ import type { PeerEvents, PeerLimits } from './peer.js'
 import type { Scene, Slot } from './scene.js'
 
 const namingMsMax = 2_000
-/** Below (leaseTicks - 1) ticks by more than two clocks drift apart. */
+/** Shorter than (leaseTicks - 1) ticks by more than two clocks can drift apart. */
 const leaseMs = 500
 
 export interface RaftLevelPlan {
@@ -40,7 +40,7 @@ export interface RaftLevelPlan {
   readonly adminMeanMs: number
   readonly transfers: boolean
   readonly changes: boolean
-  /** Mean ms between stories of that kind (comeback.ts); 0: none. */
+  /** Mean ms between runs of the scenario in comeback.ts; 0 for none. */
   readonly comebackMs: number
 }
 
@@ -60,7 +60,7 @@ export function drawRaftLevel(random: SimRandom): RaftLevelPlan {
   }
 }
 
-/** One raft group on simulated machines: logs, links, clocks and clients, no store and no wire. */
+/** One Raft group on simulated machines, with logs, links, clocks and clients, but no store or wire protocol. */
 export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   readonly scheduler: Scheduler
   readonly links: Links
@@ -79,7 +79,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   #nextPeerId = 100
   readonly #slotOf = new Map<number, Slot>()
   readonly #gone = new Set<number>()
-  /** The change that names a new peer may still be on its way to the leader. */
+  /** When each peer was created. The change that adds a new peer may not have reached the leader yet. */
   readonly #bornAt = new Map<number, number>()
 
   constructor(readonly plan: RaftLevelPlan, readonly random: SimRandom, readonly trace: Trace) {
@@ -111,7 +111,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     this.comeback.start()
   }
 
-  /** Born with a snapshot at (5, 5), so that newcomers always need one. */
+  /** Starts from a snapshot at index 5, term 5, so that new peers always need a snapshot. */
   #bootstrap(slot: Slot, id: NodeId, voters: readonly NodeId[]): void {
     const machine = new Machine()
     machine.index = machine.term = 5
@@ -147,7 +147,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     return leaders.sort((left, right) => right.node.term - left.node.term)[0]
   }
 
-  /** A request of a client or operator reaches the peer after a moment, if it is still that life. */
+  /** Delivers a request to the peer after a short delay, unless the peer has restarted. */
   onPeer(peer: RaftPeer, run: () => void): void {
     const slot = this.#slotOf.get(peer.peerId)
     slot?.env?.post(this.random.exponential(0.5), () => { if (slot.peer === peer) run() })
@@ -178,7 +178,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     return id
   }
 
-  // PeerEvents
+  // --- PeerEvents --------------------------------------------------------------------------------------------------
   send(peer: RaftPeer, message: Message): void {
     this.guarded(() => { this.oracles.onSent(peer, message, this.scheduler.now) })
     const from = this.#slotOf.get(peer.peerId)!
@@ -208,8 +208,8 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   readReady(id: number, peer: RaftPeer): void { this.clients.readReady(id, peer) }
 
   /**
-   * A peer that was removed stays until somebody leads without it: the others may need its vote before they have heard of
-   * the removal (a leader that removes itself is the last one who knows).
+   * Keeps a removed peer running until another peer leads without it. The others may need its vote before they learn of the
+   * removal: a leader that removes itself may be the only one that knows.
    */
   removed(peer: RaftPeer): void {
     const slot = this.#slotOf.get(peer.peerId)
@@ -228,7 +228,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   }
 
   #retire(slot: Slot): void {
-    // A change that names it may still be on its way to the leader.
+    // A change that adds this peer may still be on its way to the leader.
     if (slot.peerId !== undefined) this.#gone.add(slot.peerId)
     slot.peerId = undefined
     slot.peer = undefined
@@ -240,7 +240,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
 
   fatal(_peer: RaftPeer, error: Error): void { throw new NodeKilled(error.message) }
 
-  // SimWorld
+  // --- SimWorld ----------------------------------------------------------------------------------------------------
   networkOf(): Network {
     return {
       listen: () => Promise.reject(new Error('raft-level peers have no network')),
@@ -258,7 +258,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     throw new OracleFailure('no node ends by an exception', 'sim/raft-level/world.ts', `${node.name}: ${text}`, [theRegion])
   }
 
-  /** An oracle's finding must not be caught by the code it watches. */
+  /** Records an oracle's failure instead of throwing it, so that the code under test cannot catch it. */
   guarded(run: () => void): void {
     try {
       run()
@@ -272,7 +272,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     return slot === undefined || slot.peerId !== id || this.#gone.has(id) ? undefined : slot.stored.disk.durable
   }
 
-  // FaultTargets
+  // --- FaultTargets ------------------------------------------------------------------------------------------------
   readonly bystanders = []
   leading(): SimNode | undefined {
     const leader = this.leader()
@@ -306,7 +306,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** After healing: replaces lost members, leaves joint states, retires whom the configuration no longer names. */
+  /** After healing: removes lost members, leaves joint configurations, and retires peers that are no longer members. */
   mend(): void {
     const leader = this.leader()
     if (leader === undefined) return
@@ -324,7 +324,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     }
   }
 
-  /** Is everyone who belongs to the group at one index with the same history? Says what is missing. */
+  /** Describes what has not converged yet. All members must be at the same index with the same history. */
   unconverged(): string | undefined {
     const leader = this.leader()
     if (leader === undefined) return 'the group has no leader'

@@ -109,7 +109,7 @@ interface Descent {
 export const takerOf = ({ taken }: MergeFacts, id: RegionId): RegionId | undefined => taken.find(one => one.regionId === id)?.by
 export const hasTaken = (facts: MergeFacts, id: RegionId): boolean => takerOf(facts, id) !== undefined
 
-// --- entries 
+// --- entries -----------------------------------------------------------------------------------------------------
 
 /** The entry by which the target absorbs the source as of `prepare`. It includes that entry, which some source replicas may lack. */
 export interface CommitMerge {

@@ -92,7 +92,7 @@ export class SafeTsRounds implements RegionObserver {
     }, true)
   }
 
-  // --- region events -
+  // --- region events - ---------------------------------------------------------------------------------------------
 
   onLeading(region: Region): void {
     const led = this.#ports.resolved.get(region.regionId)!
@@ -137,7 +137,7 @@ export class SafeTsRounds implements RegionObserver {
     this.#tell(told.led.region.peers, told.change)
   }
 
-  // --- rounds 
+  // --- rounds ------------------------------------------------------------------------------------------------------
 
   #round(): void {
     const { timestamps, resolved } = this.#ports
@@ -264,7 +264,7 @@ export class SafeTsRounds implements RegionObserver {
     this.#tell(led.region.peers, told.change)
   }
 
-  // --- status --
+  // --- status -- ---------------------------------------------------------------------------------------------------
 
   /** The minimum resolved timestamp of the regions that this store leads, and the lock that holds it back. */
   report(): { readonly resolvedTs: Ts; readonly heldBy: HoldingLock | undefined } {

@@ -173,7 +173,7 @@ export class WatchHub implements RegionObserver {
     this.#answers.tell(poll, part, poll.respond)
   }
 
-  // --- region events --------
+  // --- region events -------- --------------------------------------------------------------------------------------
 
   // hot path: bench txn
   onApplied(regionId: RegionId, _index: LogIndex, records: Uint8Array): void {
@@ -202,7 +202,7 @@ export class WatchHub implements RegionObserver {
     this.#ports.env.defer(() => { for (const { respond } of polls) respond(err(error)) })
   }
 
-  // --- advancing the resolved timestamp 
+  // --- advancing the resolved timestamp ----------------------------------------------------------------------------
 
   #soon(): void {
     this.#isStirred = true

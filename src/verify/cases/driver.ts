@@ -19,13 +19,13 @@ const pollMs = 300
 export const contextOf = ({ region, peerId: id }: Replica): RequestContext =>
   ({ regionId: region.regionId, epoch: region.epoch, peerId: id, timeoutMs })
 
-/** The steps that cases are made of. Each waits for its result, and rejects with CaseFailure when that does not come. */
+/** The steps that cases are built from. Each waits for its result, and rejects with CaseFailure on a timeout. */
 export class CaseDriver {
   constructor(readonly cluster: CaseCluster) {}
 
   pick<T>(list: readonly T[]): T { return list[Math.floor(this.cluster.random() * list.length)]! }
 
-  /** Refusals and time-outs count as "not yet", like undefined and false. */
+  /** Polls `look` until it returns a result. Undefined, false, refusals and timeouts all mean "not yet". */
   async until<T>(what: string, look: () => Promise<T | undefined | false>): Promise<T> {
     const endMs = this.cluster.nowMs() + patienceMs
     for (let last = ''; ; await this.cluster.sleep(pollMs)) {
@@ -40,7 +40,7 @@ export class CaseDriver {
     }
   }
 
-  /** Repeats it until it succeeds. @returns the number of attempts */
+  /** Retries `act` until it succeeds. @returns the number of attempts */
   async insist(what: string, act: () => Promise<unknown>): Promise<number> {
     let attempts = 0
     return await this.until(what, () => {
@@ -57,14 +57,14 @@ export class CaseDriver {
     expect(found === wanted, `${key} is ${found ?? 'absent'}, not ${wanted ?? 'absent'}`)
   }
 
-  /** One attempt, past the client's routes. @returns `ok`, `unanswered`, or the kind of the refusal */
+  /** Sends one write directly to a replica, bypassing the client's routing. @returns `ok`, `unanswered`, or the kind of the error */
   async putAt(replica: Replica, key: string): Promise<string> {
     const request = { context: contextOf(replica), key: wireKeyOfText(0, key), value: utf8('direct'), ttlSeconds: 0 }
     const answer = await this.cluster.channel(replica.store).call('RawPut', request, { timeoutMs })
     return !answer.answered ? 'unanswered' : answer.result.ok ? 'ok' : answer.result.error.kind
   }
 
-  /** As the stores tell them; each of them has to answer. */
+  /** The replicas that the stores report. Waits until every store has responded. */
   async replicas(stores = this.cluster.stores): Promise<readonly Replica[]> {
     const lists = await Promise.all(stores.map(store => this.until(`the replicas of ${store}`, async () => {
       const answer = await this.cluster.channel(store).call('ListPeers', { regionId: regionId(0) }, { timeoutMs })
@@ -73,29 +73,29 @@ export class CaseDriver {
     return lists.flat()
   }
 
-  /** @param id  absent: of any region */
+  /** @param id  omit it for the leader of any region */
   leader(id?: RegionId): Promise<Replica> {
     const leads = ({ role, region }: Replica): boolean => role === 'leader' && region.regionId === (id ?? region.regionId)
     return this.until('a leader', async () => (await this.replicas()).filter(leads).sort((left, right) => right.term - left.term)[0])
   }
 
-  /** As PD has them, once they cover all keys. */
+  /** PD's regions, once they cover all keys. */
   regions(): Promise<readonly Region[]> {
     return this.until('regions that cover the key space', async () => {
       const all = (await this.cluster.client.pd.scanRegions(emptyBytes, emptyBytes, 0)).map(route => route.region)
-      // The first key and the last are both empty.
+      // The first start key and the last end key are both empty, so the comparison can wrap around.
       return all.at(-1)?.endKey.length === 0 && all.every(({ startKey }, at) => equalBytes(startKey, all.at(at - 1)!.endKey)) && all
     })
   }
 
-  /** Peer id 0: the store has no replica of it. */
+  /** Returns a peer with id 0 if the store has no replica of the region. */
   async peerOn(store: string, { peers }: Region): Promise<PeerRef> {
     const { pd } = this.cluster.client
     const { storeId } = await this.until(`the id of ${store}`, async () => (await pd.getStores()).find(one => one.address === store))
     return peers.find(peer => peer.storeId === storeId) ?? { peerId: peerId(0), storeId, role: 'learner' }
   }
 
-  /** Until the store has a voter of the region, or no replica at all. */
+  /** Changes the membership until the store has a voter of the region, or, without `isWanted`, no replica. */
   async setMember(id: RegionId, store: string, isWanted: boolean): Promise<void> {
     const { pd } = this.cluster.client
     await this.until(`${store} ${isWanted ? 'joins' : 'leaves'} region ${id}`, async () => {
@@ -115,7 +115,7 @@ export class CaseDriver {
     for (const store of stores) this.cluster.start(store)
   }
 
-  /** Stores have the replicas that PD lists and no others, and those of a region are equal in all column families. */
+  /** Waits until the stores have exactly the replicas that PD lists, and each region's replicas are equal in all column families. */
   async converged(): Promise<void> {
     const idsOf = (peers: readonly { readonly peerId: number }[]): string => peers.map(peer => peer.peerId).sort().join()
     await this.until('stores have the replicas that PD lists, and no others', async () =>

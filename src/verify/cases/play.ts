@@ -10,12 +10,12 @@ import { scripts } from './scripts.js'
 import { has, shortLogEntries, storeCount } from './table.js'
 import type { CaseName } from './table.js'
 
-/** One case on a cluster that has just been started. Rejects with CaseFailure. */
+/** Runs one case on a newly started cluster. Rejects with CaseFailure. */
 export async function playCase(cluster: CaseCluster, name: CaseName): Promise<void> {
   const driver = new CaseDriver(cluster)
   await driver.until(`${storeCount} voters`, async () =>
     (await driver.regions())[0]!.peers.filter(peer => peer.role === 'voter').length === storeCount)
-  // Else PD would put back the replicas that a case removes.
+  // Otherwise PD would restore the replicas that a case removes.
   await driver.insist('a pause of scheduling', () => cluster.client.pd.changeScheduling({ action: 'pause', scheduler: 'all' }))
   await besideRegister(cluster, () => scripts[name]?.(driver) ?? playRounds(driver, name))
   await driver.converged()
@@ -24,7 +24,7 @@ export async function playCase(cluster: CaseCluster, name: CaseName): Promise<vo
     (await driver.replicas()).every(({ firstIndex, lastIndex }) => lastIndex - firstIndex < 2 * shortLogEntries))
 }
 
-/** Two more clients share one key for as long as the story takes, and their history has to be linearizable. */
+/** Runs `story` while two more clients share one key, and checks that their history is linearizable. */
 async function besideRegister({ client: { raw }, random, sleep, thinkMs }: CaseCluster, story: () => Promise<void>): Promise<void> {
   const lines: RegisterLine[] = []
   const signal = { aborted: false }

@@ -23,7 +23,7 @@ export function processesFor(name: CaseName): Partial<ProcessClusterOptions> {
   }
 }
 
-/** One case on real processes that were started as `processesFor` says. */
+/** Runs one case on real processes that were started with `processesFor`. */
 export async function runCaseOn(cluster: ProcessCluster, name: CaseName, seed: number): Promise<Judgement> {
   const connection = connectTo(cluster.pdAddresses, 3_000)
   const random = seededRandom(seed)
@@ -48,7 +48,7 @@ export async function runCaseOn(cluster: ProcessCluster, name: CaseName, seed: n
   return { verdict: reasons.length === 0 ? 'passed' : 'failed', reasons }
 }
 
-/** TCP loses no single message: where a case is unreliable, the connections of all stores stall and are reset. */
+/** TCP does not lose individual messages, so in unreliable cases the stores' connections stall and are reset instead. */
 function networkOf(
   { relays }: ProcessCluster, islands: readonly Island[], random: () => number,
 ): Pick<CaseCluster, 'partition' | 'setUnreliable'> {

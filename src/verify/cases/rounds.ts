@@ -7,10 +7,10 @@ import type { CaseName } from './table.js'
 const rounds = 3
 const electionMs = 1_000
 
-/** One client's keys, numbered from 0 on. A scan shows all that were acknowledged: in order, without a gap, none twice. */
+/** One client's keys, numbered from 0. A scan must return every acknowledged key exactly once and in order. */
 export class Sequence {
   readonly #keys: string[] = []
-  /** Written more than once: an attempt whose outcome is unknown may still arrive after the delete. */
+  /** Keys whose write was retried. An attempt with an unknown outcome may still arrive after the delete. */
   readonly #repeated = new Set<string>()
 
   constructor(readonly driver: CaseDriver, readonly prefix: string) {}
@@ -52,7 +52,7 @@ export class Sequence {
   }
 }
 
-/** Clients append and scan under the faults of the case; then all is healed, read again and deleted. */
+/** In each round, clients append and scan under the case's faults. Then the faults end, and the keys are checked and deleted. */
 export async function playRounds(driver: CaseDriver, name: CaseName): Promise<void> {
   const { cluster } = driver
   for (let round = 0; round < rounds; round++) {
@@ -88,7 +88,7 @@ async function changeMember(driver: CaseDriver): Promise<void> {
   const region = driver.pick(await driver.regions())
   const store = driver.pick(driver.cluster.stores)
   const { peerId } = await driver.peerOn(store, region)
-  // The last voter stays. It need not be alone: a split in the middle of a change leaves the new region a learner.
+  // Never remove the last voter. It may not be the only peer: a split during a change can leave the new region with a learner.
   const hasOtherVoter = region.peers.some(peer => peer.peerId !== peerId && peer.role === 'voter')
   if (peerId === 0 || hasOtherVoter) await driver.setMember(region.regionId, store, peerId === 0)
 }

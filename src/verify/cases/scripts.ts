@@ -4,7 +4,7 @@ import type { CaseDriver } from './driver.js'
 import { Sequence } from './rounds.js'
 import type { CaseName } from './table.js'
 
-/** The cases that tell one story. */
+/** The cases that follow a fixed script. */
 export const scripts: Partial<Record<CaseName, (driver: CaseDriver) => Promise<void>>> = {
   OnePartition: onePartition, OneSnapshot: oneSnapshot, TransferLeader: transferLeader, BasicConfChange: basicConfChange,
   ConfChangeRemoveLeader: removeLeader, OneSplit: oneSplit,
@@ -12,7 +12,7 @@ export const scripts: Partial<Record<CaseName, (driver: CaseDriver) => Promise<v
 
 const othersOf = ({ cluster }: CaseDriver, store: string): readonly string[] => cluster.stores.filter(one => one !== store)
 
-/** A leader with a minority writes nothing, not after healing either; the majority goes on. */
+/** A write to a leader in the minority never takes effect, even after healing. The majority keeps accepting writes. */
 async function onePartition(driver: CaseDriver): Promise<void> {
   const leader = await driver.leader()
   driver.cluster.partition([leader.store, driver.pick(othersOf(driver, leader.store))])
@@ -24,7 +24,7 @@ async function onePartition(driver: CaseDriver): Promise<void> {
   await driver.mustGet('majority', 'yes')
 }
 
-/** The store is killed rather than cut off: a cut connection would deliver the entries when it is healed. */
+/** The store is killed, not partitioned, because a partitioned connection would deliver the missed entries after healing. */
 async function oneSnapshot(driver: CaseDriver): Promise<void> {
   const { cluster } = driver
   const away = driver.pick(cluster.stores)
@@ -60,7 +60,7 @@ async function transferLeader(driver: CaseDriver): Promise<void> {
   }
 }
 
-/** Down to one replica and up again; one store leaves and returns twice. */
+/** Shrinks the region to one replica and grows it again. One store leaves and returns twice. */
 async function basicConfChange(driver: CaseDriver): Promise<void> {
   const sequence = new Sequence(driver, 'c')
   const change = async (store: string, isWanted: boolean): Promise<void> => {
@@ -89,7 +89,7 @@ async function removeLeader(driver: CaseDriver): Promise<void> {
   await driver.mustGet('removed', undefined)
 }
 
-/** While one store is cut off. The old id stays with the right half, which refuses the old epoch and the keys of the left. */
+/** Splits while one store is partitioned. The right half keeps the id, and refuses the old epoch and the left half's keys. */
 async function oneSplit(driver: CaseDriver): Promise<void> {
   const { region } = await driver.leader()
   const sequence = new Sequence(driver, 'c')

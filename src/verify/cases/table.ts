@@ -1,10 +1,16 @@
 /**
- * `many`: five clients, not one. `unreliable`: messages get lost. `crash`: all stores are killed after each round. `partitions`: two
- * drawn sides, anew every election time. `snapshots`: short logs. `members`: replicas come and go. `splits`: tiny regions.
+ * What a case varies:
+ * - `many`: five clients instead of one
+ * - `unreliable`: messages are lost
+ * - `crash`: all stores are killed after each round
+ * - `partitions`: a new random partition about every election timeout
+ * - `snapshots`: short logs
+ * - `members`: replicas are added and removed
+ * - `splits`: tiny regions
  */
 export type Trait = 'many' | 'unreliable' | 'crash' | 'partitions' | 'snapshots' | 'members' | 'splits'
 
-/** The cluster cases of TinyKV's course, under their names there. Those in scripts.ts have a story of their own, the rest rounds.ts. */
+/** The cluster test cases of the TinyKV course, under their original names. Some have a script in scripts.ts; the rest run rounds.ts. */
 export const cases = {
   Basic: [],
   Concurrent: ['many'],
@@ -50,7 +56,7 @@ export type CaseName = keyof typeof cases
 export const caseNames = Object.keys(cases) as CaseName[]
 export const has = (name: CaseName, trait: Trait): boolean => cases[name].some(one => one === trait)
 
-/** Each has a replica of the first region at the start. */
+/** Every store starts with a replica of the first region. */
 export const storeCount = 5
-/** Entries that a log keeps where the case has `snapshots`. */
+/** The number of entries that a log keeps in cases with `snapshots`. */
 export const shortLogEntries = 10

@@ -6,14 +6,14 @@ import type { Finding, TxnLine } from './history.js'
 import { checkListAppend } from './list-append.js'
 import { checkTimestamps } from './timestamps.js'
 
-/** @returns undefined: there are no transactions in it. @throws HistoryError */
+/** @returns undefined if the history has no transactions @throws HistoryError */
 export function checkTransactions(lines: readonly TxnLine[], order: HistoryOrder): readonly Finding[] | undefined {
   if (lines.some(({ f }) => f === 'txn')) return [...checkListAppend(lines, order).findings, ...checkExactReads(lines)]
   if (lines.some(({ f }) => f === 'tso')) return checkTimestamps(lines, order)
   return lines.some(({ f }) => f === 'transfer') ? checkBank(lines, rulesOf(lines), order) : undefined
 }
 
-/** What the bank is like, by the first who has seen all of it: accounts begin alike. */
+/** Infers the accounts from the first successful read, assuming that all started with the same balance. */
 function rulesOf(lines: readonly TxnLine[]): Parameters<typeof checkBank>[1] {
   const first = lines.find(({ f, type }) => f === 'read' && type === 'ok')?.value
   if (first === undefined || first === null) throw new HistoryError('the history has no read of the accounts')

@@ -5,18 +5,20 @@ import type { Finding, TxnLine } from './history.js'
 
 export interface BankRules {
   readonly accounts: readonly string[]
-  /** Of each account before the first transfer. */
+  /** The initial balance of each account. */
   readonly balance: number
 }
 
 interface Transfer { readonly from: string; readonly to: string; readonly amount: number }
 type Balances = Readonly<Record<string, number>>
 
-/** So many transfers whose outcome nobody knows are tried in all combinations. */
+/** The final balances are checked against all combinations of up to this many transfers with unknown outcomes. */
 const openMax = 16
 const findingsMax = 20
 
-/** Whoever reads all accounts sees all the money, once. The last read, when nobody transfers any more, has all that was acknowledged. */
+/**
+ * Checks that every read of all accounts sees the correct total, and that a read after the last transfer reflects all acknowledged ones.
+ */
 export function checkBank(lines: readonly TxnLine[], { accounts, balance }: BankRules, order: HistoryOrder = 'byTime'): readonly Finding[] {
   const calls = callsOf(lines, order)
   const findings: Finding[] = []
@@ -61,7 +63,7 @@ function take(missing: Map<string, number>, { from, to, amount }: Transfer, time
   missing.set(to, missing.get(to)! - amount * times)
 }
 
-/** Can some of the open transfers have happened, so that nothing is missing? */
+/** True if some subset of the unknown transfers accounts for the remaining differences. */
 function explains(missing: Map<string, number>, open: readonly Transfer[], at: number): boolean {
   if (at === open.length) return [...missing.values()].every(amount => amount === 0)
   if (explains(missing, open, at + 1)) return true

@@ -6,9 +6,9 @@ const findingsMax = 8
 interface Append { readonly element: number; readonly commitTs: bigint }
 
 /**
- * Exactness of timestamps, in a history of lists: a snapshot read shows an element if, and only if, it was committed at or below the
- * reader's start timestamp (Percolator §2.2). The order of `list-append` may hold while timestamps lie; watches and reads of the past
- * stand on them. Lines without timestamps, and elements whose commit nobody heard of, are not judged.
+ * Checks timestamps in a list-append history: a snapshot read must show an element if and only if it was committed at or below
+ * the reader's start timestamp (Percolator §2.2). The list-append check can pass with wrong timestamps, but watches and
+ * historical reads depend on them. Lines without timestamps, and elements whose commit was not acknowledged, are skipped.
  */
 export function checkExactReads(lines: readonly TxnLine[]): Finding[] {
   const done = lines.filter(({ f, type, value }) => f === 'txn' && type === 'ok' && Array.isArray(value))

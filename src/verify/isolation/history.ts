@@ -1,7 +1,7 @@
 import { HistoryError } from '../linearizability/operations.js'
 import type { HistoryOrder } from '../linearizability/operations.js'
 
-/** One line of a history of transactions, whoever recorded it. */
+/** One line of a transaction history, from any recorder. */
 export interface TxnLine {
   readonly process: number | string
   readonly type: 'invoke' | 'ok' | 'fail' | 'info'
@@ -14,16 +14,16 @@ export interface TxnLine {
   readonly commit_ts?: string
 }
 
-/** What one client did, from its request to its answer. */
+/** One client operation, from request to response. */
 export interface Call {
   readonly f: string
-  /** No answer counts as `info`. */
+  /** An operation without a response counts as `info`. */
   readonly type: 'ok' | 'fail' | 'info'
-  /** Positions of the two lines; `end` is Infinity when nobody knows whether it has happened. */
+  /** The positions of the invoke and the completion. `end` is Infinity if the outcome is unknown. */
   readonly begin: number
   readonly end: number
   readonly asked: unknown
-  /** What was asked where nothing was answered. */
+  /** Falls back to `asked` if the response has no value. */
   readonly answered: unknown
   readonly isPessimistic: boolean
 }
@@ -35,7 +35,7 @@ export interface Finding {
 
 interface Begun { readonly line: TxnLine; readonly begin: number }
 
-/** Pairs lines. @throws HistoryError when they are none of a history */
+/** Pairs each invoke with its completion. @throws HistoryError if the lines are not a valid history */
 export function callsOf(lines: readonly TxnLine[], order: HistoryOrder): Call[] {
   const positionOf = order === 'byIndex' ? (_line: TxnLine, at: number): number => at : byTime(lines)
   const open = new Map<string, Begun>()
@@ -62,7 +62,7 @@ const callOf = ({ line, begin }: Begun, type: Call['type'], end: number, last: T
   isPessimistic: line.pessimistic === true || last.pessimistic === true,
 })
 
-/** Equal stamps are concurrent: a call that ends when another begins does not end before it. */
+/** Equal times are concurrent: a call that ends when another begins does not precede it. */
 function byTime(lines: readonly TxnLine[]): (line: TxnLine, at: number) => number {
   const stamps = lines.map(({ time_ns }, at) => {
     if (time_ns === undefined) throw new HistoryError(`line ${at + 1}: no time_ns`)

@@ -9,7 +9,7 @@ import type { Cycle, Reason } from './order-graph.js'
 
 export interface IsolationVerdict {
   readonly findings: readonly Finding[]
-  /** Transactions that had an outcome, and those with an open one that others have seen. */
+  /** Transactions that succeeded, plus those with an unknown outcome whose writes were seen. */
   readonly committed: number
   readonly keys: number
 }
@@ -18,12 +18,15 @@ type Micro = readonly [string, string, unknown]
 const findingsMax = 20
 
 /**
- * Is there an order of starts and commits that explains what transactions over lists have read: strict snapshot isolation?
+ * Checks a list-append history for strict snapshot isolation, by looking for an order of starts and commits that explains all reads.
  *
- * Each transaction is two points in time. What it reads was committed before its start, what it does not see after; who writes
- * a key starts after the last writer's commit; who begins after another has ended starts after its commit. Such an
- * order exists if, and only if, nothing of this goes in a circle. Write skew does not: it is legal. A pessimistic transaction locks
- * what is newest: its locking reads and its writes are of the moment of its commit.
+ * Each transaction is two points in time, with these constraints:
+ * - What it reads was committed before its start, and what it does not see was committed after.
+ * - A writer of a key starts after the previous writer's commit.
+ * - A transaction that begins after another has ended starts after that one's commit.
+ *
+ * The order exists if and only if the constraints have no cycle. Write skew forms none, so it is allowed. A pessimistic
+ * transaction locks the latest version, so its locking reads and its writes count as happening at its commit.
  *
  * @throws HistoryError
  */
@@ -50,7 +53,7 @@ export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder =
   return { findings, committed: isIn.filter(Boolean).length, keys: uses.size }
 }
 
-/** What it read of others, apart from its own appends; and whether it contradicts itself. */
+/** Extracts what a transaction read from others, without its own appends, and reports internal inconsistencies. */
 function usesOf(call: Call, txn: number, find: (finding: Finding) => void): ReadonlyMap<string, ListUse> {
   const micros = (call.type === 'ok' ? call.answered : call.asked) as readonly Micro[]
   if (!Array.isArray(micros)) throw new HistoryError('a transaction is a list of ["r", key, list] and ["append", key, element]')
@@ -94,7 +97,7 @@ function relate(graph: OrderGraph, key: string, uses: readonly ListUse[], { writ
   }
 }
 
-/** A chain of moments at which somebody was told that he is through: so many points, not as many as pairs. */
+/** Adds real-time order through a chain of completion points, which needs a linear number of edges instead of one per pair. */
 function addTime(graph: OrderGraph, calls: readonly Call[], isIn: readonly boolean[]): void {
   const events = calls.flatMap(({ begin, end: ended }, txn) => !isIn[txn] ? [] :
     [{ at: begin, txn, isEnd: false }, ...(ended === Infinity ? [] : [{ at: ended, txn, isEnd: true }])])
@@ -112,7 +115,7 @@ function addTime(graph: OrderGraph, calls: readonly Call[], isIn: readonly boole
   }
 }
 
-/** With more reasons there are more circles: the fewest that make one are its name. */
+/** Each level adds a kind of edge. An anomaly is named after the first level that has a cycle. */
 const levels: readonly (readonly Reason[])[] =
   [['txn', 'ww'], ['txn', 'ww', 'wr'], ['txn', 'ww', 'wr', 'rw'], ['txn', 'ww', 'wr', 'rw', 'time']]
 
@@ -142,7 +145,7 @@ function describe(cycle: Cycle, calls: readonly Call[]): string {
   const steps = cycle.filter(({ reason }) => reason !== 'txn')
   return steps.flatMap(({ at, reason, key }) => {
     const call = calls[Math.floor(at / 2)]
-    // Moments between two ends say nothing.
+    // The points of the real-time chain are not transactions.
     if (at >= calls.length * 2 || call === undefined) return []
     return [`[${call.begin}–${call.end} ${JSON.stringify(call.answered)}] ${words[reason]}${key === '' ? '' : ` (${key})`}`]
   }).join(' ')

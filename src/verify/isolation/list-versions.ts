@@ -1,26 +1,26 @@
 import type { Finding } from './history.js'
 
-/** Element lists as one transaction has them: what it read of others, and what it appended. */
+/** One transaction's use of one list: what it read from others, and what it appended. */
 export interface ListUse {
   readonly txn: number
-  /** undefined: it appended blindly, or what it read is not known. */
+  /** Undefined for a blind append, or if what it read is unknown. */
   readonly read: readonly number[] | undefined
   readonly isLocking: boolean
   readonly appended: readonly number[]
 }
 
-/** One key: who wrote its versions, in which order. */
+/** The writers of one key, in version order. */
 export interface ListVersions {
-  /** Each writer once for each of its runs of elements. */
+  /** One entry per consecutive run of a writer's elements. */
   readonly writers: readonly { readonly txn: number; readonly end: number }[]
-  /** Committed, and in nobody's list. */
+  /** Committed writers whose elements no read has seen. */
   readonly unseen: readonly number[]
 }
 
 /**
- * The order of a list's elements is the order of its versions. Where lists contradict each other, there is none.
+ * Derives a key's version order from the order of its list's elements, and reports reads that contradict each other.
  *
- * @param fateOf  of a transaction
+ * @param fateOf  a transaction's outcome
  */
 export function versionsOf(
   key: string, uses: readonly ListUse[], fateOf: (txn: number) => 'ok' | 'fail' | 'info', find: (finding: Finding) => void,

@@ -1,4 +1,4 @@
-/** Why one point must lie before another. `txn`: a transaction starts before it commits. */
+/** Why one point must precede another. `txn`: a transaction starts before it commits. */
 export type Reason = 'txn' | 'ww' | 'wr' | 'rw' | 'time'
 
 interface Edge {
@@ -7,17 +7,17 @@ interface Edge {
   readonly key: string
 }
 
-/** A way round: each step says why its point comes before the next one's. */
+/** Each step gives the reason why its point precedes the next one. */
 export type Cycle = readonly { readonly at: number; readonly reason: Reason; readonly key: string }[]
 
-/** Points in time of which some must lie before others; that is possible if, and only if, there is no way round. */
+/** A graph of ordering constraints between points in time. They can all hold if and only if it has no cycle. */
 export class OrderGraph {
   readonly #edges: Edge[][] = []
 
   point(): number { return this.#edges.push([]) - 1 }
   add(from: number, to: number, reason: Reason, key = ''): void { if (from !== to) this.#edges[from]!.push({ to, reason, key }) }
 
-  /** Short ones, one for each knot, with these reasons alone. */
+  /** A short cycle from each strongly connected component, using only edges with these reasons. */
   cycles(reasons: ReadonlySet<Reason>, max: number): readonly Cycle[] {
     return this.#knots(reasons).slice(0, max).map(knot => this.#shortest(new Set(knot), reasons))
   }
@@ -61,7 +61,7 @@ export class OrderGraph {
     return knots
   }
 
-  /** From some of its points, breadth first. */
+  /** The shortest cycle found by breadth-first searches from some of the component's points. */
   #shortest(knot: ReadonlySet<number>, reasons: ReadonlySet<Reason>): Cycle {
     let best: Cycle = []
     for (const start of [...knot].slice(0, 50)) {

@@ -2,18 +2,18 @@ import type { Ts } from '../../common/ids.js'
 import type { TxnRecord } from '../transactions/recorded-txn.js'
 import type { Finding } from './history.js'
 
-/** A commit record, as a store has it. */
+/** A commit record as stored. */
 export interface StoredVersion {
   readonly key: string
   readonly startTs: Ts
   readonly commitTs: Ts
-  /** undefined: deleted */
+  /** Undefined for a delete. */
   readonly value: string | undefined
 }
 
 /**
- * What is stored against what clients have seen and were told. It trusts the timestamps, so it names the wrong version; whether
- * they agree with time is seen by `floorTs`.
+ * Compares the stored versions with what clients read and were told. It trusts the timestamps, which lets it name the wrong
+ * version. `floorTs` checks the timestamps against real time.
  */
 export function checkStoredVersions(stored: readonly StoredVersion[], records: readonly TxnRecord[]): readonly Finding[] {
   const findings: Finding[] = []
@@ -37,7 +37,7 @@ export function checkStoredVersions(stored: readonly StoredVersion[], records: r
     for (const { key, value, isLocked } of reads) {
       const then = below(key, startTs, true)
       if (!isLocked && then !== value) say('wrong-version', `read ${key} as ${short(value)}, it is ${short(then)}`)
-      // What was read is still so when it is overwritten.
+      // A value that the transaction read must be unchanged when it overwrites it.
       if (commitTs !== undefined && writes.has(key) && below(key, commitTs, false) !== value) {
         say('lost-update', `has read ${key} as ${short(value)}, and written over ${short(below(key, commitTs, false))}`)
       }

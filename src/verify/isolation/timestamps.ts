@@ -4,7 +4,7 @@ import type { Finding, TxnLine } from './history.js'
 
 const findingsMax = 20
 
-/** Each timestamp is given once, and is above all that anybody had been given before it was asked for. Their text is decimal. */
+/** Checks that each timestamp is unique, and greater than all that were received before it was requested. Values are decimal strings. */
 export function checkTimestamps(lines: readonly TxnLine[], order: HistoryOrder = 'byTime'): readonly Finding[] {
   const given = callsOf(lines, order).filter(({ f, type }) => f === 'tso' && type === 'ok')
     .map(({ begin, end, answered }) => ({ begin, end, ts: BigInt(answered as string) }))

@@ -14,10 +14,10 @@ const textOf = ({ key, value, commitTs }: Version): string =>
   `${commitTs} ${key}${value === undefined ? ' deleted' : `=${value.slice(0, 100)}`}`
 
 /**
- * What somebody was told who watched all keys, against the versions that are stored: each once, in the order of commits, then of keys.
+ * Compares what a watch of all keys delivered with the stored versions. Each must be delivered once, ordered by commit and then by key.
  *
- * @param fromTs  where the watch began; nothing at or below it is told
- * @param collectedTs  of older versions some may be gone from where they were stored
+ * @param fromTs  the start of the watch; versions at or below it are not delivered
+ * @param collectedTs  versions at or below it may have been garbage-collected
  */
 export function checkWatch(
   told: readonly ToldChange[], stored: readonly StoredVersion[], fromTs: bigint, collectedTs = 0n,

@@ -5,8 +5,8 @@ import type { TxnLine } from './history.js'
 interface Written { readonly own: string; readonly sawAbsent: ReadonlySet<string> }
 
 /**
- * Counts pairs of transactions of which each read as absent what the other one wrote, where each key is written once. Snapshot isolation
- * allows them: where many transactions meet and none is seen, the run has not shown anything.
+ * Counts pairs of transactions that each read the other's key as absent, in a workload that writes each key once. Snapshot
+ * isolation allows such write skew. If a run has none, too few transactions overlapped for it to prove anything.
  */
 export function countWriteSkews(lines: readonly TxnLine[], order: HistoryOrder = 'byTime'): number {
   const writers = new Map<string, Written>()

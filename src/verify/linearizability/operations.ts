@@ -1,4 +1,4 @@
-/** One line of a register history, whoever recorded it. `time_ns`: integer or decimal string of one monotonic clock. */
+/** One line of a register history, from any recorder. `time_ns` is an integer or a decimal string from one monotonic clock. */
 export interface RegisterLine {
   readonly process: number | string
   readonly type: 'invoke' | 'ok' | 'fail' | 'info'
@@ -13,14 +13,14 @@ export interface RegisterLine {
 export type RegisterValue = string | null
 
 /**
- * What one operation demands of a register and does to it. `expect` undefined: any state is fine; `not`: any but this one.
- * `put` undefined: the state stays.
+ * What one operation requires of a register, and its effect. `expect` is the required value, `not` a forbidden value, and `put`
+ * the new value. Each is undefined if it does not apply.
  */
 export interface Operation {
   readonly id: number
   readonly process: string
   readonly text: string
-  /** Position of the invoke and of the completion; `end` is Infinity when the outcome is not known. */
+  /** The positions of the invoke and the completion. `end` is Infinity if the outcome is unknown. */
   readonly begin: number
   readonly end: number
   readonly expect: RegisterValue | undefined
@@ -47,7 +47,7 @@ interface Open {
 /** `byTime`: equal stamps are concurrent. `byIndex`: the order of the lines. */
 export type HistoryOrder = 'byTime' | 'byIndex'
 
-/** Operations of each key. Batches are taken apart: no atomicity across keys is demanded. @throws HistoryError */
+/** Groups operations by key. Batches are split up, because they need not be atomic across keys. @throws HistoryError */
 export function operationsByKey(lines: readonly RegisterLine[], order: HistoryOrder): ReadonlyMap<string, readonly Operation[]> {
   const builder = new Builder()
   const stampOf = order === 'byTime' ? timeStamps(lines) : (_line: RegisterLine, at: number): number => at
@@ -70,7 +70,7 @@ export function operationsByKey(lines: readonly RegisterLine[], order: HistoryOr
   return builder.byKey
 }
 
-/** Stamps as distinct small numbers in the order of time; exact beyond 2^53. */
+/** Replaces times with their ranks, which stay exact for times beyond 2^53. */
 function timeStamps(lines: readonly RegisterLine[]): (line: RegisterLine) => number {
   const exact = (line: RegisterLine): bigint => {
     if (line.time_ns === undefined) throw new HistoryError('a line has no time_ns')
@@ -89,7 +89,7 @@ class Builder {
     const { line, begin } = invoked
     const kind = kinds[line.f]
     if (kind === undefined) throw new HistoryError(`unknown operation ${line.f}`)
-    // A read without an answer says nothing.
+    // A read without a response constrains nothing.
     if (kind === 'read' && done === undefined) return
     const push = (key: string, text: string, rules: Partial<Operation>): void => {
       const operations = this.byKey.get(key) ?? []

@@ -4,7 +4,7 @@ import { searchOrder } from './search.js'
 
 export interface RegisterOptions {
   readonly order?: HistoryOrder
-  /** Value of every key before the history; default absent. */
+  /** The value of every key before the history. Default: absent. */
   readonly initial?: RegisterValue
   readonly statesMax?: number
 }
@@ -26,8 +26,8 @@ export interface RegisterVerdict {
 const statesMaxDefault = 2_000_000
 
 /**
- * Checks single-key linearizability of put, get, delete and compare-and-swap. Every key on its own: linearizability is
- * local (Herlihy & Wing). Pure. @throws HistoryError when the history is not one
+ * Checks that put, get, delete and compare-and-swap are linearizable. Each key is checked separately, because linearizability
+ * is local (Herlihy & Wing). Pure. @throws HistoryError if the history is malformed
  */
 export function checkRegister(lines: readonly RegisterLine[], options: RegisterOptions = {}): RegisterVerdict {
   const byKey = operationsByKey(lines, options.order ?? 'byTime')

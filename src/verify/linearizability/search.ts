@@ -1,7 +1,7 @@
 import type { Operation, RegisterValue } from './operations.js'
 
 export interface SearchLimits {
-  /** Distinct (set of placed operations, state) pairs looked at before the search gives up. */
+  /** The search gives up after this many distinct pairs of placed operations and state. */
   readonly statesMax: number
 }
 
@@ -11,7 +11,7 @@ export type SearchResult =
   | { readonly kind: 'violation'; readonly state: RegisterValue; readonly placed: readonly Operation[]
       readonly stuck: readonly Operation[] }
 
-/** An operation in the list of those that are not placed yet. Values are numbers: 0 is absent, -1 is "none given". */
+/** An operation in the linked list of unplaced ones. Values are numbered: 0 is absent, and -1 is "not given". */
 interface Item {
   readonly operation: Operation
   readonly begin: number
@@ -19,7 +19,7 @@ interface Item {
   readonly expect: number
   readonly not: number
   readonly put: number
-  /** Nobody ever saw the value it writes. */
+  /** No operation ever saw the value that it writes. */
   readonly isDead: boolean
   readonly hashHigh: number
   readonly hashLow: number
@@ -30,11 +30,13 @@ interface Item {
 const none = -1
 
 /**
- * Is there an order of a single key's operations that a register could have shown? Wing & Gong's search with Lowe's memo of
- * (placed, state). Three shortcuts keep it near linear: a read that fits is placed at once; an operation of unknown
- * outcome is tried only while somebody is left who saw its value; a write that nobody saw goes right before the next write.
+ * Searches for a linearization of one key's operations: Wing & Gong's search, with Lowe's memoization of (placed, state). Three
+ * shortcuts keep it nearly linear:
+ * - A read that matches the state is placed at once.
+ * - An operation with an unknown outcome is tried only while an unplaced operation saw its value.
+ * - A write that was never seen goes right before the next write.
  *
- * Acceptance rests on a witness. Rejection rests on a memo of 53-bit hashes, so it is confirmed with other hashes.
+ * A pass is proved by a witness. A failure could be due to a collision in the 53-bit memo, so it is confirmed with different hashes.
  */
 export function searchOrder(operations: readonly Operation[], initial: RegisterValue, limits: SearchLimits): SearchResult {
   const first = new Search(operations, initial, limits, 0x9e3779b9).run()
@@ -45,7 +47,7 @@ interface Frame {
   readonly state: number
   readonly high: number
   readonly low: number
-  /** Placed on the way into this frame; taken out again when it is left. */
+  /** The operations placed on entering this frame. They are put back on leaving it. */
   readonly placed: readonly Item[]
   readonly candidates: readonly Item[]
   tried: number
@@ -55,11 +57,11 @@ class Search {
   readonly #head: Item
   readonly #values: RegisterValue[] = [null]
   readonly #numbers = new Map<string, number>()
-  /** How many operations that are not placed need a value to be there. */
+  /** Per value, the number of unplaced operations that require it. */
   readonly #seers: number[] = []
   readonly #seen = new Set<number>()
   readonly #limits: SearchLimits
-  /** Somebody was told "not that value" without being told which: any write may have been what they met. */
+  /** A failed compare-and-swap did not report the value it found, so it may have seen any write. */
   #hasBlindRefusal = false
   #left = 0
   #state: number
@@ -107,7 +109,7 @@ class Search {
         operation, begin: operation.begin, end: operation.end, expect: numbered(operation.expect), not: numbered(operation.not),
         put, isDead, hashHigh: nextHash(), hashLow: nextHash() & 0x1fffff, previous: tail, next: undefined,
       }
-      // It may be left out altogether: whatever it wrote, nobody saw it.
+      // A write with an unknown outcome that was never seen can be left out.
       if (item.end === Infinity && isDead) continue
       tail.next = item
       tail = item
@@ -150,7 +152,7 @@ class Search {
     return (item.expect === none || item.expect === this.#state) && (item.not === none || item.not !== this.#state)
   }
 
-  /** Fitting reads first, then what may come next. */
+  /** Places the matching reads, and pushes a frame with the candidates for the next write. */
   #enter(placed: readonly Item[]): void {
     const all = [...placed]
     const candidates = this.#candidates(all)
@@ -164,7 +166,7 @@ class Search {
     }
   }
 
-  /** What was placed last, at most so many: this is asked at every step forward, and must not look at all of them. */
+  /** The last `count` placed operations. It runs at every step forward, so it must not scan all of them. */
   #newest(count: number): Operation[] {
     const found: Operation[] = []
     for (let depth = this.#stack.length - 1; depth >= 0; depth--) {
@@ -198,7 +200,7 @@ class Search {
     }
   }
 
-  /** Known outcomes first; unknown ones only while somebody who saw their value is left; unseen writes last. */
+  /** Known outcomes first, then unknown ones whose value an unplaced operation saw, then unseen writes. */
   #ordered(minimal: readonly Item[]): Item[] {
     const known: Item[] = []
     const unknown: Item[] = []
@@ -223,7 +225,7 @@ class Search {
   #place(item: Item): Item[] {
     const placed: Item[] = []
     if (item.expect === none) {
-      // It overwrites whatever is there, so unseen writes that may come now do no harm.
+      // This write overwrites any value, so unseen writes can safely be placed just before it.
       for (const other of this.#minimal()) {
         if (other !== item && other.isDead && other.expect === none && other.end !== Infinity) {
           this.#remove(other)
@@ -247,7 +249,7 @@ class Search {
     this.#placedCount++
   }
 
-  /** In the reverse order of placing, so that the neighbours are right again. */
+  /** Restores in reverse order of placing, so that the list links are valid again. */
   #putBack(placed: readonly Item[]): void {
     for (let at = placed.length - 1; at >= 0; at--) {
       const item = placed[at]!

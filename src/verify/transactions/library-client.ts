@@ -7,7 +7,7 @@ import type { Ts } from '../../common/ids.js'
 import type { CheckedTxn, Fate, TxnSource } from './api.js'
 import { certain } from './txn-tools.js'
 
-/** Transactions of the client that programs use. It is judged in the same histories as the small one, whose locks it meets. */
+/** Runs transactions through the client library. They share histories and keys with TxnClient, so each meets the other's locks. */
 export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource => ({
   begin: ({ isPessimistic, mode }) => Promise.resolve(new LibraryTxn(client.begin({
     pessimistic: isPessimistic, asyncCommit: mode !== '2pc', onePc: mode === '1pc', lockTtlMs,
@@ -17,7 +17,7 @@ export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource
 class LibraryTxn implements CheckedTxn {
   constructor(readonly txn: Transaction) {}
 
-  /** Known from the first read, lock or commit on. */
+  /** Known after the first read, lock or commit. */
   get startTs(): Ts { return ts(this.txn.startTs ?? 0n) }
 
   async get(keys: readonly string[]): Promise<ReadonlyMap<string, string>> {
@@ -35,7 +35,7 @@ class LibraryTxn implements CheckedTxn {
     return value && fromUtf8(value)
   }
 
-  /** The library refuses a write once it knows that its locks are lost: that is told by `commit`. */
+  /** Buffered, because the library throws on a write once it knows that its locks are lost, and only `commit` may report that. */
   readonly #writes = new Map<string, string | undefined>()
   put(key: string, value: string): void { this.#writes.set(key, value) }
   delete(key: string): void { this.#writes.set(key, undefined) }

@@ -16,13 +16,14 @@ const hasExpired = (lock: LockInfo, now: Ts): boolean => (lock.lockVersion >> ph
 
 type KeyedAnswer = Responses[keyof TxnRequests]
 
-/** What a client does that meets a lock, as TiKV's own do: the primary key says what became of its transaction. */
+/** Resolves locks as TiKV's clients do, by asking the primary key for the status of the transaction. */
 export class LockResolver {
   constructor(readonly regions: RegionRequests, readonly pd: PdClient) {}
 
   /**
-   * @param readTs  0: it wants to write
-   * @returns pushed: the lock may be passed; gone: look again; alive: wait. @throws KarstError, PdUnavailableError
+   * @param readTs  0 for a writer
+   * @returns `pushed`: the reader may bypass the lock; `gone`: retry; `alive`: wait
+   * @throws KarstError, PdUnavailableError
    */
   async resolve(lock: LockInfo, readTs: Ts): Promise<'pushed' | 'gone' | 'alive'> {
     const isPessimistic = lock.lockType === 'PessimisticLock'
@@ -54,7 +55,7 @@ export class LockResolver {
     }
   }
 
-  /** Decides a transaction now, as a visitor would after its time to live, and does the same on `keys`. @throws as `resolve` */
+  /** Forces a transaction's outcome as if its TTL had expired, and resolves its locks on `keys`. @throws like `resolve` */
   async end(startTs: Ts, primary: string, keys: readonly string[]): Promise<void> {
     for (const key of keys) {
       await this.resolve({
@@ -71,7 +72,7 @@ export class LockResolver {
     return 'gone'
   }
 
-  /** What was decided once holds for every key, whoever comes first. */
+  /** Applies a decided outcome to `keys`. It must succeed, even if another resolver got there first. */
   async #finish(startTs: Ts, keys: readonly Uint8Array[], commitTs: Ts): Promise<'gone'> {
     let refusal: KeyError | undefined
     await this.regions.each([...new Set(keys.map(textOfKey))], {
@@ -80,13 +81,13 @@ export class LockResolver {
       refusal = error
       return error === undefined ? [] : 'stop'
     })
-    // Below the safe point it has ended on all keys, and some of them may have forgotten how.
+    // Below the safe point the transaction has ended on all keys, and GC may have removed its records.
     if (refusal === undefined || startTs < (await this.pd.getGcStatus()).safePoint) return 'gone'
     const fate = commitTs === tsZero ? 'rolled back' : `committed at ${commitTs}`
     throw new TxnRuleBroken(`${startTs} is ${fate}, but ${describeError(refusal)}`)
   }
 
-  /** @returns the commit ts, 0: rolled back */
+  /** @returns the commit timestamp, or 0 if the transaction is rolled back */
   async #fateOfAsyncCommit(primary: LockInfo): Promise<Ts | 'fell back'> {
     let fate: Ts | 'fell back' = primary.minCommitTs
     await this.regions.each(primary.secondaries.map(textOfKey), {

@@ -12,10 +12,10 @@ import { TxnClient } from './txn-client.js'
 export const lockTtlMs = 3_000
 
 /**
- * A client over real sockets.
+ * Opens a TxnClient over real sockets.
  *
- * @param onBroken  a store has said what none may say
- * @param step  where it may die: Place says more
+ * @param onBroken  called when a store's response violates the protocol
+ * @param step  a crash point; see `Place.step`
  */
 export function openTxnClient(
   pdAddresses: readonly string[], timeoutMs: number, onBroken: (error: unknown) => void, step: () => void = () => {},
@@ -29,7 +29,7 @@ export function openTxnClient(
   return { client, close: () => {
     client.close()
     pd.close()
-    // Requests under way still learn that their channel is closed: that takes a turn of the loop.
+    // Pending requests need an event-loop turn to learn that their channel is closed.
     setImmediate(() => setImmediate(node.close))
   } }
 }

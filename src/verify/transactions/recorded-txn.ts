@@ -1,20 +1,20 @@
 import type { Ts } from '../../common/ids.js'
 import type { CheckedTxn, Fate, TxnOptions, TxnSource } from './api.js'
 
-/** All that a client has seen and been told, for judges that see what is stored. */
+/** Everything that a client saw of one transaction, for comparison with the stored versions. */
 export interface TxnRecord {
   readonly startTs: Ts
   readonly mode: string
-  /** The highest commit timestamp that anybody had been told before this one began. */
+  /** The highest commit timestamp acknowledged to any client before this transaction began. */
   readonly floorTs: Ts
   readonly reads: { readonly key: string; readonly value: string | undefined; readonly isLocked: boolean }[]
-  /** undefined: deleted */
+  /** Undefined for a delete. */
   readonly writes: Map<string, string | undefined>
-  /** undefined: its client died, or only read. */
+  /** Undefined if the client crashed or only read. */
   fate: Fate | undefined
 }
 
-/** Keeps a record of each transaction of some clients. */
+/** Records every transaction of the sources that it wraps. */
 export class RecordBook {
   readonly records: TxnRecord[] = []
   #floorTs = 0n as Ts

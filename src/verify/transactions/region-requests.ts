@@ -19,11 +19,11 @@ export interface Place {
   readonly openChannel: (address: string) => RpcChannel
   readonly aborts: AbortWatch
   readonly timeoutMs: number
-  /** Before and after each request; may throw, as if the client's process had ended there. */
+  /** Called before and after each request. It may throw, to simulate a client crash at that point. */
   readonly step: () => void
-  /** Before each request, if the client's process may sleep. */
+  /** Awaited before each request, to simulate a paused client. */
   readonly nap?: () => Promise<void>
-  /** What goes on after the client was answered has met what must not be. */
+  /** Receives protocol violations from background work that continues after the caller has its result. */
   readonly onBroken: (error: unknown) => void
 }
 
@@ -32,28 +32,31 @@ type Name = keyof TxnRequests
 export interface Asked<N extends Name> {
   readonly name: N
   readonly isRead: boolean
-  /** Default: anybody. */
+  /** Default: leaders and followers in turn. */
   readonly readFrom?: ReadFrom
-  /** Before a part is asked; may throw. */
+  /** Called before the request for each region. It may throw. */
   readonly before?: (part: readonly string[]) => void
-  /** @param part  keys of one region; `isAgain`: an earlier copy of the request may be on its way */
+  /**
+   * @param part  the keys of one region
+   * @param isAgain  an earlier copy of the request may still be in flight
+   */
   readonly request: (part: readonly string[], isAgain: boolean) => Omit<Requests[N], 'context'>
 }
 
-/** What a region said, and whether it may have been asked more than once. */
+/** A region's response, and whether the request may have been sent more than once. */
 export interface Answer<N extends Name> {
   readonly part: readonly string[]
   readonly value: Responses[N]
   readonly wasRepeated: boolean
 }
 
-/** In engine keys; neither is empty. */
+/** In engine keys. Neither bound is empty. */
 export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
 interface Page { readonly value: Responses['KvScan']; readonly rest: EngineRange | undefined }
 
 const greater = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
 
-/** Requests over keys that lie in several regions: one region after the other, sorted anew when they have changed. */
+/** Sends requests for keys in several regions, one region at a time, and regroups the keys when regions change. */
 export class RegionRequests {
   readonly #place: Place
   readonly #router: Router
@@ -69,11 +72,11 @@ export class RegionRequests {
 
   close(): void { this.#pool.close() }
 
-  /** Who answers a read must not make a difference: leaders and the others in turn. */
+  /** Alternates between followers and leaders, because the result must not depend on the replica. */
   get #anybody(): ReadFrom { return this.#reads++ % 2 === 0 ? 'follower' : 'leader' }
 
   /**
-   * @param take  hears each region's answer. @returns keys that are still to be asked for; 'stop': enough is known
+   * @param take  receives each region's response, and returns the keys to request again, or 'stop' to end early
    * @throws KarstError
    */
   async each<N extends Name>(
@@ -93,7 +96,7 @@ export class RegionRequests {
     }
   }
 
-  /** What one region has of a range, or a part of that. @returns the answer, and what is left of the range; undefined: nothing */
+  /** Scans one page of a range within one region. `rest` is the remaining range, or undefined at the end. */
   async page(range: EngineRange, isReverse: boolean, how: Pick<Requests['KvScan'], 'at' | 'rowsMax'>): Promise<Page> {
     const { step, timeoutMs } = this.#place
     const { start, end } = range
@@ -111,7 +114,7 @@ export class RegionRequests {
     return { value, rest: isOver ? undefined : isReverse ? { start, end: border } : { start: border, end } }
   }
 
-  /** Those that the first one's region holds. */
+  /** The keys that are in the same region as the first. */
   async #sameRegion(keys: readonly string[]): Promise<readonly string[]> {
     const place = { key: engineKeyOf(keys[0]!), isBefore: false }
     const { timeoutMs } = this.#place
@@ -119,7 +122,7 @@ export class RegionRequests {
     return keys.filter(key => regionContains(route.region, engineKeyOf(key)))
   }
 
-  /** @returns undefined: the region does not hold all of them any more */
+  /** @returns undefined if the region no longer holds all the keys */
   async #ask<N extends Name>(
     part: readonly string[], { name, isRead, request, readFrom }: Asked<N>, sent: { copies: number },
   ): Promise<Responses[N] | undefined> {

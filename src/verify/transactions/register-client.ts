@@ -3,7 +3,7 @@ import type { RegisterClient } from '../register-workload.js'
 import { commitModes, TxnFailed } from './api.js'
 import type { CheckedTxn, TxnSource } from './api.js'
 
-/** Whether it is committed is not known. */
+/** The outcome of the commit is unknown. */
 class TxnUnknown extends Error {
   override readonly name = 'TxnUnknown'
 }
@@ -14,7 +14,7 @@ export function classifyTxn(error: unknown): 'certain' | 'unknown' {
   throw error
 }
 
-/** A register of which each operation is a transaction: strict snapshots of one key are linearizable. */
+/** A register whose operations are transactions. Strict snapshot isolation on one key implies linearizability. */
 export function registerOverTxns(source: TxnSource, random: () => number): RegisterClient {
   const run = async <T>(body: (txn: CheckedTxn) => Promise<{ readonly result: T; readonly isWriting: boolean }>): Promise<T> => {
     const txn = await source.begin({ isPessimistic: false, mode: commitModes[Math.floor(random() * commitModes.length)]! })

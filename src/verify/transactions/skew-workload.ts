@@ -4,13 +4,13 @@ import type { TxnSource } from './api.js'
 import { listOf, outcomeOf, run, some } from './workloads.js'
 import type { Micro, TxnHistory, Workload } from './workloads.js'
 
-/** How the transactions of a group treat its keys. */
+/** How the writers of a group use its keys. */
 const kinds = [
-  /** All look at all keys, and write one: two may miss each other. Write skew: snapshot isolation allows it. */
+  /** Each reads all keys and writes one, so two may miss each other. That is write skew, which snapshot isolation allows. */
   'looking',
-  /** They lock what they look at: nobody misses anybody. */
+  /** Each locks the keys that it reads, so none may miss another. */
   'locking',
-  /** They write without a look, and others read: two readers may not disagree about who was first, which would be a long fork. */
+  /** Each writes without reading. Two readers must not disagree about the order of the writes, which would be a long fork. */
   'blind',
 ] as const
 
@@ -19,7 +19,7 @@ const keysInGroup = 4
 const actsInGroup = 2 * keysInGroup
 const groupsReadLast = 250
 
-/** Small groups of keys, each key written once, by transactions that come at the same time. */
+/** Concurrent transactions on small groups of keys, each of which is written once. */
 export class SkewWorkload implements Workload {
   #acts = 0
 

@@ -16,7 +16,7 @@ import type { ClientPlace, Since, TextRange } from './txn-tools.js'
 import { Txn } from './txn.js'
 
 const pauseMsMax = 100
-/** Every so manieth snapshot is read again, when it is so old that followers may know it by themselves. */
+/** Every sixth snapshot read is repeated later, once it is old enough for a follower to serve it locally. */
 const againEach = 6
 const agoMin = 2_500n << tsLogicalBits
 
@@ -32,8 +32,8 @@ const readAt = (ts: Ts, resolvedLocks: readonly Ts[]): ReadAt =>
   ({ ts, isolation: 'SI', resolvedLocks, committedLocks: [], isReplicaRead: false, needCommitTs: false })
 
 /**
- * Transactions on the requests of the wire, small enough to be read in one go: what checkers of histories stand on must not be
- * the library that they judge. Percolator with async commit, 1PC and pessimistic locks, as TiKV's clients do it.
+ * A minimal transaction client on the wire protocol, so that the history checkers do not depend on the library they check. It
+ * implements Percolator with async commit, 1PC and pessimistic locks, as TiKV's clients do.
  */
 export class TxnClient implements TxnSource {
   readonly #place: ClientPlace
@@ -66,7 +66,7 @@ export class TxnClient implements TxnSource {
     return await this.#place.pd.tso(1)
   }
 
-  /** Reads as of `ts`, whatever stands in the way. Now and then what was read a while ago is read again, by a follower: it is the same. */
+  /** Reads at `ts`, resolving locks as needed. Some earlier reads are repeated on a follower, and must give the same result. */
   async snapshot(keys: readonly string[], ts: Ts): Promise<ReadonlyMap<string, string>> {
     const values = await this.#read(keys, ts)
     if (this.#reads++ % againEach === 0) {
@@ -108,7 +108,7 @@ export class TxnClient implements TxnSource {
     return values
   }
 
-  /** Page by page; one that has met a lock is read again. */
+  /** Scans page by page. A page that hits a lock is read again. */
   async #scan({ start, end, isReverse }: TextRange, ts: Ts): Promise<ReadonlyMap<string, string>> {
     const since = this.#since()
     const passed: Ts[] = []
@@ -130,7 +130,7 @@ export class TxnClient implements TxnSource {
     return values
   }
 
-  /** @returns start timestamps of those that may be passed */
+  /** Resolves the locks, and backs off if one is alive. @returns the start timestamps of locks that the reader may bypass */
   async #makeWay(locks: readonly LockInfo[], readTs: Ts, since: Since): Promise<readonly Ts[]> {
     const { env, timeoutMs } = this.#place
     if (env.clock.monotonicMs() > since.startedMs + timeoutMs) throw new TxnFailed('others were in the way for too long')

@@ -1,7 +1,7 @@
 import { fromUtf8, utf8 } from '../../common/bytes.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 
-/** Keys of transactions as they travel: mode `x`, keyspace 0. */
+/** The wire prefix of transactional keys: mode `x`, keyspace 0. */
 const prefix = 'x\0\0\0'
 
 export const wireKeyOf = (key: string): Uint8Array => utf8(prefix + key)

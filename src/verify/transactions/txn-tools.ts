@@ -7,26 +7,26 @@ import { describeError } from './lock-resolver.js'
 import type { Place, RegionRequests } from './region-requests.js'
 
 export interface ClientPlace extends Place {
-  /** Of the locks that its transactions leave when they die; nobody prolongs them. */
+  /** The TTL of this client's locks. It sends no heartbeats to extend them. */
   readonly lockTtlMs: number
 }
 
 export interface TextRange { readonly start: string; readonly end: string; readonly isReverse: boolean }
 
-/** What a transaction has of its client. */
+/** The services that a transaction gets from its client. */
 export interface TxnTools {
   readonly place: ClientPlace
   readonly regions: RegionRequests
   now(): Promise<Ts>
   snapshot(keys: readonly string[], ts: Ts): Promise<ReadonlyMap<string, string>>
   scan(range: TextRange, ts: Ts): Promise<ReadonlyMap<string, string>>
-  /** Until it is worth while to try again. @throws TxnFailed when that takes too long */
+  /** Resolves the locks or backs off, so that a retry can succeed. @throws TxnFailed on a timeout */
   makeWay(locks: readonly LockInfo[], readTs: Ts, since: Since): Promise<readonly Ts[]>
-  /** Decides a transaction whose outcome its own client does not know, so that its locks go. */
+  /** Forces the outcome of a transaction whose client does not know it, so that its locks are released. */
   end(startTs: Ts, primary: string, keys: readonly string[]): Promise<void>
 }
 
-/** For how long, and how often in vain, something has been tried. */
+/** When an operation started, and how often it has backed off. */
 export interface Since { readonly startedMs: number; tries: number }
 
 /** @throws TxnFailed for any other error */
@@ -37,10 +37,10 @@ export function locksOf(errors: readonly KeyError[]): readonly LockInfo[] {
   })
 }
 
-/** The cluster cannot be asked, or not in time. */
+/** True for errors that mean the cluster is unreachable or timed out. */
 export const isTrouble = (error: unknown): error is Error => error instanceof KarstError || error instanceof PdUnavailableError
 
-/** What fails here has written nothing. @throws TxnFailed, or what is a bug */
+/** Runs a step that writes nothing if it fails. @throws TxnFailed, or any error that indicates a bug */
 export async function certain<T>(run: () => Promise<T>): Promise<T> {
   try {
     return await run()

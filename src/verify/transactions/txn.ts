@@ -24,11 +24,11 @@ interface PrewriteHow {
   readonly isAgain: boolean
 }
 
-/** Reads, then buffers, then commits in two phases, or in less. */
+/** A transaction that buffers its writes, and commits with 2PC, async commit or 1PC. */
 export class Txn implements CheckedTxn {
-  /** undefined: deleted */
+  /** Undefined for a delete. */
   readonly #writes = new Map<string, string | undefined>()
-  /** By key: where it was locked. */
+  /** The for-update timestamp of each locked key. */
   readonly #locked = new Map<string, Ts>()
   #primary: string | undefined
 
@@ -53,7 +53,7 @@ export class Txn implements CheckedTxn {
         const forUpdateTs = await this.tools.now()
         const answer = await this.#lock(key, forUpdateTs)
         if ('value' in answer) return answer.value
-        // Somebody was faster: the statement is run anew.
+        // After a write conflict, retry with a new for-update timestamp.
         const isConflict = answer.errors[0]?.kind === 'WriteConflict'
         await this.tools.makeWay(isConflict ? [] : locksOf(answer.errors), tsZero, since)
       }
@@ -64,7 +64,7 @@ export class Txn implements CheckedTxn {
     const { place, regions } = this.tools
     const isFair = place.env.random.below(2) === 0
     let found: { readonly value: string | undefined } | { readonly errors: readonly KeyError[] } | undefined
-    // Before it is known whether we have it: to be given back.
+    // Recorded before the request, so that a rollback releases the lock even if the response is lost.
     this.#locked.set(key, forUpdateTs)
     await regions.each([key], {
       name: 'KvPessimisticLock', isRead: false, request: () => ({
@@ -88,7 +88,7 @@ export class Txn implements CheckedTxn {
     const fate = await this.#prewrite(ordered, primary) ?? await this.#commitPrimary(primary)
     if (fate.kind === 'failed') this.#later(this.rollback())
     if (fate.kind === 'unknown') this.#later(this.tools.end(this.startTs, primary, ordered))
-    // The client knows; the other keys follow, or whoever meets them sees to that.
+    // The other keys are committed in the background, or by whichever reader meets their locks.
     if (fate.kind === 'committed') this.#later(this.#commitOthers(ordered, fate.commitTs))
     return fate
   }
@@ -98,7 +98,7 @@ export class Txn implements CheckedTxn {
     if (error !== undefined) throw new TxnRuleBroken(`${this.startTs} is committed at ${commitTs}, but ${describeError(error)}`)
   }
 
-  /** @returns undefined: all is prewritten, and the client decides */
+  /** @returns undefined if all keys are prewritten and the primary must still be committed */
   async #prewrite(keys: readonly string[], primary: string): Promise<Fate | undefined> {
     const { mode } = this.options
     const isCalculated = mode !== '2pc'
@@ -138,7 +138,7 @@ export class Txn implements CheckedTxn {
       }
     } catch (error) {
       if (!(error instanceof TxnFailed) && !isTrouble(error)) throw error
-      // A lost copy may be what makes a calculated commit complete.
+      // A request whose response was lost may have completed an async or one-phase commit.
       const isOpen = isCalculated && (mayBeDone || (error instanceof KarstError && error.isUndetermined))
       return isOpen ? unknown(error.message) : failed(error.message)
     }
@@ -147,8 +147,9 @@ export class Txn implements CheckedTxn {
   }
 
   /**
-   * Two that have each locked what the other wants would stand until their locks expire, and with them all watches: no store knows of such
-   * waits. So who holds something gives way, to an older one and to one that may wait for a pessimistic lock. @throws TxnFailed
+   * Waits for locks without deadlocking. Stores do not detect deadlocks between prewrites, so two transactions would block each other, and
+   * all watches, until their locks expire. A transaction that holds locks therefore aborts in favour of an older or a pessimistic one.
+   * @throws TxnFailed
    */
   async #outwait(locks: readonly LockInfo[], since: Since, isHolding: boolean): Promise<void> {
     const stronger = locks.find(({ lockVersion, lockType }) => lockVersion < this.startTs || lockType === 'PessimisticLock')
@@ -177,7 +178,7 @@ export class Txn implements CheckedTxn {
     }
   }
 
-  /** The moment of decision. */
+  /** The commit point. */
   async #commitPrimary(primary: string): Promise<Fate> {
     for (;;) {
       let commitTs: Ts

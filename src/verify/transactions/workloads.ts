@@ -2,16 +2,16 @@ import type { Random } from '../../common/env.js'
 import { commitModes, TxnFailed } from './api.js'
 import type { CheckedTxn, Fate, TxnOptions, TxnSource } from './api.js'
 
-/** Gets the lines of a history. `undefined` as process: a new one, for after an unknown outcome a client is another one. */
+/** Records the lines of a history. */
 export interface TxnHistory {
-  /** Before the first request. @returns what is to be called with the outcome */
+  /** Call it before the first request. @returns a function that records the outcome */
   invoke(f: string, value: unknown, more?: object): (type: 'ok' | 'fail' | 'info', value?: unknown, more?: object) => void
 }
 
 export interface Workload {
-  /** One operation: a transaction, or a read of everything. Rejects with bugs, and with what `step` of the client throws. */
+  /** Runs one transaction, or one read of everything. Rejects only on a bug, or with what the client's `step` throws. */
   act(source: TxnSource): Promise<void>
-  /** After everything, when nobody writes any more. @returns undefined: could not be read now */
+  /** The final read, after all writers have stopped. @returns false if it failed */
   readAll(source: TxnSource): Promise<boolean>
 }
 
@@ -20,11 +20,11 @@ export const some = <T>(random: Random, list: readonly T[]): T => list[random.be
 const drawOptions = (random: Random): TxnOptions => ({ isPessimistic: random.below(3) === 0, mode: some(random, commitModes) })
 const readOnly: TxnOptions = { isPessimistic: false, mode: '2pc' }
 
-/** Some values are so long that they do not ride in their records. */
+/** Pads some values, so that they are too long to be stored inline in their write records. */
 const fillUp = (random: Random, text: string): string => random.below(5) === 0 ? `${text};${'.'.repeat(1_100)}` : text
 const plain = (value: string | undefined): string => value?.split(';')[0] ?? ''
 
-/** A body that ends in TxnFailed has written nothing. Undefined: so it was. */
+/** Runs `body` in a transaction. @returns undefined if it threw TxnFailed, in which case nothing was written */
 export async function run<T>(
   source: TxnSource, options: TxnOptions, body: (txn: CheckedTxn) => Promise<T>,
 ): Promise<Done<T>> {
@@ -46,17 +46,17 @@ const typeOf = { committed: 'ok', failed: 'fail', unknown: 'info' } as const
 
 type Done<T> = { readonly value: T; readonly txn: CheckedTxn } | undefined
 
-/** What a line of a history says of it. @param done  without a fate: it has only read */
+/** The completion line for a transaction. @param done  has no fate if the transaction only read */
 export function outcomeOf(done: Done<Fate | undefined>, value: unknown): Parameters<ReturnType<TxnHistory['invoke']>> {
   return done === undefined ? ['fail'] : [done.value === undefined ? 'ok' : typeOf[done.value.kind], value, timesOf(done.txn, done.value)]
 }
 
 export type Micro = readonly ['r' | 'rl', string, readonly number[] | null] | readonly ['append', string, number]
 
-/** So many elements, then another key takes its place: lists stay short. */
+/** After this many elements a list moves to a new key, so that lists stay short. */
 const elementsMax = 40
 
-/** Transactions read lists and append to some of them. Which elements stand where says in which order they can have been. */
+/** Transactions that read lists and append to some of them. The order of the elements reveals the order of the transactions. */
 export class AppendWorkload implements Workload {
   readonly #appended: number[]
   #element = 0
@@ -115,11 +115,11 @@ export class AppendWorkload implements Workload {
 
 export const listOf = (value: string | undefined): readonly number[] => value === undefined ? [] : plain(value).split(',').map(Number)
 
-/** Money goes from account to account, and none of it comes from nowhere. */
+/** Transfers between accounts, which must preserve the total balance. */
 export class BankWorkload implements Workload {
   constructor(readonly random: Random, readonly history: TxnHistory, readonly accounts: readonly string[], readonly balance: number) {}
 
-  /** Before anybody acts. @returns whether the bank is open now */
+  /** Creates the accounts, before any transfer. @returns true on success */
   async open(source: TxnSource): Promise<boolean> {
     const done = await run(source, { isPessimistic: false, mode: '2pc' }, async txn => {
       const known = await txn.get(this.accounts)
@@ -131,7 +131,7 @@ export class BankWorkload implements Workload {
   }
 
   act(source: TxnSource): Promise<void> {
-    // A read of all is as much work as a transfer for every few accounts.
+    // Reading all accounts is expensive, so it is rarer when there are many.
     const readEach = Math.max(3, this.accounts.length >> 3)
     return this.random.below(readEach) === 0 ? this.readAll(source).then(() => undefined) : this.#transfer(source)
   }

@@ -20,10 +20,10 @@ export class PdApi {
 
   constructor(host: ApiHost) { this.#host = host }
 
-  /** Timestamps are served on this loop. So all requests together take one step, and then the loop reads its sockets again. */
+  /** This event loop also serves timestamps. So API requests take turns, one step at a time, and sockets are read between steps. */
   readonly #turn = (): Promise<void> => {
     const { env } = this.#host
-    // A timer alone would not do: one that is due when a step ends runs before any socket is read.
+    // A timer alone is not enough: if it is due when a step ends, it runs before any socket is read.
     return this.#lastTurn = this.#lastTurn.then(() => new Promise(resolve => { env.setTimer(1, () => { env.defer(resolve) }) }))
   }
 
@@ -65,7 +65,7 @@ function checkChange({ trust, query }: StatusRequest, route: Route): void {
     const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
     throw new ApiError('PermissionDenied', `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`)
   }
-  // Ignored, it would make permanent what a tool wants for a while.
+  // Ignoring it would make permanent a change that the tool meant to be temporary.
   if (query.has('ttlSecond')) throw invalid('settings do not expire: omit ttlSecond, and restore the old value yourself')
 }
 
@@ -75,7 +75,7 @@ function paramsOf({ path }: Route, segments: readonly string[]): ReadonlyMap<str
   return new Map(parts.flatMap((part, at) => part.startsWith('{') ? [[part.slice(1, -1), segments[at] ?? '']] : []))
 }
 
-/** @throws ApiError that says which paths or methods there are */
+/** @throws ApiError that lists the available paths or methods */
 export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'>): { route: Route; params: ReadonlyMap<string, string> } {
   const rest = path.startsWith(prefix) ? path.substring(prefix.length).replace(/\/$/, '') : ''
   const segments = rest.split('/')

@@ -27,9 +27,9 @@ export const status: Handler = ({ tree, leader }) => {
   return { is_initialized: tree.size > 1 || voters >= leader.placement.rules.at('').voters, replication_status: '' }
 }
 
-/** 0: a store has not told. Rounded down to a millisecond, which readers of JSON that have only doubles cannot round up. */
+/** 0 if a store has not reported one. It is rounded down to a millisecond, so that parsing it as a double cannot round it up. */
 function resolvedTs({ leader: { liveness }, tree, node }: Call): Ts {
-  // One that leads nothing has nothing to tell, and the last word of a dead one counts until others lead its regions.
+  // Stores without leaders are ignored. A dead store's last report counts until other stores lead its regions.
   const told = node.server.liveStores().filter(({ storeId }) => tree.countsOf(storeId).leaders > 0)
     .map(({ storeId }) => physicalOf(liveness.statsOf(storeId)?.resolvedTs ?? tsZero))
   return told.length === 0 || told.includes(0) ? tsZero : composeTs(Math.min(...told) - 1, 0)
@@ -39,7 +39,7 @@ export const minResolvedTs: Handler = call => {
   const scope = call.param('id').or(call.query('scope').value).or('').text()
   const stores = ['', 'cluster'].includes(scope) ? liveStores(call) : scope.split(',').map(id => call.store(new Input('a store', id)))
   const ofCluster = call.leader.coordinator.unknown() === undefined ? resolvedTs(call) : tsZero
-  // A store also follows regions that others lead, so only the cluster's timestamp holds for all that it has.
+  // A store also has followers of regions led elsewhere, so only the cluster's timestamp is valid for all its data.
   return {
     min_resolved_ts: ofCluster, is_real_time: ofCluster !== tsZero, persist_interval: '5s',
     stores_min_resolved_ts: scope === '' ? null : byStore(stores, () => ofCluster),

@@ -70,7 +70,7 @@ function settingOf(input: Input): readonly [string, Setting | null] {
   return [field.property, parsed.value as Setting]
 }
 
-/** The leader's configuration as it would be. @throws ApiError when that cannot work */
+/** The leader's configuration with the changes applied. @throws ApiError if it is invalid */
 function configWith({ node, leader }: Call, changes: Settings): PdConfig {
   const settings = Object.entries({ ...node.state.scheduling.tuning.settings, ...changes }).filter(([, value]) => value !== null)
   const next = { ...node.config, ...Object.fromEntries(settings) }
@@ -83,7 +83,7 @@ function configWith({ node, leader }: Call, changes: Settings): PdConfig {
   return next
 }
 
-/** The default rule stands for `replication.…`. Once it was saved as a rule it follows them, unless it was edited. */
+/** The default rule derives from the `replication` settings. If it has been saved as a rule, it is updated too, unless it was edited. */
 async function followWithDefaultRule(call: Call, next: PdConfig): Promise<void> {
   const { placement } = call.node.state
   const saved = placement.rule(defaultGroup, defaultRuleId)
@@ -112,7 +112,7 @@ export const set: Handler = async call => {
     else if (!isEcho) Object.assign(settings, Object.fromEntries([settingOf(input)]))
   }
   const next = configWith(call, settings)
-  // These two must fit each other on every member, whatever its file says.
+  // These two are saved together, so that they are consistent on every member, whatever its file says.
   const { locationLabels, isolationLevel } = next
   const pair = [settings['locationLabels'], settings['isolationLevel']]
   if (pair.some(one => one !== undefined) && pair.some(one => one !== null)) Object.assign(settings, { locationLabels, isolationLevel })

@@ -1,11 +1,11 @@
-/** Values as PD writes them, and as its clients in Go parse them. */
+/** Formats values as TiKV's PD does, so that its Go clients can parse them. */
 import { randomUUID } from 'node:crypto'
 
-/** No text that a client has stored can hold it. */
+/** Marks bigints in the JSON text. It is random, so that no client-supplied string can contain it. */
 const mark = randomUUID()
 const marked = new RegExp(`"${mark}(\\d+)"`, 'g')
 
-/** Indented, for pd-ctl prints it as it comes. A bigint is a number with all its digits: cluster ids and timestamps are uint64. */
+/** Indented, because pd-ctl prints it unchanged. A bigint becomes a number with all its digits: cluster ids and timestamps are uint64. */
 export const goJson = (value: unknown): string =>
   JSON.stringify(value ?? null, (_name, one: unknown) => typeof one === 'bigint' ? `${mark}${one}` : one, 2).replace(marked, '$1')
 

@@ -4,7 +4,7 @@ import type { Member } from '../../../wire/messages.js'
 import type { Call, Handler } from './call.js'
 import { apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'
 
-/** With the URLs that gRPC returns on this port. */
+/** The members, with the URLs that gRPC returns on this port. */
 async function membersOf({ host, node, port }: Call): Promise<readonly Member[]> {
   const urls = port === 'extra' ? await host.grpcUrls?.() : undefined
   return node.members().map(member => {
@@ -50,7 +50,7 @@ export const resign: Handler = async call => {
   const heir = node.members().find(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
   if (heir === undefined) throw invalid('no other voter of PD is responding: start or add one first')
   const result = await call.attempt('TransferPdLeader', { memberId: heir.memberId })
-  // NotLeader is success here. Passed on, it would make the next leader resign, too.
+  // NotLeader means success here. Forwarding the request would make the next leader resign too.
   if (!result.ok && result.error.kind !== 'NotLeader') throw apiErrorOf(result.error)
   return `Leadership is being transferred to ${heir.name}.`
 }

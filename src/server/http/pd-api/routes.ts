@@ -16,14 +16,14 @@ import * as stores from './stores.js'
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
-  /** Under /pd/api/v1/. `{name}` stands for one segment. The first route that matches answers. */
+  /** Relative to /pd/api/v1/. `{name}` matches one segment. The first matching route is used. */
   readonly path: string
   readonly handler: Handler
-  /** Until there are roles, whoever is on loopback is `admin`. */
+  /** `admin` routes change something, and need loopback or an equivalent trust (`checkChange` in api.ts). */
   readonly role: 'anybody' | 'admin'
-  /** The release of PD whose JSON it has; `karst`: PD has no such path. */
+  /** The PD release whose JSON the route follows; `karst` if TiKV's PD has no such path. */
   readonly follows: 'v8.5' | 'karst'
-  /** Answered by the member that is asked, also without a leader. */
+  /** Served by the member that receives it, even without a leader. */
   readonly isLocal?: true
   readonly doc: string
 }
@@ -169,7 +169,7 @@ export const routes: Readonly<Record<string, readonly Route[]>> = {
   ],
 }
 
-/** Beginnings of paths that PD has and karst has not, and why. They answer 404, which TiDB takes for "nothing to do". */
+/** Path prefixes that TiKV's PD has and karst lacks, with the reason. They return 404, which TiDB treats as "nothing to do". */
 export const absent: Readonly<Record<string, string>> = {
   'stores/remove-tombstone': 'tombstones are kept so that a removed store cannot rejoin; `stores` omits them',
   'admin/unsafe': 'use `karst ctl unsafe-recover`, which needs the cluster secret',

@@ -83,7 +83,7 @@ export const check: Handler = call => {
 export const labels: Handler = call =>
   [...new Map(liveStores(call).flatMap(labelsOf).map(label => [`${label.key}=${label.value}`, label])).values()]
 
-/** PD takes regular expressions here. A stranger's could hold the loop for ever. */
+/** TiKV's PD accepts regular expressions here. karst does not, because an untrusted one could block the event loop indefinitely. */
 export const withLabel: Handler = call => {
   const [name = '', value = ''] = ['name', 'value'].map(part => call.query(part).or('').text().toLowerCase())
   if (!/^[\w./$-]*$/.test(name + value)) throw invalid('name and value match substrings of a label: use no regular expressions')
@@ -164,7 +164,7 @@ export const progress: Handler = call => {
   if (moving[0] === undefined) throw notFound('no matching store is being filled or drained')
   return {
     action: moving[0].state, store_id: id, progress: moving.reduce((sum, { percent }) => sum + percent, 0) / moving.length / 100,
-    // PD's word for "not known".
+    // TiKV's PD uses this value for "unknown".
     left_seconds: Math.max(...moving.map(({ secondsLeft }) => secondsLeft < 0 ? Number.MAX_VALUE : secondsLeft)),
   }
 }
