@@ -227,12 +227,18 @@ export const rawExpiring: ExpiringRows = {
   isExpired: ({ key, value }, nowMs) => key[0] === rawMode && !isTxnValueKey(key.length) && isExpired(value, nowMs),
 }
 
-/** When a value written at `nowMs` expires: never earlier than `ttlSeconds` from now, less than a second later. */
-export const expiryAt = (nowMs: number, ttlSeconds: number): number =>
-  ttlSeconds === 0 ? 0 : Math.ceil(nowMs / 1000) + ttlSeconds
+/** In a Raft entry, a TTL above this stands for 2^32 minus itself, rounded down. That needs the cluster feature `ttlRoundsDown`. */
+export const entryTtlMax = 0xf000_0000
 
-/** Whole seconds left of a live value, at least 1; 0 = no expiry. */
-export function ttlLeft(stored: Uint8Array, nowMs: number): number {
+/** The entry's form of a TTL that counts from the start of the current second, as in TiKV. One of many years is just made shorter. */
+export const roundedDown = (ttlSeconds: number): number => 2 ** 32 - ttlSeconds > entryTtlMax ? 2 ** 32 - ttlSeconds : ttlSeconds - 1
+
+/** When a value written at `nowMs` expires. Unless the TTL is `roundedDown`, that is never early, and less than a second late. */
+export const expiryAt = (nowMs: number, ttlSeconds: number): number =>
+  ttlSeconds === 0 ? 0 : ttlSeconds > entryTtlMax ? Math.floor(nowMs / 1000) + 2 ** 32 - ttlSeconds : Math.ceil(nowMs / 1000) + ttlSeconds
+
+/** Whole seconds left of a live value, at least 1; 0 = no expiry. @param round  TiKV counts the current second as left */
+export function ttlLeft(stored: Uint8Array, nowMs: number, round = Math.floor): number {
   const expiry = expiryOf(stored)
-  return expiry === 0 ? 0 : Math.max(1, Math.floor(expiry - nowMs / 1000))
+  return expiry === 0 ? 0 : Math.max(1, round(expiry - nowMs / 1000))
 }

@@ -41,12 +41,12 @@ function valueAnswer(view: RegionView, key: Uint8Array, stored: Stored): RpcResu
 }
 
 /** Reads only the value's tail, so that a value of several MiB is not copied to learn its expiry. */
-export function readTtl(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGetTtl'>) => void): void {
+export function readTtl(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGetTtl'>) => void, round = Math.floor): void {
   const take = (stored: Stored): void => {
     if (isMalformed(stored)) return respond(err(malformedValue(view, key)))
     const isLive = stored !== undefined && liveValue(stored, view.nowMs) !== undefined
     view.countRead(0)
-    respond(ok({ ttlSeconds: isLive ? ttlLeft(stored, view.nowMs) : undefined }))
+    respond(ok({ ttlSeconds: isLive ? ttlLeft(stored, view.nowMs, round) : undefined }))
   }
   const stored = tryStored(view, key, storedTailBytes, respond)
   if (stored === 'failed') return

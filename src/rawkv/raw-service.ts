@@ -9,9 +9,9 @@ import { allocateRecords, localTtlClock } from '../store/api.js'
 import type { RegionStore, TtlClock } from '../store/api.js'
 import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
 import type { RawPair, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
-import { engineKeyOf, engineKeysOf } from './codec.js'
+import { engineKeyOf, engineKeysOf, entryTtlMax, roundedDown } from './codec.js'
 import { decodeCasResult, foundMalformed } from './evaluator.js'
-import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl, ttlSecondsMax } from './limits.js'
+import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl } from './limits.js'
 import { deleteRawRange } from './range-delete.js'
 import { malformedValue, readBatch, readTtl, readValue } from './raw-reads.js'
 import { casBytes, deleteBytes, putBytes, recordKey, writeCas, writeDelete, writePut } from './records.js'
@@ -81,7 +81,7 @@ class RawService {
     if (ttlSeconds > 0 && !this.#ttlClock.isConfirmed) return respond(unconfirmed)
     // Small records are copied again into the turn's Raft entry. Large ones get headroom, which avoids that copy.
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
-    writePut(records, 0, key, value, this.#padded(ttlSeconds))
+    writePut(records, 0, key, value, this.#entryTtl(ttlSeconds, rpc))
     this.#store.write(request.context, singleKey(recordKey(records, 0, key)), records, result =>
       respond(result.ok ? done : result))
   }
@@ -101,7 +101,7 @@ class RawService {
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
     if (!this.#ttlClock.isConfirmed) return respond(unconfirmed)
     const records = new Uint8Array(bytes)
-    writeCas(records, 0, request.key, { ...request, ttlSeconds: this.#padded(request.ttlSeconds) })
+    writeCas(records, 0, request.key, { ...request, ttlSeconds: this.#entryTtl(request.ttlSeconds, rpc) })
     const key = recordKey(records, 0, request.key)
     this.#store.write(request.context, singleKey(key), records, result => {
       if (!result.ok) return respond(result)
@@ -117,7 +117,7 @@ class RawService {
     if (this.#isLate(request.context, rpc)) return respond(late)
     const key = engineKeyOf(request.key)
     this.#store.read(request.context, singleKey(key), result => {
-      if (result.ok) readTtl(result.value, key, respond)
+      if (result.ok) readTtl(result.value, key, respond, rpc.followsTikv === true ? Math.ceil : Math.floor)
       else respond(result)
     })
   }
@@ -145,7 +145,7 @@ class RawService {
     let at = 0
     for (const pair of pairs) {
       keys.push(recordKey(records, at, pair.key))
-      at = writePut(records, at, pair.key, pair.value, this.#padded(pair.ttlSeconds))
+      at = writePut(records, at, pair.key, pair.value, this.#entryTtl(pair.ttlSeconds, rpc))
     }
     this.#store.write(request.context, rangeOfKeys(keys), records, result => respond(result.ok ? done : result))
   }
@@ -178,9 +178,11 @@ class RawService {
     deleteRawRange(this.#store, request, () => this.#isLate(request.context, rpc), result => { respond(result.ok ? done : result) })
   }
 
-  /** The TTL for the Raft entry, whose time may be behind. The sum fits into the operand's 32 bits. */
-  #padded(ttlSeconds: number): number {
-    return ttlSeconds === 0 ? 0 : ttlSeconds + Math.min(this.#ttlClock.paddingSeconds(), ttlSecondsMax)
+  /** The TTL for the Raft entry, whose time may be behind. */
+  #entryTtl(ttlSeconds: number, { followsTikv }: RpcHandlerContext): number {
+    if (ttlSeconds === 0) return 0
+    const padded = Math.min(ttlSeconds + this.#ttlClock.paddingSeconds(), entryTtlMax)
+    return followsTikv === true && this.#store.supports('ttlRoundsDown') ? roundedDown(padded) : padded
   }
 
   /** Responds with an error if the write must not start. @returns false if it has responded */

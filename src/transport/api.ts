@@ -52,6 +52,8 @@ export interface RpcHandlerContext {
   readonly waitsForCommits?: boolean
   /** The sender is a TiKV client, which cannot split a commit or page a list of lock waits. */
   readonly isUnpaged?: boolean
+  /** The client came through gRPC: TTLs round down, and a woken lock request gets a write conflict unless it uses fair locking. */
+  readonly followsTikv?: boolean
   /** For Query. `stop` runs if the client cancels the request or disconnects before the response, and must lead to one. */
   readonly onAbandoned?: (stop: () => void) => void
 }

@@ -39,6 +39,8 @@ export const features = {
   tidbBoundaries: 1n << 18n,
   /** PD's Raft group holds the etcd key-value store, with its revisions and leases. */
   etcd: 1n << 19n,
+  /** A TTL in a Raft entry may count from the start of the current second (rawkv/codec.ts). */
+  ttlRoundsDown: 1n << 20n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
