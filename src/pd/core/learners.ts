@@ -14,6 +14,8 @@ interface Joining {
   readonly peerId: PeerId
   /** The region itself has told of it: before, there is only our wish. */
   isSeen: boolean
+  /** This PD leader requested it, so it is not an old learner that has fallen behind. */
+  readonly isNew: boolean
   /** The most it ever had, and when that grew. */
   progress: number
   movedAtMs: number
@@ -31,6 +33,12 @@ export class Learners {
   get size(): number { return this.#joining.size }
   on(store: StoreId): number { return this.#perStore.get(store) ?? 0 }
   has(region: RegionId): boolean { return this.#joining.has(region) }
+
+  /** The store of the region's learner, if that learner is known to be new. */
+  newOn(region: RegionId): StoreId | undefined {
+    const joining = this.#joining.get(region)
+    return joining?.isNew === true ? joining.storeId : undefined
+  }
 
   wished(region: RegionId, peer: PeerRef, nowMs: number): void { this.#begin(region, peer, false, nowMs) }
 
@@ -70,9 +78,10 @@ export class Learners {
   }
 
   #begin(region: RegionId, peer: PeerRef, isSeen: boolean, nowMs: number): void {
-    this.#end(region)
     const { storeId, peerId } = peer
-    this.#joining.set(region, { storeId, peerId, isSeen, progress: 0, movedAtMs: nowMs, heardAtMs: nowMs })
+    const isNew = !isSeen || this.newOn(region) === storeId
+    this.#end(region)
+    this.#joining.set(region, { storeId, peerId, isSeen, isNew, progress: 0, movedAtMs: nowMs, heardAtMs: nowMs })
     this.#perStore.set(storeId, this.on(storeId) + 1)
   }
 

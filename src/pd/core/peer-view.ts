@@ -16,6 +16,21 @@ export interface PeerView {
 
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 
+/**
+ * Why a step should no longer wait for a replica: PD, or the region's leader, has had no message from it for `storeDisconnectMs`.
+ * @returns undefined if both have
+ */
+export function silenceOf(
+  { peerId, storeId }: PeerRef, region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>,
+  config: { readonly storeDisconnectMs: number },
+): string | undefined {
+  const liveness = stores.get(storeId)?.liveness
+  if (liveness === 'disconnected' || liveness === 'down') return `store ${storeId} is ${liveness}`
+  const seconds = region.down.find(entry => entry.peerId === peerId)?.downSeconds ?? 0
+  const isSilent = seconds !== damagedDownSeconds && 1_000 * seconds >= config.storeDisconnectMs
+  return isSilent ? `store ${storeId} has not responded to the region's leader for ${seconds} s` : undefined
+}
+
 /** @param isReporting  its leader told us of it just now */
 export function peerViewOf(
   peer: PeerRef, region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: { readonly maxStoreDownMs: number },

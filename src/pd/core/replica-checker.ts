@@ -1,7 +1,7 @@
 import type { StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/region.js'
 import { keyBytes } from './key-text.js'
-import { majorityOf, peerViewOf } from './peer-view.js'
+import { majorityOf, peerViewOf, silenceOf } from './peer-view.js'
 import type { PeerView } from './peer-view.js'
 import { leaderText, rulesOf, sharedLabels } from './placement.js'
 import type { PlacementConfig, PlacementRules } from './placement.js'
@@ -20,6 +20,7 @@ export interface ReplicaConfig extends SpaceConfig, PlacementConfig {
   /** `max-replicas`: voters each region should have, where no rule says otherwise. */
   readonly maxReplicas: number
   readonly isolationLevel: string
+  readonly storeDisconnectMs: number
   readonly maxStoreDownMs: number
   /** `learner-timeout`: one that gets no further for so long is taken away, and another store is tried. */
   readonly learnerTimeoutMs: number
@@ -31,6 +32,8 @@ export interface ReplicaConfig extends SpaceConfig, PlacementConfig {
 export interface Circumstances {
   /** How long the region's learner has got no further. */
   readonly stuckMs: number
+  /** The store on which PD is creating a replica of this region. */
+  readonly newOn?: StoreId | undefined
   /** Replicas that are being made on a store. */
   readonly joiningOn: (store: StoreId) => number
   /** Why a store is not to be tried now. */
@@ -98,7 +101,8 @@ export function checkReplicas(
   const voters = views.filter(({ peer }) => peer.role === 'voter')
   const fit = fitRegion({ peers, rules, stores, config }, region.leaderId)
   const site: Site = { peers, rules, stores, config, region, views, voters, layout, around, fit }
-  const repair = isWhole(site) ? undefined : leaveUseless(site) ?? finishLearner(site) ?? removeSurplus(site) ?? addMissing(site)
+  const repair = isWhole(site) ? undefined
+    : leaveUseless(site) ?? abandonLearner(site) ?? finishLearner(site) ?? removeSurplus(site) ?? addMissing(site)
   if (repair !== undefined && repair.kind !== 'none') return repair
   return moveLeader(site) ?? repair ?? spread(site) ?? none('all replicas are in place')
 }
@@ -139,6 +143,25 @@ function moveLeader(site: Site): ReplicaStep | undefined {
   if (heir === undefined || (!leader.isLost && least >= misfit)) return undefined
   const reason = leader.isLost ? 'the leader\'s store is offline' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
   return { kind: 'transferLeader', peer: heir.peer, reason }
+}
+
+/**
+ * Removes a new replica whose store has stopped responding, so that the next step can choose another store. If the region needs the
+ * replica and no other store can take it, it stays: its store may return.
+ */
+function abandonLearner(site: Site): ReplicaStep | undefined {
+  const { region, stores, config, around } = site
+  const unfinished = [...serving(site, true), ...serving(site, false).filter(view => view.isPending && view.peer.storeId === around.newOn)]
+  for (const view of unfinished.filter(isLearner)) {
+    const silence = silenceOf(view.peer, region, stores, config)
+    if (silence === undefined) continue
+    const rest = { ...site, peers: site.peers.filter(other => other !== view), around: { ...around, joiningOn: () => 0 } }
+    if (addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })?.kind === 'none') continue
+    // A store that only the leader cannot reach would be chosen again.
+    const isFailure = stores.get(view.peer.storeId)?.liveness === 'up'
+    return { kind: 'removePeer', peer: view.peer, reason: `the new replica is abandoned: ${silence}`, ...(isFailure && { isFailure }) }
+  }
+  return undefined
 }
 
 /** One that shall vote, or one that is still being made, holds up what would make another. */

@@ -7,9 +7,11 @@ import type { PdConfig } from '../config.js'
 import { Backoffs } from '../../common/backoffs.js'
 import { Learners } from '../core/learners.js'
 import { burialCost, burialText, operatorRefusal } from '../core/operator-safety.js'
-import { isBegun, planOf, replacePlan, votersOf } from '../core/operator-steps.js'
+import { isBegun, isSamePlan, planOf, replacePlan, votersOf } from '../core/operator-steps.js'
 import type { OperatorPlan } from '../core/operator-steps.js'
 import { Operators } from '../core/operators.js'
+import type { PendingOperator } from '../core/operators.js'
+import { peerViewOf, silenceOf } from '../core/peer-view.js'
 import { rulesOf } from '../core/placement.js'
 import type { RegionRecord } from '../core/region-record.js'
 import type { RegionTree } from '../core/region-tree.js'
@@ -99,6 +101,7 @@ export class ReplicaScheduler {
   #around(region: RegionRecord, nowMs: number): Circumstances {
     return {
       stuckMs: this.learners.stuckMs(region.regionId, nowMs),
+      newOn: this.learners.newOn(region.regionId),
       joiningOn: store => this.learners.on(store),
       avoided: store => this.#badStores.reason(store, nowMs),
       mayReplace: this.#port.hasJointMembers(),
@@ -154,22 +157,51 @@ export class ReplicaScheduler {
     this.learners.observe(record, nowMs, areKept ? Infinity : staying)
   }
 
-  /** What was harmless when people or a scheduler asked for it may cost the quorum by now. */
+  /** Cancels an operator that cannot finish any more, or that has become unsafe. The checker then plans the region's next step. */
   #reconsider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
     const pending = this.operators.pendingOf(record.regionId)
-    if (pending === undefined || pending.source === 'checker') return
+    if (pending === undefined) return
+    const reason = this.#silentTarget(pending, record, views.value)
+      ?? (pending.source === 'checker' ? this.#obsolescence(pending, record, views.value) : this.#danger(pending, record, views.value))
+    if (reason === undefined) return
+    this.operators.cancel(record.regionId, reason)
+    const level = pending.source === 'manual' ? 'warn' : 'info'
+    this.#port.env.log(level, 'pd.operator-withdrawn', { region: record.regionId, kind: pending.operator.kind, reason })
+  }
+
+  /** The silence of a replica that a remaining step creates, promotes or makes the leader. */
+  #silentTarget(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+    const { steps, at, operator } = pending
+    // The region's leader completes a joint change by itself.
+    if (operator.kind === 'changePeers' && isBegun(operator, record)) return undefined
+    const targets = steps.slice(at)
+      .flatMap(step => step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step))
+    return targets.flatMap(peer => silenceOf(peer, record, views, this.#port.config) ?? [])[0]
+  }
+
+  /** The region's leader refuses a change that relies on a failed replica, so the checker repeats its choice while any is unhealthy. */
+  #obsolescence(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+    const { operator, steps, at } = pending
+    const { config } = this.#port
+    const isMerge = steps.at(-1)!.kind === 'mergeRegion'
+    if (at > 0 || isMerge || operator.kind === 'addLearner' || operator.kind === 'splitRegion') return undefined
+    const failed = record.peers().find(peer => !peerViewOf(peer, record, views, config, true).isHealthy)
+    if (failed === undefined || isBegun(operator, record)) return undefined
+    const step = checkReplicas(record, views, config, this.#around(record, this.#nowMs))
+    const plan = step.kind === 'none' || step.kind === 'addLearner' ? undefined : this.#planFor(record, step)
+    return plan !== undefined && isSamePlan(plan, pending) ? undefined : `the replica on store ${failed.storeId} does not respond`
+  }
+
+  /** What was harmless when an administrator or a scheduler requested it may cost the quorum by now. */
+  #danger(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
     // A learner that had caught up may lag for a moment, and nobody would repeat a wish of people. The region's leader waits for it, too.
     const isLagging = pending.source === 'manual' && pending.at > 0 && record.down.length === 0
       && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
     const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)
-      : operatorRefusal(operator, record, views.value, this.#port.config, this.#port.idBound(), isForced)
-    if (refusal === undefined) return
-    const reason = 'reason' in refusal ? refusal.reason : refusal.kind
-    this.operators.cancel(record.regionId, reason)
-    const level = pending.source === 'manual' ? 'warn' : 'info'
-    this.#port.env.log(level, 'pd.operator-withdrawn', { region: record.regionId, kind: operator.kind, reason })
+      : operatorRefusal(operator, record, views, this.#port.config, this.#port.idBound(), isForced)
+    return refusal && ('reason' in refusal ? refusal.reason : refusal.kind)
   }
 
   /** A learner that others wait for. The checker sees to what is left of it. */
