@@ -8,7 +8,8 @@ import { toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
 import type { ReadFrom } from './arguments.js'
 import { destroyRange } from './destroy-range.js'
 import type { EngineRange } from './destroy-range.js'
-import { InvalidArgumentError } from './errors.js'
+import { ClosedError, InvalidArgumentError } from './errors.js'
+import { pdUntil } from './pd-until.js'
 import { RawClient } from './raw-client.js'
 import type { ReadOptions } from './raw-client.js'
 import { openRouter } from './router.js'
@@ -53,6 +54,7 @@ export class KarstClient {
   readonly raw: RawClient
   /** Direct access to PD: timestamps, region routes and administration. */
   readonly pd: PdClient
+  readonly #pd: PdClient
   readonly #pool: StorePool
   readonly #txn: TxnClient
   readonly #router: Router
@@ -68,13 +70,16 @@ export class KarstClient {
       throw new InvalidArgumentError(`keyspace must be a whole number from 0 to ${keyspaceMax}`)
     }
     const wholeMs = this.#timeoutMs = toTimeoutMs(timeoutMs)
-    this.pd = pd
+    // Commits and rollbacks use the connections for a while after `close`. The program's own calls must not.
+    const isClosed = (): boolean => this.#isClosed
+    this.#pd = pd
+    this.pd = pdUntil(pd, isClosed)
     this.#onClose = parts.onClose
     const aborts = parts.aborts ?? new AbortWatch()
     const { pool, router } = openRouter({ env, pd, openChannel, aborts, labels })
     this.#pool = pool
-    this.#router = router
-    this.raw = new RawClient(router, keyspace, wholeMs)
+    this.#router = router.until(isClosed)
+    this.raw = new RawClient(this.#router, keyspace, wholeMs)
     this.#txn = new TxnClient({ env, router, pd, aborts }, { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels })
   }
 
@@ -124,12 +129,12 @@ export class KarstClient {
   /** The client's retry statistics, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
   metrics(): Readonly<Record<string, number>> { return this.#router.retries.metrics() }
 
-  /** Fetches the store addresses from PD ahead of the first request. Rejects with the errors of PdClient. */
-  warmUp(): Promise<void> { return this.#pool.refresh() }
+  /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
+  warmUp(): Promise<void> { return this.#isClosed ? Promise.reject(new ClosedError()) : this.#pool.refresh() }
 
   /**
    * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
-   * with ClosedError, or UndeterminedError for writes that were sent. Idempotent.
+   * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
    */
   close(): void {
     if (this.#isClosed) return
@@ -141,7 +146,7 @@ export class KarstClient {
 
   #leave(): void {
     this.#pool.close()
-    this.pd.close()
+    this.#pd.close()
     this.#onClose?.()
   }
 }

@@ -38,8 +38,15 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
 /** Sends each request to the region that contains its key. */
 export class Router {
   readonly #parts: CallParts
+  readonly #isClosed: (() => boolean) | undefined
 
-  constructor(parts: CallParts) { this.#parts = parts }
+  constructor(parts: CallParts, isClosed?: () => boolean) {
+    this.#parts = parts
+    this.#isClosed = isClosed
+  }
+
+  /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
+  until(isClosed: () => boolean): Router { return new Router(this.#parts, isClosed) }
 
   get retries(): RetryPauses { return this.#parts.retries }
   get nowMs(): number { return this.#parts.env.clock.monotonicMs() }
@@ -48,7 +55,8 @@ export class Router {
   request<N extends RpcName>(
     name: N, place: Place, build: Build<N>, settings: CallSettings, done: (outcome: Outcome<N>) => void,
   ): void {
-    new RegionCall(this.#parts, name, place, build, settings, done).start()
+    if (this.#isClosed?.() === true) done({ kind: 'failed', error: new ClosedError() })
+    else new RegionCall(this.#parts, name, place, build, settings, done).start()
   }
 
   /** Like `request`, as a promise that never rejects. */
@@ -63,6 +71,7 @@ export class Router {
     const deadlineMs = this.nowMs + settings.timeoutMs
     const backoff = new Backoff(this.#parts.env.random, this.retries)
     for (let pdError: unknown; ;) {
+      if (this.#isClosed?.() === true) throw new ClosedError()
       const route = this.find(place) ?? await this.#load(place, deadlineMs, settings.signal).catch((error: unknown) => {
         if (error instanceof KarstError) throw error
         pdError = error
