@@ -6,7 +6,7 @@ import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { AbortWatch } from '../../transport/abort-watch.js'
-import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
+import type { GcStatus, RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'
 import type { Priority, ReadFrom } from '../arguments.js'
 import { Backoff } from '../backoff.js'
@@ -122,25 +122,39 @@ export class TxnCalls {
   /** A new timestamp from PD. */
   async timestamp(deadline: Deadline): Promise<Ts> {
     this.settings('read', deadline)
+    let ts: Ts
     try {
-      const ts = await this.within(this.#parts.pd.tso(1), deadline, pdIsSilent)
-      if (ts > this.#last) {
-        this.#last = ts
-        this.#lastAtMs = this.nowMs
-      }
-      return ts
+      ts = await this.within(this.#parts.pd.tso(1), deadline, pdIsSilent)
     } catch (error) {
-      throw error instanceof PdUnavailableError ? new PdUnreachableError(`no timestamp: ${error.message}`, { cause: error }) : error
+      ts = await this.#retryAtPd(error, 'no timestamp', () => this.#parts.pd.tso(1), deadline)
     }
+    if (ts > this.#last) {
+      this.#last = ts
+      this.#lastAtMs = this.nowMs
+    }
+    return ts
   }
 
   /** The GC safe point. No store has collected versions above it. */
   async safePoint(deadline: Deadline): Promise<Ts> {
     this.settings('read', deadline)
-    try {
-      return (await this.within(this.#parts.pd.getGcStatus(), deadline, pdIsSilent)).safePoint
-    } catch (error) {
-      throw error instanceof PdUnavailableError ? new PdUnreachableError(`no safe point: ${error.message}`, { cause: error }) : error
+    const request = (): Promise<GcStatus> => this.#parts.pd.getGcStatus()
+    const status = await this.within(request(), deadline, pdIsSilent)
+      .catch((error: unknown) => this.#retryAtPd(error, 'no safe point', request, deadline))
+    return status.safePoint
+  }
+
+  /** The PD client gives up after the client's timeout, and an operation may have a longer one. */
+  async #retryAtPd<T>(first: unknown, what: string, request: () => Promise<T>, deadline: Deadline): Promise<T> {
+    if (!(first instanceof PdUnavailableError)) throw first
+    for (const backoff = this.backoff(); ;) {
+      try {
+        await this.pause(backoff.nextMs('pd'), deadline, pdIsSilent)
+        return await this.within(request(), deadline, pdIsSilent)
+      } catch (error) {
+        if (error instanceof TimeoutError) throw new PdUnreachableError(`${what}: ${first.message}`, { cause: first })
+        if (!(error instanceof PdUnavailableError)) throw error
+      }
     }
   }
 
