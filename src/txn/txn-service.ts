@@ -122,7 +122,7 @@ function handlersOf(service: TxnService): RpcHandlers {
     KvInspect: (request, respond) => { service.reads.inspect(request, respond) },
     KvPrewrite: (request, respond, rpc) => { service.prewrite(request, respond, rpc) },
     KvFlush: (request, respond, rpc) => {
-      service.plain(flush, request, request.mutations.map(({ key }) => key), respond, rpc)
+      service.write(flush, request, rpc, toldErrors(respond))
     },
     KvIngest: (request, respond, rpc) => { service.ingest(request, respond, rpc) },
     KvCommit: (request, respond, rpc) => { service.commit(request, respond, rpc) },
@@ -262,15 +262,22 @@ class TxnService {
     this.run(action, request, keys, rpc, toldErrors(respond), isRelief)
   }
 
+  write<Request extends Requests['KvPrewrite' | 'KvFlush'], Value>(
+    action: Action<Request, Value>, request: Request, rpc: RpcHandlerContext, done: Done<Value>, adapt?: Adapt<Request>,
+  ): void {
+    const keys = request.mutations.map(({ key }) => key)
+    if (request.waitMs === undefined) return this.run(action, request, keys, rpc, done, false, adapt)
+    this.#locks.runWrite(request, (tried, isWoken) => { this.run(action, request, keys, rpc, tried, false, adapt, isWoken) }, done)
+  }
+
   prewrite(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
     const nothing = { minCommitTs: tsZero, onePcCommitTs: tsZero }
-    const keys = request.mutations.map(({ key }) => key)
     const isCalculated = request.tryOnePc || request.secondaries !== undefined
     const adapt: Adapt<typeof request> = (asked, { region, term }) => {
       if (this.#timestamps.isInStep(region.regionId, term)) return ok(asked)
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
-    this.run(prewrite, request, keys, rpc, told(respond, nothing, value => value), false, isCalculated ? adapt : undefined)
+    this.write(prewrite, request, rpc, told(respond, nothing, value => value), isCalculated ? adapt : undefined)
   }
 
   /** "No lock and no record" proves a failure only as long as records are kept: an earlier copy of the request may have committed. */

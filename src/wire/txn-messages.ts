@@ -61,7 +61,8 @@ export interface TxnRequests {
     readonly at: ReadAt; readonly start: Uint8Array; readonly end: Uint8Array; readonly isReverse: boolean
     readonly rowsMax: number; readonly keysOnly: boolean; readonly sampleStep: number
   }
-  KvPrewrite: InRegion & PrewriteRequest
+  /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
+  KvPrewrite: InRegion & PrewriteRequest & { readonly waitMs?: number | undefined }
   KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & { readonly waitMs: number }
   /** Without keys: all pessimistic locks of the transaction in this region. */
   KvPessimisticRollback: InRegion & PessimisticRollbackRequest
@@ -75,7 +76,7 @@ export interface TxnRequests {
   KvScanLock: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array; readonly maxTs: Ts; readonly locksMax: number }
   /** Without keys: all locks of these transactions in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
-  KvFlush: InRegion & FlushRequest
+  KvFlush: InRegion & FlushRequest & { readonly waitMs?: number | undefined }
   /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
   KvDeleteRange: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array }
   KvBufferGet: InRegion & { readonly keys: readonly Uint8Array[]; readonly startTs: Ts }

@@ -25,7 +25,7 @@ const mutations: readonly Mutation[] = [
 const txn = { startTs, primary }
 const prewrite = {
   context, ...txn, mutations, forUpdateTs: commitTs, skipConstraintCheck: true, isRetryRequest: true, assertionLevel: 'Strict', generation: 7n,
-  lockTtl: 3_000n, txnSize: 2n, minCommitTs: startTs, maxCommitTs: commitTs, secondaries: [key], tryOnePc: true, txnSource: 9n,
+  lockTtl: 3_000n, txnSize: 2n, minCommitTs: startTs, maxCommitTs: commitTs, secondaries: [key], tryOnePc: true, txnSource: 9n, waitMs: 200,
 } as const
 export const keyErrors: readonly KeyError[] = [
   { kind: 'Locked', lock },
@@ -67,7 +67,7 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
   KvBatchRollback: [{ context, keys: [key], startTs }],
   KvScanLock: [{ context, start: emptyBytes, end: key, maxTs: tsMax, locksMax: 256 }],
   KvResolveLock: [{ context, fates: [{ startTs, commitTs }, { startTs: commitTs, commitTs: tsZero }], keys: [] }, { context, fates: [], keys: [key] }],
-  KvFlush: [{ context, ...txn, mutations, generation: 3n, lockTtl: 3_000n, assertionLevel: 'Fast', txnSource: 0n }],
+  KvFlush: [{ context, ...txn, mutations, generation: 3n, lockTtl: 3_000n, assertionLevel: 'Fast', txnSource: 0n, waitMs: 200 }],
   KvBufferGet: [{ context, keys: [key], startTs }],
   KvInspect: [{ context, key, versionsMax: 10 }],
   KvDeleteRange: [{ context, start: emptyBytes, end: key }, { context, start: key, end: emptyBytes }],

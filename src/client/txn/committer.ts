@@ -10,6 +10,7 @@ import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, lockOf, txnErrorOf, userKey } from './errors.js'
+import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
 import type { Mutation } from './write-buffer.js'
@@ -72,6 +73,8 @@ export class Committer {
   /** One phase was asked for, and the region was cut before it was granted: it may be all over since the answer that never came. */
   #isCut = false
   #askedOnePc = false
+  /** Set once a prewrite has met a lock. */
+  #hotKeys: HotKeys | undefined
 
   constructor(parts: CommitParts, plan: CommitPlan) {
     this.#parts = parts
@@ -145,7 +148,7 @@ export class Committer {
       let refusal: KeyError | undefined
       const shape = {
         name: 'KvPrewrite' as const, keys: round.map(({ key }) => key), valueBytes: (at: number) => round[at]!.value.length,
-        request: (context: RequestContext, part: readonly number[]) => this.#request(context, part.map(at => round[at]!)),
+        request: (context: RequestContext, part: readonly number[]) => this.#request(context, part.map(at => round[at]!), deadline),
         take: (part: readonly number[], answer: Responses['KvPrewrite']): number => {
           for (const error of answer.errors) {
             const lock = lockOf(error)
@@ -168,7 +171,7 @@ export class Committer {
         if (refusal === undefined) throw this.#lost(error, deadline)
       }
       if (refusal !== undefined) return refusal
-      const rival = locks.find(lock => granted.length > 0 && this.#mayWaitForUs(lock))
+      const rival = this.#rivalIn(locks, granted.length > 0)
       // The first time we only wait a moment.
       if (rival !== undefined && backoff.times('lock') > 0 && await this.#parts.resolver.clearDead([rival], deadline) !== undefined) {
         this.#prewritten = granted
@@ -181,6 +184,16 @@ export class Committer {
   }
 
   /**
+   * The lock to which this commit yields. It can queue for one hot key, but several are never free together: `transact` then locks them
+   * one by one.
+   */
+  #rivalIn(locks: readonly LockInfo[], hasLocks: boolean): LockInfo | undefined {
+    if (locks.length === 0) return undefined
+    const hot = (this.#hotKeys ??= new HotKeys()).add(locks)
+    return locks.find(lock => hasLocks && this.#mayWaitForUs(lock)) ?? (this.#hotKeys.size > 1 ? hot : undefined)
+  }
+
+  /**
    * Two that have locked a part of their keys and wait for the rest would wait for ever, as both live. So the younger one gives way to the
    * older, and both to a pessimistic lock, whose owner may wait for anybody.
    */
@@ -188,7 +201,7 @@ export class Committer {
     return lockType === 'PessimisticLock' || lockVersion < this.#plan.startTs
   }
 
-  #request(context: RequestContext, mutations: readonly Mutation[]): Requests['KvPrewrite'] {
+  #request(context: RequestContext, mutations: readonly Mutation[], deadline: Deadline): Requests['KvPrewrite'] {
     const { startTs, startedAtMs, ttlMs, primary, forUpdateTs } = this.#plan
     const tryOnePc = this.#tryOnePc && mutations.length === this.#plan.mutations.length
     if (tryOnePc) this.#askedOnePc = true
@@ -198,6 +211,7 @@ export class Committer {
       context, mutations, primary, startTs, forUpdateTs, tryOnePc, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off',
       generation: 0n, lockTtl: ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs), txnSize: BigInt(this.#locking.length),
       minCommitTs: this.#minCommitTs, maxCommitTs: tsZero, txnSource: 0n,
+      waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
     }
   }

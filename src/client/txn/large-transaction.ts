@@ -1,4 +1,4 @@
-import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import { compareBytes, emptyBytes, equalBytes } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/key-error.js'
 import type { Row } from '../../common/rows.js'
@@ -15,6 +15,7 @@ import type { Deadline } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, lockOf, TxnEndedError, TxnLostError, txnErrorOf, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
+import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
 import type { LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -97,6 +98,7 @@ export class LargeTransaction {
 
   async #write(key: TxnKeyInput, value: Uint8Array, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
     this.#check()
+    if (this.#services.isClosed()) throw new ClosedError()
     const wire = toTxnKey(this.#services.keyspace, key)
     checkLockedPut(wire, value.length, this.#primary ?? wire, 'flushed')
     write(wire, value)
@@ -201,10 +203,14 @@ export class LargeTransaction {
   async #lock(mutations: readonly Mutation[], primary: Uint8Array, startTs: Ts, deadline: Deadline): Promise<void> {
     const { calls, resolver } = this.#services
     const backoff = calls.backoff()
+    const hotKeys = new HotKeys()
+    let hot: Uint8Array | undefined
     for (let wanted = mutations; wanted.length > 0;) {
       this.#checkFlushing()
-      const round = wanted
-      const left: Mutation[] = []
+      // A hot key is flushed alone, and waits in the store's queue.
+      const isSent = ({ key }: Mutation): boolean => hot === undefined || equalBytes(key, hot)
+      const round = wanted.filter(isSent)
+      const left = wanted.filter(mutation => !isSent(mutation))
       const locks: LockInfo[] = []
       let refusal: KeyError | undefined
       await calls.batch({
@@ -212,6 +218,7 @@ export class LargeTransaction {
         request: (context, part) => ({
           context, mutations: part.map(at => round[at]!), primary, startTs, generation: this.#generation,
           lockTtl: ttlFrom(this.#startedAtMs, calls.nowMs, this.#ttlMs), assertionLevel: 'Off', txnSource: 0n,
+          waitMs: hot === undefined ? undefined : queueMsWithin(deadline, calls.nowMs),
         }),
         take: (part, { errors }: Responses['KvFlush']) => {
           for (const error of errors) {
@@ -224,6 +231,7 @@ export class LargeTransaction {
         },
       }, deadline)
       if (refusal !== undefined) throw txnErrorOf(refusal, startTs)
+      hot = hotKeys.add(locks)?.key
       if (locks.length > 0) await resolver.clear(locks, deadline, backoff)
       wanted = left
     }

@@ -8,6 +8,7 @@ import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { lockOf, LockTimeoutError, TxnEndedError, txnErrorOf, TxnLostError, userKey } from './errors.js'
 import type { TxnEnd } from './errors.js'
+import { HotKeys } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
 import type { TakenLock } from './write-buffer.js'
@@ -122,6 +123,7 @@ export class PessimisticLocks {
     const startedAtMs = this.#calls.nowMs
     let slice = firstWaitMs
     let conflicts = 0
+    let hotKeys: HotKeys | undefined
     for (let wanted = wishes; wanted.length > 0;) {
       this.#checkEnd()
       const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'waiting for locks of other transactions')
@@ -140,6 +142,8 @@ export class PessimisticLocks {
           throw txnErrorOf(error, this.#owner.startTs)
         } else conflicts++
       }
+      // One request needs all its keys free together, which hot keys never are.
+      if (wanted.length > 1 && locks.length > 0 && (hotKeys ??= new HotKeys()).add(locks) !== undefined) conflicts = conflictsMax
       met.living = locks[0]
       const living = met.living && await this.#resolver.clearDead(locks, wait.deadline)
       if (living !== undefined && this.#calls.nowMs - startedAtMs >= wait.waitMs) {

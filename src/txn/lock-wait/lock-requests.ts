@@ -13,7 +13,7 @@ import type { LockWaits, Waiter } from './lock-waits.js'
 import type { Report, WaitReports } from './wait-reports.js'
 
 type Request = Requests['KvPessimisticLock']
-type Done = (result: Result<Outcome<readonly LockedKey[]>, ServerError>) => void
+type Done<Value = readonly LockedKey[]> = (result: Result<Outcome<Value>, ServerError>) => void
 type Locked = KeyError & { readonly kind: 'Locked' }
 
 /** A request that is not answered yet: it waits for a lock, or is with the scheduler. */
@@ -27,6 +27,8 @@ interface Open {
 const waitersMax = 65_536
 /** Whoever wants to wait for longer asks again: a place among the waiters is nobody's for ever, and its client may be gone. */
 const waitMsMax = 20_000
+/** A waiting prewrite or flush keeps its values in memory. */
+const writeWaitMsMax = 1_000
 const crowded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are waiting for locks', backoffMs: 100 })
 
 const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
@@ -66,6 +68,34 @@ export class LockRequests {
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
         if (wokenFor !== undefined && !isTaken && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
         if (!isWaiting) answer(result)
+      }, wokenFor !== undefined)
+    }
+    attempt(undefined)
+  }
+
+  /**
+   * Queues a prewrite or flush for a locked key, so that pessimistic transactions cannot starve it. The wait is short, and is not reported
+   * to the deadlock detector: the client decides what follows it.
+   * @param write  tries once
+   */
+  runWrite<Value>(
+    { context, startTs, waitMs = 0 }: Requests['KvPrewrite' | 'KvFlush'], write: (done: Done<Value>, isWoken: boolean) => void,
+    done: Done<Value>,
+  ): void {
+    const { clock } = this.#env
+    const untilMs = clock.monotonicMs() + Math.min(waitMs, writeWaitMsMax)
+    const attempt = (wokenFor: Uint8Array | undefined): void => {
+      write(result => {
+        const [error] = result.ok && !result.value.ok ? result.value.error : []
+        // Even a success may leave the key free: a one-phase commit takes no lock.
+        const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
+        if (wokenFor !== undefined && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
+        if (error?.kind !== 'Locked' || clock.monotonicMs() >= untilMs || this.#waits.count >= waitersMax) return done(result)
+        const { lock } = error
+        context.trace?.enter(Stage.lock)
+        this.#waits.add({
+          regionId: context.regionId, startTs, lock, untilMs, resume: why => { if (why === 'late') done(result); else attempt(lock.key) },
+        })
       }, wokenFor !== undefined)
     }
     attempt(undefined)

@@ -3061,9 +3061,9 @@ export function writeKvPrewriteRequest(w: FrameWriter, v: Requests['KvPrewrite']
   w.bytes(t + 76, v.primary)
   w.setBig(t + 4, v.startTs)
   w.setBig(t + 12, v.forUpdateTs)
-  w.setU8(t + 84, v.skipConstraintCheck ? 1 : 0)
-  w.setU8(t + 85, v.isRetryRequest ? 1 : 0)
-  w.setU8(t + 86, layouts.assertionLevelNumbers[v.assertionLevel])
+  w.setU8(t + 88, v.skipConstraintCheck ? 1 : 0)
+  w.setU8(t + 89, v.isRetryRequest ? 1 : 0)
+  w.setU8(t + 90, layouts.assertionLevelNumbers[v.assertionLevel])
   w.setBig(t + 20, v.generation)
   w.setBig(t + 28, v.lockTtl)
   w.setBig(t + 36, v.txnSize)
@@ -3071,8 +3071,10 @@ export function writeKvPrewriteRequest(w: FrameWriter, v: Requests['KvPrewrite']
   w.setBig(t + 52, v.maxCommitTs)
   if (v.secondaries === undefined) w.absent(t, 30)
   else blocks.writeKeys(w, t + 80, v.secondaries)
-  w.setU8(t + 87, v.tryOnePc ? 1 : 0)
+  w.setU8(t + 91, v.tryOnePc ? 1 : 0)
   w.setBig(t + 60, v.txnSource)
+  if (v.waitMs === undefined) w.absent(t, 36)
+  else w.setU32(t + 84, v.waitMs)
   return t
 }
 
@@ -3095,6 +3097,7 @@ export function readKvPrewriteRequest(r: BodyReader, t: number): Requests['KvPre
     secondaries: blocks.readKeys(r, r.target(t, vt, 30)),
     tryOnePc: r.fieldU8(t, vt, 32) !== 0,
     txnSource: r.fieldBig(t, vt, 34) as never,
+    waitMs: r.fieldU32OrNone(t, vt, 36),
   }
 }
 
@@ -3528,8 +3531,10 @@ export function writeKvFlushRequest(w: FrameWriter, v: Requests['KvFlush']): num
   w.setBig(t + 4, v.startTs)
   w.setBig(t + 12, v.generation)
   w.setBig(t + 20, v.lockTtl)
-  w.setU8(t + 48, layouts.assertionLevelNumbers[v.assertionLevel])
+  w.setU8(t + 52, layouts.assertionLevelNumbers[v.assertionLevel])
   w.setBig(t + 28, v.txnSource)
+  if (v.waitMs === undefined) w.absent(t, 20)
+  else w.setU32(t + 48, v.waitMs)
   return t
 }
 
@@ -3544,6 +3549,7 @@ export function readKvFlushRequest(r: BodyReader, t: number): Requests['KvFlush'
     lockTtl: r.fieldBig(t, vt, 14) as never,
     assertionLevel: layouts.assertionLevelNames[r.fieldU8(t, vt, 16)]!,
     txnSource: r.fieldBig(t, vt, 18) as never,
+    waitMs: r.fieldU32OrNone(t, vt, 20),
   }
 }
 

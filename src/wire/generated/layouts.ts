@@ -1706,7 +1706,7 @@ export const kvScanResponseLayout: Layout = {
 }
 
 export const kvPrewriteRequestLayout: Layout = {
-  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 88, vtable: [36, 88, 68, 72, 76, 4, 12, 84, 85, 86, 20, 28, 36, 44, 52, 80, 87, 60],
+  name: 'KvPrewriteRequest', isResponse: false, tableBytes: 92, vtable: [38, 92, 68, 72, 76, 4, 12, 88, 89, 90, 20, 28, 36, 44, 52, 80, 91, 60, 84],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'mutations', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1724,6 +1724,7 @@ export const kvPrewriteRequestLayout: Layout = {
     { path: 'secondaries', slot: 30, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tryOnePc', slot: 32, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'txnSource', slot: 34, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'waitMs', slot: 36, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1933,7 +1934,7 @@ export const kvResolveLockRequestLayout: Layout = {
 }
 
 export const kvFlushRequestLayout: Layout = {
-  name: 'KvFlushRequest', isResponse: false, tableBytes: 52, vtable: [20, 52, 36, 40, 44, 4, 12, 20, 48, 28],
+  name: 'KvFlushRequest', isResponse: false, tableBytes: 56, vtable: [22, 56, 36, 40, 44, 4, 12, 20, 52, 28, 48],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'mutations', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1943,6 +1944,7 @@ export const kvFlushRequestLayout: Layout = {
     { path: 'lockTtl', slot: 14, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'assertionLevel', slot: 16, bytes: 1, kind: FieldKind.Name, required: false, names: assertionLevelNames, struct: undefined, table: undefined },
     { path: 'txnSource', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'waitMs', slot: 20, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1527,8 +1527,13 @@ txnSource():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+waitMs():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 36);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startKvPrewriteRequest(builder:flatbuffers.Builder) {
-  builder.startObject(16);
+  builder.startObject(17);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -1631,6 +1636,10 @@ static addTxnSource(builder:flatbuffers.Builder, txnSource:bigint) {
   builder.addFieldInt64(15, txnSource, BigInt('0'));
 }
 
+static addWaitMs(builder:flatbuffers.Builder, waitMs:number) {
+  builder.addFieldInt32(16, waitMs, 0);
+}
+
 static endKvPrewriteRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
@@ -1638,7 +1647,7 @@ static endKvPrewriteRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createKvPrewriteRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, mutationsOffset:flatbuffers.Offset, primaryOffset:flatbuffers.Offset, startTs:bigint, forUpdateTs:bigint, skipConstraintCheck:boolean, isRetryRequest:boolean, assertionLevel:AssertionLevel, generation:bigint, lockTtl:bigint, txnSize:bigint, minCommitTs:bigint, maxCommitTs:bigint, secondariesOffset:flatbuffers.Offset, tryOnePc:boolean, txnSource:bigint):flatbuffers.Offset {
+static createKvPrewriteRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, mutationsOffset:flatbuffers.Offset, primaryOffset:flatbuffers.Offset, startTs:bigint, forUpdateTs:bigint, skipConstraintCheck:boolean, isRetryRequest:boolean, assertionLevel:AssertionLevel, generation:bigint, lockTtl:bigint, txnSize:bigint, minCommitTs:bigint, maxCommitTs:bigint, secondariesOffset:flatbuffers.Offset, tryOnePc:boolean, txnSource:bigint, waitMs:number|null):flatbuffers.Offset {
   KvPrewriteRequest.startKvPrewriteRequest(builder);
   KvPrewriteRequest.addContext(builder, contextOffset);
   KvPrewriteRequest.addMutations(builder, mutationsOffset);
@@ -1656,6 +1665,8 @@ static createKvPrewriteRequest(builder:flatbuffers.Builder, contextOffset:flatbu
   KvPrewriteRequest.addSecondaries(builder, secondariesOffset);
   KvPrewriteRequest.addTryOnePc(builder, tryOnePc);
   KvPrewriteRequest.addTxnSource(builder, txnSource);
+  if (waitMs !== null)
+    KvPrewriteRequest.addWaitMs(builder, waitMs);
   return KvPrewriteRequest.endKvPrewriteRequest(builder);
 }
 
@@ -3932,8 +3943,13 @@ txnSource():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+waitMs():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 20);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startKvFlushRequest(builder:flatbuffers.Builder) {
-  builder.startObject(8);
+  builder.startObject(9);
 }
 
 static addContext(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset) {
@@ -3992,6 +4008,10 @@ static addTxnSource(builder:flatbuffers.Builder, txnSource:bigint) {
   builder.addFieldInt64(7, txnSource, BigInt('0'));
 }
 
+static addWaitMs(builder:flatbuffers.Builder, waitMs:number) {
+  builder.addFieldInt32(8, waitMs, 0);
+}
+
 static endKvFlushRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 4) // context
@@ -3999,7 +4019,7 @@ static endKvFlushRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   return offset;
 }
 
-static createKvFlushRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, mutationsOffset:flatbuffers.Offset, primaryOffset:flatbuffers.Offset, startTs:bigint, generation:bigint, lockTtl:bigint, assertionLevel:AssertionLevel, txnSource:bigint):flatbuffers.Offset {
+static createKvFlushRequest(builder:flatbuffers.Builder, contextOffset:flatbuffers.Offset, mutationsOffset:flatbuffers.Offset, primaryOffset:flatbuffers.Offset, startTs:bigint, generation:bigint, lockTtl:bigint, assertionLevel:AssertionLevel, txnSource:bigint, waitMs:number|null):flatbuffers.Offset {
   KvFlushRequest.startKvFlushRequest(builder);
   KvFlushRequest.addContext(builder, contextOffset);
   KvFlushRequest.addMutations(builder, mutationsOffset);
@@ -4009,6 +4029,8 @@ static createKvFlushRequest(builder:flatbuffers.Builder, contextOffset:flatbuffe
   KvFlushRequest.addLockTtl(builder, lockTtl);
   KvFlushRequest.addAssertionLevel(builder, assertionLevel);
   KvFlushRequest.addTxnSource(builder, txnSource);
+  if (waitMs !== null)
+    KvFlushRequest.addWaitMs(builder, waitMs);
   return KvFlushRequest.endKvFlushRequest(builder);
 }
 
