@@ -55,6 +55,9 @@ export class Lifecycle {
     return record?.state === 'tombstone' ? record : undefined
   }
 
+  /** If this store's last peer of a region was destroyed: the region that absorbed it here, if any did. */
+  endOf(id: RegionId): { readonly into?: RegionId | undefined } | undefined { return this.#tombstoneOf(id) }
+
   // --- messages -----------------------------------------------------------------------------------------------------
 
   /**

@@ -29,6 +29,8 @@ export interface MergePorts {
 type Begun = (mistake: string | undefined) => void
 
 interface Frozen {
+  /** Of the attempt's PrepareMerge. */
+  readonly index: LogIndex
   readonly sinceMs: number
   /** The term in which a local leader proposed the next step (commit or rollback); 0 if none is pending. */
   askedIn: number
@@ -188,8 +190,9 @@ export class Merges {
 
   /** Call it for every replica that may have become frozen. */
   look(peer: Peer): void {
-    if (!peer.isMerging || this.#frozen.has(peer)) return
-    this.#frozen.set(peer, { sinceMs: this.#nowMs, askedIn: 0 })
+    const index = mergingOf(peer)?.index
+    if (index === undefined || this.#frozen.get(peer)?.index === index) return
+    this.#frozen.set(peer, { index, sinceMs: this.#nowMs, askedIn: 0 })
     this.#watch()
   }
 
@@ -204,6 +207,7 @@ export class Merges {
     for (const [source, frozen] of this.#frozen) {
       const merging = mergingOf(source)
       if (merging === undefined) this.#frozen.delete(source)
+      else if (merging.index !== frozen.index) this.look(source)
       else if (!source.isTaken) this.#drive(source, merging, frozen)
     }
     for (const [source, target] of this.#taken) {
@@ -229,17 +233,20 @@ export class Merges {
     else if (source.isLeader && this.#nowMs - frozen.sinceMs > storeLimits.mergeFreshMs) this.#ports.handOver.handOverToAny(source)
   }
 
-  /** From the local replica of the target, or of the region that absorbed it. undefined: this store has neither. */
-  #fateOf({ regionId, region }: Peer, merging: Merging): MergeFate | undefined {
-    const { peers } = this.#ports.shared
+  /** From the local replica of the target, or of the region that absorbed it. undefined: this store has no trace of either. */
+  #fateOf({ regionId, region, self }: Peer, merging: Merging): MergeFate | undefined {
+    const { shared: { peers }, lifecycle } = this.#ports
     const target = peers.get(merging.target)?.state
     if (target !== undefined) return mergeFate(merging, regionId, target)
-    for (const neighbour of this.#neighbours(region!)) {
-      const state = peers.get(neighbour.regionId)?.state
+    const end = lifecycle.endOf(merging.target)
+    for (const id of [end?.into ?? [], this.#neighbours(region!).map(neighbour => neighbour.regionId)].flat()) {
+      const state = peers.get(id)?.state
       const fate = state && mergeFateOfHeir(merging, regionId, state)
       if (fate !== undefined) return fate
     }
-    return undefined
+    // In the attempt's epoch the target had a voter wherever the source has one. A voter is created before it is promoted, and destroyed
+    // only after a merge or a membership change, so its tombstone proves that the epoch has ended. A learner's may be a predecessor's.
+    return end !== undefined && self.role === 'voter' ? 'unknown' : undefined
   }
 
   #neighbours(region: Region): readonly Region[] {

@@ -1,8 +1,9 @@
 /** Two neighbours become one region: with replicas that are not equally far, with ends in between, by entry and by raft snapshot. */
 import t from 'tap'
 import { utf8 } from '../../../src/common/bytes.js'
-import { regionId } from '../../../src/common/ids.js'
+import { peerId, regionId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/region.js'
+import { MessageType } from '../../../src/raft/types.js'
 import type { Operator } from '../../../src/wire/messages.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
@@ -153,6 +154,51 @@ t.test('a target that is cut meanwhile takes nobody: the source is rolled back o
   t.same(cluster.fatal, [])
   t.end()
 })
+
+for (const end of ['merged', 'merged, and a store is down', 'moved'] as const) {
+  t.test(`a source is rolled back when its target was split and then ${end}`, t => {
+    const { cluster, left, right: far } = halves(end === 'moved' ? 6 : 3, 11)
+    const [source, target] = cluster.mustSplit('c') as [Region, Region]
+    const { regionId: id } = target
+    const homes = cluster.machines.slice(0, 3)
+    t.equal(id, left.regionId)
+    cluster.elect(source.regionId)
+    const held = new Set([id])
+    const leader = cluster.elect(id)
+    // The target keeps its leader, and commits nothing.
+    cluster.keeps = ({ regionId: of, message }) => held.has(of) && (of !== id || message.type === MessageType.AppendResponse)
+    leader.store!.splitRegion(cluster.context(target), [utf8('e')], () => {})
+    cluster.world.runFor(20)
+    cluster.operators.push(wish(cluster, source, target))
+    t.ok(cluster.world.until(() => homes.every(({ store }) => store!.peers(source.regionId)[0]!.region.epoch.version > source.epoch.version), 500))
+    cluster.operators.length = 0
+    // The frozen source has no leader while its target leaves its side, and then its stores.
+    held.add(source.regionId)
+    t.ok(cluster.world.until(() => cluster.leader(source.regionId) === undefined, 10_000))
+    held.delete(id)
+    t.ok(cluster.world.until(() => cluster.at('d') !== id, 10_000))
+    cluster.elect(id)
+    if (end === 'moved') {
+      const place = (): { regionId: typeof id; epoch: Region['epoch'] } => ({ regionId: id, epoch: cluster.region(id).epoch })
+      const operate = (operator: Operator): void => { cluster.mustOperate(operator, now => now.epoch.confVer > operator.epoch.confVer) }
+      for (const [at, old] of target.peers.entries()) {
+        const peer = { peerId: peerId(cluster.nextId++), storeId: cluster.machines[3 + at]!.id, role: 'learner' } as const
+        operate({ kind: 'addLearner', ...place(), peer })
+        operate({ kind: 'promoteLearner', ...place(), peer })
+        operate({ kind: 'removePeer', ...place(), peer: old })
+      }
+    } else cluster.operators.push(wish(cluster, target, far))
+    t.ok(cluster.world.until(() => homes.every(machine => isGone(machine, id)), 20_000))
+    cluster.operators.length = 0
+    if (end === 'merged, and a store is down') cluster.kill(homes[2]!)
+    held.clear()
+    cluster.world.runFor(8_000)
+    cluster.mustPut('a', 'a1')
+    t.same(['a', 'b', 'x'].map(key => cluster.mustGet(key)), ['a1', 'b0', 'x0'])
+    t.same(cluster.fatal, [])
+    t.end()
+  })
+}
 
 for (const laterMerges of [0, 2]) {
   t.test(`a source whose target took another region is rolled back, after a long merge history and ${laterMerges} later merges`, t => {
