@@ -149,9 +149,20 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
   for (const untilMs = scheduler.now + convergeMsMax; ;) {
     const before = borders()
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
-    if (borders() === before) return
+    if (borders() === before && !isMergeDue(world)) return
     if (scheduler.now > untilMs) throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
   }
+}
+
+/** PD retries a failed merge after a back-off that is longer than `settleMs`. */
+function isMergeDue(world: ClusterWorld): boolean {
+  const leadership = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd?.leadership
+  return leadership !== undefined && world.leaders().some(({ region }) => {
+    const record = leadership.tree.byId(region.regionId)
+    if (record === undefined) return false
+    return leadership.operators.pendingOf(region.regionId)?.name === 'mergeRegion'
+      || leadership.merger.explain(record).startsWith('it will merge')
+  })
 }
 
 /** Nobody wants anything, and nothing is broken: then nothing happens but heartbeats. */
