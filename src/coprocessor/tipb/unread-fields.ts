@@ -22,7 +22,8 @@ export const unreadFields = {
   IndexScan: { harmless: { 1: 'table_id', 2: 'index_id' }, refused: { 7: 'fts_query_info', 8: 'tici_vector_query_info' } },
   IndexLookUp: { harmless: { 1: 'index_handle_offsets', 2: 'keep_order' }, refused: { 3: 'children' } },
   Selection: { refused: { 2: 'rpn_conditions', 3: 'child' } },
-  Projection: { refused: { 2: 'rpn_exprs', 3: 'child' } },
+  // TiDB repeats the executor below a projection in `child`.
+  Projection: { harmless: { 3: 'child' }, refused: { 2: 'rpn_exprs' } },
   Aggregation: { harmless: { 3: 'streamed', 7: 'pre_agg_mode' }, refused: { 4: 'rpn_group_by', 5: 'rpn_agg_func', 6: 'child' } },
   TopN: { refused: { 3: 'child' } },
   Limit: { refused: { 2: 'child' } },

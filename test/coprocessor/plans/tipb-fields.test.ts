@@ -42,7 +42,7 @@ const messages: Readonly<Record<string, readonly [(more: Write) => MessageWriter
   IndexScan: [more => scanning(more, 1, 3), [3, 4, 5, 6], [1, 2]],
   IndexLookUp: [more => lookUp({ body: more }), [], [1, 2]],
   Selection: [more => executor(plain(), 2, 4, more), [1], []],
-  Projection: [more => executor(plain(), 11, 13, out => { writeExpression(out, 1, a); more(out) }), [1], []],
+  Projection: [more => executor(plain(), 11, 13, out => { writeExpression(out, 1, a); more(out) }), [1], [3]],
   Aggregation: [more => executor(plain(), 3, 5, out => { writeExpression(out, 1, a); more(out) }), [1, 2], [3, 7]],
   TopN: [more => executor(plain(), 4, 6, more), [1, 2, 4], []],
   Limit: [more => executor(plain(), 5, 7, more), [1, 3, 4], []],
