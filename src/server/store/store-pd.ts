@@ -180,6 +180,8 @@ export class StorePdAdapter implements StorePd {
     v1Transactions?.probe()
     const told = {
       ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.(), hasV1Transactions: v1Transactions?.isHere === true,
+      // `stats` may be seconds old, and PD compares this with its own clock.
+      wallMs: this.#options.env.clock.wallMs(),
     }
     const position = raftLog && loadPdPosition(raftLog)
     this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(told, incarnation, this.#tsoBound?.boundMs ?? 0, position), answer => {
