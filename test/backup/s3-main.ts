@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { AwsClient } from 'aws4fetch'
+import { CreateBucketCommand, DeleteObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
 import { chainOf } from '../../src/backup/catalog.js'
 import { dataName } from '../../src/backup/format.js'
 import { openStorage } from '../../src/backup/storage/open.js'
@@ -16,6 +16,7 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'
 import { checksumOf } from './kit.js'
+import { isolateProcess } from './s3-server.js'
 
 function weedProgram(): string {
   const prefix = join(homedir(), '.cache', 'karst', 'seaweedfs')
@@ -24,6 +25,7 @@ function weedProgram(): string {
   return program
 }
 
+isolateProcess()
 const folder = mkdtempSync(join(tmpdir(), 'karst-s3-'))
 const [accessKeyId, secretAccessKey] = ['test', randomBytes(16).toString('hex')]
 const identities = [{ name: 'test', credentials: [{ accessKey: accessKeyId, secretKey: secretAccessKey }], actions: ['Admin', 'Read', 'Write', 'List'] }]
@@ -31,8 +33,11 @@ writeFileSync(join(folder, 's3.json'), JSON.stringify({ identities }))
 const portFlags = ['s3', 'master', 'volume', 'filer'].flatMap(part => [`-${part}.port`, `-${part}.port.grpc`])
 const ports = await loopbackPorts(portFlags.map(() => 0))
 const endpoint = `http://127.0.0.1:${ports[0]}`
-const environment = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_ENDPOINT_URL_S3: endpoint, AWS_SESSION_TOKEN: '' }
-const s3 = new AwsClient({ accessKeyId, secretAccessKey, service: 's3', region: 'us-east-1', retries: 0 })
+const region = 'us-east-1'
+const environment = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_ENDPOINT_URL_S3: endpoint, AWS_REGION: region }
+const s3 = new S3Client({
+  endpoint, region, credentials: { accessKeyId, secretAccessKey }, forcePathStyle: true, maxAttempts: 1, requestChecksumCalculation: 'WHEN_REQUIRED',
+})
 const location = 's3://backups/a folder/karst+1'
 
 let server: ReturnType<typeof spawn> | undefined
@@ -43,8 +48,8 @@ async function startServer(): Promise<void> {
     ...portFlags.map((flag, at) => `${flag}=${ports[at]}`),
   ], { cwd: folder, stdio: 'ignore' })
   await waitFor('SeaweedFS', patienceMs, async () => {
-    await s3.fetch(`${endpoint}/backups`, { method: 'PUT' }).catch(() => undefined)
-    return (await s3.fetch(`${endpoint}/backups/ready`, { method: 'PUT', body: randomBytes(1 << 20) }).catch(() => undefined))?.ok || undefined
+    await s3.send(new CreateBucketCommand({ Bucket: 'backups' })).catch(() => undefined)
+    return await s3.send(new PutObjectCommand({ Bucket: 'backups', Key: 'ready', Body: randomBytes(1 << 20) })).catch(() => undefined)
   }, 500)
 }
 
@@ -90,7 +95,7 @@ try {
   const path = `${full.name}/data/${dataName(manifest.files[0]!)}`
   await storage.write(path, (await storage.read(path))!.map((byte, at) => at === 99 ? byte ^ 1 : byte))
   await expectRun(1, /\.gz is damaged/, ['verify', location])
-  await s3.fetch(`${endpoint}/backups/a%20folder/karst%2B1/${path}`, { method: 'DELETE' })
+  await s3.send(new DeleteObjectCommand({ Bucket: 'backups', Key: `a folder/karst+1/${path}` }))
   await expectRun(0, /\.gz is missing/, ['list', location])
   for (let at = 0; at < 1_050; at += 50) await Promise.all(Array.from({ length: 50 }, (_, n) => storage.write(`many/${at + n}`, Buffer.of(1))))
   assert.equal((await storage.sizes('many')).size, 1_050, 'a listing of more than one page')

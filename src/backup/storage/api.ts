@@ -1,12 +1,14 @@
 /** A place that holds backups. Paths use `/` and are relative to it. Methods reject with BackupError. */
 export interface BackupStorage {
+  /** The URL of the server, if the user has named one. Otherwise empty. */
+  readonly endpoint: string
   /** The path as the user knows it, for messages. */
   describe(path: string): string
   /** Atomic and durable: a reader sees the whole file or none. */
   write(path: string, bytes: Uint8Array): Promise<void>
   /** undefined: there is no such file. */
   read(path: string): Promise<Buffer | undefined>
-  /** The names of the top-level folders. */
+  /** The names of the top-level folders. A listing is complete, or it fails. */
   folders(): Promise<string[]>
   /** The sizes of the files in a folder, by name. */
   sizes(folder: string): Promise<Map<string, number>>

@@ -7,6 +7,7 @@ import { BackupError } from '../errors.js'
 import type { BackupStorage } from './api.js'
 
 export class DirectoryStorage implements BackupStorage {
+  readonly endpoint = ''
   readonly #root: string
   readonly #create: (path: string) => Promise<FileHandle>
 

@@ -5,9 +5,19 @@ import { DirectoryStorage } from './directory.js'
 export interface StorageOptions {
   readonly s3Endpoint?: string | undefined
   readonly s3Region?: string | undefined
+  /** The time limit of one request with its retries. */
   readonly retryMs: number
-  /** Holds the AWS variables. Credentials come from nowhere else. */
+  /** Holds the AWS variables. Without an access key there, the S3 client searches for credentials in its usual places. */
   readonly environment: Readonly<Record<string, string | undefined>>
+}
+
+/** S3 allows keys of 1,024 bytes, and the path of a data file has 92. */
+const prefixBytesMax = 1_024 - 92
+
+function isEndpoint(text: string): boolean {
+  if (!/^https?:\/\//.test(text) || !URL.canParse(text)) return false
+  const { username, password, search, hash } = new URL(text)
+  return username + password + search + hash === ''
 }
 
 /** @param location  a directory, or `s3://BUCKET/PREFIX` @throws BackupError */
@@ -17,17 +27,28 @@ export async function openStorage(location: string, options: StorageOptions): Pr
   if (location !== '' && !/^\w+:\/\//.test(location)) return new DirectoryStorage(location)
   const [, bucket, path = ''] = /^s3:\/\/([a-z0-9][a-z0-9.-]+)(?:\/([^?]*))?$/.exec(location) ?? []
   if (bucket === undefined) throw invalid('give a directory or s3://BUCKET/PREFIX')
+  const parts = path.split('/').filter(part => part !== '')
+  // Servers and proxies resolve these in the URL of an object, but not in the prefix of a listing.
+  if (parts.some(part => part === '.' || part === '..')) throw invalid('an S3 prefix cannot have a part "." or "..". Give the plain path')
+  const prefix = parts.map(part => `${part}/`).join('')
+  if (Buffer.byteLength(prefix) > prefixBytesMax) {
+    throw invalid(`the prefix has ${Buffer.byteLength(prefix)} bytes, and at most ${prefixBytesMax} fit into S3's keys. Give a shorter one`)
+  }
   const variable = (name: string): string | undefined => environment[name] === '' ? undefined : environment[name]
   const [accessKeyId, secretAccessKey] = [variable('AWS_ACCESS_KEY_ID'), variable('AWS_SECRET_ACCESS_KEY')]
-  if (accessKeyId === undefined || secretAccessKey === undefined) throw invalid('set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
-  const endpoint = s3Endpoint ?? variable('AWS_ENDPOINT_URL_S3') ?? variable('AWS_ENDPOINT_URL')
-  if (endpoint !== undefined && !(/^https?:\/\//.test(endpoint) && URL.canParse(endpoint))) {
-    throw invalid(`the S3 endpoint "${endpoint}" is not an http:// or https:// URL`)
+  if ((accessKeyId === undefined) !== (secretAccessKey === undefined)) {
+    throw invalid('set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY together, or neither')
   }
+  const endpoint = s3Endpoint ?? variable('AWS_ENDPOINT_URL_S3') ?? variable('AWS_ENDPOINT_URL')
+  if (endpoint !== undefined && !isEndpoint(endpoint)) {
+    throw invalid('the S3 endpoint must be an http:// or https:// URL without a user name or a query')
+  }
+  const sessionToken = variable('AWS_SESSION_TOKEN')
+  // The S3 client is large, so only a command that needs it loads it.
   const { S3Storage } = await import('./s3.js')
   return new S3Storage({
-    bucket, prefix: path.split('/').filter(part => part !== '').map(part => `${part}/`).join(''), endpoint, retryMs,
-    region: s3Region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? 'us-east-1',
-    accessKeyId, secretAccessKey, sessionToken: variable('AWS_SESSION_TOKEN'),
+    bucket, prefix, endpoint, retryMs, region: s3Region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION'),
+    credentials: accessKeyId === undefined || secretAccessKey === undefined ? undefined
+      : { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) },
   })
 }

@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { AwsClient } from 'aws4fetch'
+import { once } from 'node:events'
+import { Readable } from 'node:stream'
+import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3Client, S3ServiceException } from '@aws-sdk/client-s3'
+import type { ListObjectsV2CommandOutput, S3ClientConfig } from '@aws-sdk/client-s3'
 import { BackupError } from '../errors.js'
 import type { BackupStorage } from './api.js'
 
@@ -10,97 +12,173 @@ export interface S3Options {
   readonly prefix: string
   /** Of a server other than AWS. Its buckets are addressed by path. */
   readonly endpoint: string | undefined
-  readonly region: string
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  readonly sessionToken: string | undefined
-  /** How long a request is retried. */
+  /** Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
+  readonly region: string | undefined
+  /** Default: the AWS credential chain. */
+  readonly credentials: S3ClientConfig['credentials'] | undefined
+  /** The time limit of one request with its retries. */
   readonly retryMs: number
 }
 
-const requestMsMax = 120_000
-const pauseMsMax = 4_000
+const defaultRegion = 'us-east-1'
+const pauseMsMax = 2_000
+/** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
+const silenceMsMin = 10_000
+/** As many as `--concurrency` allows. */
+const agent = { maxSockets: 64 }
 
-const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: '\'' }
-const elements = (xml: string, tag: string): string[] =>
-  [...xml.matchAll(new RegExp(`<${tag}>(.*?)</${tag}>`, 'gs'))].map(match => match[1]!)
-const textOf = (xml: string, tag: string): string | undefined =>
-  elements(xml, tag)[0]?.replace(/&(\w+);/g, (whole, name: string) => entities[name] ?? whole)
+type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
+type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
+
+const retryToken = (count: number): RetryToken =>
+  ({ getRetryCount: () => count, getRetryDelay: () => Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random()) / 2 })
+
+/** The client's own strategies count attempts. This one retries what the client classifies as temporary until the request is aborted. */
+const untilAborted: RetryStrategy = {
+  acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
+  refreshRetryTokenForRetry: (token, { errorType }) =>
+    errorType === 'CLIENT_ERROR' ? Promise.reject(new Error('not temporary')) : Promise.resolve(retryToken(token.getRetryCount() + 1)),
+  recordSuccess: () => {},
+}
+
+function openClient({ endpoint, region, credentials, retryMs }: S3Options): S3Client {
+  // It warns of Node versions that its later releases will not support. This release is pinned.
+  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
+  const silenceMs = Math.ceil(Math.max(silenceMsMin, retryMs / 3))
+  let found: Promise<string> | undefined
+  const findRegion = (): Promise<string> => found ??= new S3Client().config.region().catch(() => defaultRegion)
+  return new S3Client({
+    ...(endpoint !== undefined && { endpoint, forcePathStyle: true }), ...(credentials && { credentials }),
+    region: region ?? (credentials === undefined ? findRegion : defaultRegion), retryStrategy: untilAborted,
+    requestHandler: { connectionTimeout: silenceMs, socketTimeout: silenceMs, httpAgent: agent, httpsAgent: agent },
+    // Many other servers lack these. Uploads carry Content-MD5, and every file of a backup has a checksum of its own.
+    requestChecksumCalculation: 'WHEN_REQUIRED', responseChecksumValidation: 'WHEN_REQUIRED', expectContinueHeader: false,
+  })
+}
+
+/** Of one request: its time limit, why its last attempt failed, and the object that it has read. */
+interface Attempts { readonly abortSignal: AbortSignal; failure?: unknown; body?: Buffer }
+
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
+const statusOf = (error: unknown): number | undefined => (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
+
+function reasonOf(error: unknown): string {
+  const { name, message, code } = error as NodeJS.ErrnoException
+  const text = message.split('\n')[0]! || (code ?? name)
+  const [status, s3Code] = [statusOf(error), error instanceof S3ServiceException ? `${name} ` : '']
+  return (status === undefined ? text : `HTTP ${status} ${s3Code}${text}`).replace(/[ .]+$/, '')
+}
+
+/** Runs around each attempt. It reads an object's body there, so that a connection that breaks during it is retried too. */
+const watch = (attempts: Attempts) => <Args, Result extends { readonly output: object }>(next: (args: Args) => Promise<Result>) =>
+  async (args: Args): Promise<Result> => {
+    try {
+      const result = await next(args)
+      const { output } = result
+      if ('Body' in output && output.Body instanceof Readable) attempts.body = Buffer.concat(await output.Body.toArray())
+      return result
+    } catch (error) {
+      if (!attempts.abortSignal.aborted) attempts.failure = error
+      throw error
+    }
+  }
+const insideRetries = { step: 'finalizeRequest', priority: 'low' } as const
 
 export class S3Storage implements BackupStorage {
+  readonly endpoint: string
   readonly #options: S3Options
-  readonly #client: AwsClient
-  readonly #url: string
+  readonly #client: S3Client
 
   constructor(options: S3Options) {
-    const { bucket, endpoint, region, accessKeyId, secretAccessKey, sessionToken } = this.#options = options
-    this.#client = new AwsClient({ accessKeyId, secretAccessKey, service: 's3', region, retries: 0, ...(sessionToken && { sessionToken }) })
-    // AWS's certificate does not cover a host name with a dot in the bucket's name.
-    this.#url = endpoint !== undefined ? `${endpoint.replace(/\/+$/, '')}/${bucket}`
-      : bucket.includes('.') ? `https://s3.${region}.amazonaws.com/${bucket}` : `https://${bucket}.s3.${region}.amazonaws.com`
+    this.#options = options
+    this.endpoint = options.endpoint?.replace(/\/+$/, '') ?? ''
+    this.#client = openClient(options)
   }
 
   describe(path: string): string { return `s3://${this.#options.bucket}/${this.#options.prefix}${path}` }
 
   async write(path: string, body: Uint8Array): Promise<void> {
-    const headers = { 'content-md5': createHash('md5').update(body).digest('base64') }
-    await this.#request('write', path, this.#objectUrl(path), { method: 'PUT', body, headers })
+    const command = new PutObjectCommand({ ...this.#object(path), Body: body, ContentMD5: createHash('md5').update(body).digest('base64') })
+    await this.#request('write', path, attempts => {
+      command.middlewareStack.add(watch(attempts), insideRetries)
+      return this.#client.send(command, attempts)
+    })
   }
 
-  read(path: string): Promise<Buffer | undefined> { return this.#request('read', path, this.#objectUrl(path)) }
+  read(path: string): Promise<Buffer | undefined> {
+    const command = new GetObjectCommand(this.#object(path))
+    return this.#request('read', path, attempts => {
+      command.middlewareStack.add(watch(attempts), insideRetries)
+      return this.#client.send(command, attempts).then(() => attempts.body!, (error: unknown) => {
+        // Another 404, such as a proxy's, does not prove that the object is absent.
+        if ((error as Error).name === 'NoSuchKey') return undefined
+        throw error
+      })
+    })
+  }
 
-  async folders(): Promise<string[]> { return (await this.#list('', 'CommonPrefixes')).map(xml => lastName(textOf(xml, 'Prefix'))) }
+  async folders(): Promise<string[]> {
+    return (await this.#list('')).flatMap(page => page.CommonPrefixes ?? []).map(({ Prefix: prefix }) => lastName(prefix))
+  }
 
   async sizes(folder: string): Promise<Map<string, number>> {
-    return new Map((await this.#list(`${folder}/`, 'Contents')).map(xml => [lastName(textOf(xml, 'Key')), Number(textOf(xml, 'Size'))]))
+    const objects = (await this.#list(`${folder}/`)).flatMap(page => page.Contents ?? [])
+    return new Map(objects.map(({ Key: key, Size: size }) => [lastName(key), Number(size)]))
   }
 
-  #objectUrl(path: string): string { return `${this.#url}/${(this.#options.prefix + path).split('/').map(encodeURIComponent).join('/')}` }
+  #object(path: string): { readonly Bucket: string; readonly Key: string } {
+    return { Bucket: this.#options.bucket, Key: this.#options.prefix + path }
+  }
 
-  async #list(path: string, tag: string): Promise<string[]> {
-    const found: string[] = []
-    const first = `${this.#url}/?list-type=2&delimiter=%2F&prefix=${encodeURIComponent(this.#options.prefix + path)}`
-    for (let url = first; ;) {
-      const xml = String(await this.#request('list', path, url))
-      if (!xml.includes('<ListBucketResult')) {
-        throw new BackupError('StorageRefused', `cannot list ${this.describe(path)}: ${this.#url} is not S3; check the endpoint`)
-      }
-      found.push(...elements(xml, tag))
-      if (textOf(xml, 'IsTruncated') !== 'true') return found
-      url = `${first}&continuation-token=${encodeURIComponent(textOf(xml, 'NextContinuationToken') ?? '')}`
+  /** The client's paginator ends without an error at a truncated page that lacks its token. */
+  async #list(path: string): Promise<ListObjectsV2CommandOutput[]> {
+    const { bucket, prefix } = this.#options
+    const pages: ListObjectsV2CommandOutput[] = []
+    const tokens = new Set<string>()
+    for (let token: string | undefined; ;) {
+      const command = new ListObjectsV2Command({ Bucket: bucket, Prefix: prefix + path, Delimiter: '/', ContinuationToken: token })
+      const page = await this.#request('list', path, attempts => {
+        command.middlewareStack.add(watch(attempts), insideRetries)
+        return this.#client.send(command, attempts)
+      })
+      pages.push(page)
+      token = page.NextContinuationToken
+      if (page.IsTruncated === false && !token) return pages
+      if (page.IsTruncated === undefined) throw this.#malformed('list', path, 'it does not say whether the listing is complete')
+      if (!token || tokens.has(token)) throw this.#malformed('list', path, 'the listing is truncated, and has no new continuation token')
+      tokens.add(token)
     }
   }
 
-  /** Retries network errors and server errors. @returns undefined if the object does not exist */
-  async #request(action: string, path: string, url: string, init: object = {}): Promise<Buffer | undefined> {
-    const failed = `cannot ${action} ${this.describe(path)}`
-    const untilMs = performance.now() + this.#options.retryMs
-    for (let pauseMs = 100; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
-      const { status, body } = await this.#send(url, init)
-      if (status >= 200 && status < 300) return body
-      const code = textOf(String(body), 'Code')
-      if (action === 'read' && status === 404 && code !== 'NoSuchBucket') return undefined
-      const reason = status === 0 ? String(body)
-        : `HTTP ${status} ${code ?? ''} ${textOf(String(body), 'Message') ?? ''}`.replace(/[ .]+$/, '')
-      if (status > 0 && status < 500 && status !== 429 && code !== 'RequestTimeout') {
-        throw new BackupError('StorageRefused', `${failed}: ${reason}. Check the bucket, the region and the credentials`)
-      }
-      if (performance.now() + pauseMs > untilMs) {
-        throw new BackupError('StorageUnavailable', `${failed}: S3 at ${this.#url} is unavailable (${reason}). Run the command again later`)
-      }
-      await sleep(pauseMs)
-    }
+  #malformed(action: string, path: string, reason: string): BackupError {
+    return new BackupError('StorageRefused', `cannot ${action} ${this.describe(path)}: the response is cut short or is not S3's (${
+      reason}). Check the endpoint, and run the command again`)
   }
 
-  /** Status 0: there was no response, and the body says why. */
-  async #send(url: string, init: object): Promise<{ readonly status: number; readonly body: Buffer }> {
+  async #request<T>(action: string, path: string, send: (attempts: Attempts) => Promise<T>): Promise<T> {
+    const { retryMs } = this.#options
+    const controller = new AbortController()
+    const timer = setTimeout(() => { controller.abort() }, Math.min(retryMs, 2 ** 31 - 1))
+    const attempts: Attempts = { abortSignal: controller.signal }
     try {
-      const response = await this.#client.fetch(url, { ...init, redirect: 'manual', signal: AbortSignal.timeout(requestMsMax) })
-      return { status: response.status, body: Buffer.from(await response.arrayBuffer()) }
-    } catch (error) {
-      const { message, cause } = error as Error
-      return { status: 0, body: Buffer.from(cause instanceof Error && cause.message !== '' ? cause.message : message) }
+      // The signal does not reach every source of credentials.
+      return await Promise.race([send(attempts), once(controller.signal, 'abort').then(() => Promise.reject(new Error('no response')))])
+    } catch (cause) {
+      const failed = `cannot ${action} ${this.describe(path)}`
+      const status = statusOf(cause)
+      if (controller.signal.aborted || (status === undefined && cause === attempts.failure)) {
+        const reason = attempts.failure === undefined ? `no response within ${retryMs} ms` : reasonOf(attempts.failure)
+        throw new BackupError('StorageUnavailable', `${failed}: S3 at ${this.endpoint || 'AWS'} is unavailable (${reason}). `
+          + 'Run the command again later, or raise --timeout', { cause })
+      }
+      if (status !== undefined && status < 300) throw this.#malformed(action, path, reasonOf(cause))
+      if ((cause as Error).name === 'CredentialsProviderError') {
+        throw new BackupError('InvalidLocation', `${failed}: no S3 credentials (${reasonOf(cause)}). Set AWS_ACCESS_KEY_ID and `
+          + 'AWS_SECRET_ACCESS_KEY, or AWS_PROFILE', { cause })
+      }
+      throw new BackupError('StorageRefused', `${failed}: ${reasonOf(cause)}. Check the bucket, the region and the credentials`, { cause })
+    } finally {
+      clearTimeout(timer)
     }
   }
 }
