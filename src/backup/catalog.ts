@@ -1,13 +1,14 @@
 /** Finds, lists and verifies the backups of a location. */
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { BackupError } from './errors.js'
+import { BackupError, isDamage } from './errors.js'
 import { BackupFolder, missing } from './format.js'
 import type { Manifest } from './format.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
 
+export const planPath = 'plan.json'
 export const manifestPath = 'manifest.json'
 
 export interface Backup { readonly folder: BackupFolder; readonly manifest: Manifest }
@@ -64,9 +65,6 @@ export async function listBackups(storage: BackupStorage): Promise<Summary[]> {
   return [...found.values()]
 }
 
-const isDamage = (error: unknown): error is BackupError =>
-  error instanceof BackupError && ['ChecksumMismatch', 'FileMissing', 'UnsupportedFormat'].includes(error.code)
-
 /** The newest backup that was finished. A damaged one is an error, not a reason to take an older one. */
 export async function newestBackup(storage: BackupStorage): Promise<Backup | undefined> {
   for (const folder of await backupFolders(storage)) {
@@ -100,7 +98,8 @@ export async function chainOf(storage: BackupStorage, name: string | undefined):
     const folder = new BackupFolder(storage, base.name)
     const manifest = await folder.readDocument<Manifest>(manifestPath)
     if (manifest === undefined) throw missing(folder.describe(manifestPath))
-    if (manifest.ts !== base.ts || BigInt(base.ts) >= BigInt(chain[0]!.manifest.ts)) {
+    const { clusterId, ts } = chain[0]!.manifest
+    if (manifest.clusterId !== clusterId || manifest.ts !== base.ts || BigInt(base.ts) >= BigInt(ts)) {
       throw new BackupError('BaseUnusable', `${folder.describe('')} is not the base of ${chain[0]!.folder.name}: put the original back`)
     }
     chain.unshift({ folder, manifest })

@@ -11,12 +11,13 @@ import { TxnCalls } from '../client/txn/calls.js'
 import type { Deadline } from '../client/txn/calls.js'
 import { LockResolver } from '../client/txn/lock-resolver.js'
 import type { Passes } from '../client/txn/lock-resolver.js'
-import { SnapshotReads } from '../client/txn/snapshot-reads.js'
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
 import type { Env } from '../common/env.js'
 import { isRegionError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
+import { encodeBytes } from '../common/memcomparable.js'
+import { PackedRows } from '../common/rows.js'
 import type { Row } from '../common/rows.js'
 import { viewOf } from '../gateway/key-view.js'
 import { PdRefusedError } from '../pd/api.js'
@@ -38,8 +39,14 @@ export interface LinkParts {
 
 export interface Page { readonly rows: readonly Row[]; readonly commitTs: readonly Ts[]; readonly bytes: number }
 
+/** `latest`: each page is read at a new timestamp, so that GC cannot overtake a long read. */
+export type ReadTs = Ts | 'latest'
+
 /** `storeId` is that of the leader, or 0 if PD knows none. */
 export interface LedRegion { readonly endKey: Uint8Array; readonly storeId: number }
+
+type ReadAt = Requests['KvGet']['at']
+interface ReadResult { readonly value: Pick<Responses['KvGet'], 'errors'> }
 
 const pageRows = 512
 /** A store that is silent for this long may be dead, so the request goes to another replica. */
@@ -50,6 +57,8 @@ export class ClusterLink {
   readonly router: Router
   /** The last raw keyspace, which holds the cluster's own records. */
   readonly metadata: RawClient
+  /** For one request with its retries. */
+  readonly timeoutMs: number
   readonly close: () => void
   readonly #parts: LinkParts
   readonly #calls: TxnCalls
@@ -61,6 +70,7 @@ export class ClusterLink {
     const { pool, router } = openRouter({ ...parts, aborts })
     this.pd = pd
     this.router = router
+    this.timeoutMs = timeoutMs
     this.metadata = new RawClient(router, keyspaceMax, timeoutMs)
     this.#calls = new TxnCalls({ env, router, pd, aborts })
     this.#resolver = new LockResolver(this.#calls, background)
@@ -110,29 +120,49 @@ export class ClusterLink {
     }
   }
 
-  /** The transactional rows at `ts`, with wire keys. It resolves the locks that it meets. A page may be empty. */
-  async* txnPages({ start, end }: EngineRange, ts: Ts, { keysOnly = false, needCommitTs = false } = {}): AsyncGenerator<Page, void> {
-    const passes: Passes = { ts, resolved: [], committed: [] }
-    let [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]
+  /** The transactional rows of a range, with wire keys. A page may be empty. */
+  async* txnPages({ start, end }: EngineRange, ts: ReadTs, { keysOnly = false, needCommitTs = false } = {}): AsyncGenerator<Page, void> {
+    const read = this.#reader(ts, needCommitTs)
     for (let from = start; compareBytes(from, end) < 0;) {
-      const { resolved: resolvedLocks, committed: committedLocks } = passes
-      const at = { ts, isolation: 'SI', resolvedLocks, committedLocks, isReplicaRead: false, needCommitTs } as const
-      const scan = { at, start: from, end, isReverse: false, rowsMax: pageRows, keysOnly, sampleStep: 0 }
-      const { value, route } = await this.call('KvScan', 'read', from, context => ({ context, ...scan }))
-      const { errors, rows, commitTs, resume } = value
-      if (errors.length > 0) {
-        await this.#resolver.pass(errors, passes, deadline, backoff)
-        continue
-      }
+      const scan = { start: from, end, isReverse: false, rowsMax: pageRows, keysOnly, sampleStep: 0 }
+      const { value: { rows, commitTs, resume }, route } =
+        await read(at => this.call('KvScan', 'read', scan.start, context => ({ context, at, ...scan })))
       yield { rows: rows.unpack(), commitTs, bytes: rows.bytes.length }
       from = resume ?? (route.region.endKey.length > 0 ? route.region.endKey : end)
-      deadline = this.#deadline()
-      backoff = this.#calls.backoff()
     }
   }
 
-  txnValues(keys: readonly Uint8Array[], ts: Ts): Promise<(Uint8Array | undefined)[]> {
-    return new SnapshotReads(this.#calls, this.#resolver, ts).batchGet(keys, this.#deadline())
+  /** The transactional rows that exist among ascending wire keys. A store ends a page at `responseBytesMax`, or after one larger row. */
+  async* txnRows(keys: readonly Uint8Array[], ts: ReadTs): AsyncGenerator<Page, void> {
+    const read = this.#reader(ts, true)
+    for (let from = 0; from < keys.length;) {
+      const wanted = keys.slice(from, from + pageRows)
+      const below = (end: Uint8Array): Uint8Array[] => wanted.filter(key => end.length === 0 || compareBytes(encodeBytes(key), end) < 0)
+      const { value: { rows, commitTs, keysRead } } = await read(at =>
+        this.call('KvGet', 'read', encodeBytes(wanted[0]!), (context, { region }) => ({ context, at, keys: below(region.endKey) })))
+      // A copy, so that a few rows do not keep a larger receive buffer alive.
+      yield { rows: new PackedRows(copyBytes(rows.bytes), rows.length).unpack(), commitTs, bytes: rows.bytes.length }
+      from += keysRead
+    }
+  }
+
+  /** Returns a function that sends one read, and sends it again after resolving the locks that it met. */
+  #reader(ts: ReadTs, needCommitTs: boolean): <Sent extends ReadResult>(send: (at: ReadAt) => Promise<Sent>) => Promise<Sent> {
+    const fixed: Passes | undefined = ts === 'latest' ? undefined : { ts, resolved: [], committed: [] }
+    return async send => {
+      const passes: Passes = fixed ?? { ts: await this.pd.tso(1), resolved: [], committed: [] }
+      for (const [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]; ;) {
+        const { resolved: resolvedLocks, committed: committedLocks } = passes
+        const sent = await send({ ts: passes.ts, isolation: 'SI', resolvedLocks, committedLocks, isReplicaRead: false, needCommitTs })
+        if (sent.value.errors.length === 0) return sent
+        await this.#resolver.pass(sent.value.errors, passes, deadline, backoff)
+      }
+    }
+  }
+
+  /** The etcd keys that a backup keeps, from those above `after` on. No page is empty. */
+  async* etcdPages(after: Uint8Array = emptyBytes): AsyncGenerator<readonly Row[], void> {
+    for (let rows; (rows = (await this.callPd('PdExport', { after })).rows.unpack()).length > 0; after = rows.at(-1)!.key) yield rows
   }
 
   /** The live raw rows in their stored form, with wire keys. A page may be empty. */

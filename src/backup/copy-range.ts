@@ -4,15 +4,13 @@ import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/key-codec.js'
 import type { Row } from '../common/rows.js'
 import type { ClusterLink } from './cluster-link.js'
+import { BackupError } from './errors.js'
 import { FileWriter } from './format.js'
 import type { BackupFolder, Part } from './format.js'
 import { addKey, emptyDigest } from './key-digest.js'
 import type { Tasks } from './tasks.js'
 
 export interface Copy { readonly link: ClusterLink; readonly folder: BackupFolder; readonly tasks: Tasks; readonly ts: Ts }
-
-/** Values have up to 8 MiB, and their size is not known before they are read. */
-const valuesAtOnce = 64
 
 export async function copyRaw({ link, folder, tasks }: Copy, range: EngineRange): Promise<Part> {
   const writer = new FileWriter(folder, 'raw')
@@ -67,12 +65,15 @@ export async function copyChanges({ link, folder, tasks, ts }: Copy, range: Engi
       await passBase(key)
     }
     const changed = rows.flatMap(({ key }, at) => commitTs[at]! > baseTs ? [copyBytes(key)] : [])
-    for (let at = 0; at < changed.length; at += valuesAtOnce) {
-      const keys = changed.slice(at, at + valuesAtOnce)
-      // A key is absent only if its range was destroyed since the scan.
-      const found = (await link.txnValues(keys, ts)).flatMap((value, index) => value === undefined ? [] : [{ key: keys[index]!, value }])
-      await puts.add(found)
-      await tasks.pace(found.reduce((sum, { value }) => sum + value.length, 0))
+    let found = 0
+    for await (const values of link.txnRows(changed, ts)) {
+      found += values.rows.length
+      await puts.add(values.rows)
+      await tasks.pace(values.bytes)
+    }
+    // The digest would count keys that the backup does not hold.
+    if (found < changed.length) {
+      throw new BackupError('BaseUnusable', 'keys were destroyed outside transactions while they were being read. Run the command again')
     }
     await tasks.pace(bytes)
   }

@@ -1,16 +1,17 @@
-import { createHash } from 'node:crypto'
-import { ignore } from '../common/assert.js'
-import { compareBytes, toHex } from '../common/bytes.js'
+import { compareBytes, textKey, toHex } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
-import { PdRefusedError } from '../pd/api.js'
-import { backupFolders, chainOf, manifestPath, nameOf, summaryOf } from './catalog.js'
+import { restoreRecordKey, unfinishedRestoreText } from '../common/restore-record.js'
+import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import type { ClusterLink, LedRegion } from './cluster-link.js'
 import { copyAll, copyChanges, copyRaw } from './copy-range.js'
-import { BackupError } from './errors.js'
-import { BackupFolder, dataName } from './format.js'
+import { BackupError, isDamage } from './errors.js'
+import { BackupFolder } from './format.js'
 import type { DataFile, Manifest, Part, Plan } from './format.js'
+import { GcBarriers } from './gc-barriers.js'
 import { sameDigest, sumDigests } from './key-digest.js'
+import { checkOwner, writeIdentity } from './location.js'
+import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
@@ -25,11 +26,6 @@ export interface CreateOptions extends WorkOptions {
 
 export interface Created extends Summary { readonly isResumed: boolean }
 
-/** An interrupted backup is resumed for this long. After that its timestamp is too old for a new request. */
-const barrierTtlMs = 3_600_000
-const renewMs = 60_000
-const planPath = 'plan.json'
-
 const tsOf = (text: string): Ts => BigInt(text) as Ts
 const fullAdvice = 'Take a full backup'
 
@@ -37,20 +33,21 @@ const fullAdvice = 'Take a full backup'
 export async function createBackup(link: ClusterLink, storage: BackupStorage, options: CreateOptions): Promise<Created> {
   const now = await link.pd.tso(1)
   const clusterId = String(link.pd.clusterId)
-  // The etcd keys are read last. Without the role for that, fail before any work or GC barrier.
-  await link.callPd('PdExport', { after: new Uint8Array() })
+  // This needs the admin role, so a command without it fails before any work or GC barrier.
+  await checkNotRestoring(link)
+  const identity = await checkOwner(storage, clusterId)
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
-  const barrier = new Barrier(link, storage)
+  const barrier = new GcBarriers(link.pd, storage, identity ?? await writeIdentity(storage, clusterId))
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
-    const isResumed = unfinished !== undefined && await barrier.exists() && await barrier.set(unfinished)
+    const isResumed = unfinished !== undefined && await barrier.resume(unfinished)
     const plan = isResumed ? unfinished : await newPlan(link, now, base)
     if (!isResumed && !await barrier.set(plan)) {
       throw new BackupError('BaseUnusable', `GC has passed the timestamp ${(plan.base ?? plan).ts}, so the changes since are unknown. `
         + `${fullAdvice}, with --hold for as long as it takes until the next incremental one`)
     }
     const folder = new BackupFolder(storage, nameOf(tsOf(plan.ts)))
-    if (!isResumed) await folder.writeDocument(planPath, plan).catch((error: unknown) => barrier.dropAndThrow(error))
+    if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
     const parts = await copyRanges(link, folder, plan, options)
     if (base !== undefined && !sameDigest(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
       await barrier.dropAndThrow(new BackupError('BaseUnusable', `keys were destroyed or ingested outside transactions since backup ${
@@ -63,13 +60,32 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
     }
     const [problem] = await folder.checkSizes(manifest.files)
     if (problem !== undefined) throw problem
-    if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
+    // Either may have changed meanwhile, and then the files must not be used.
+    await checkNotRestoring(link).then(() => checkOwner(storage, clusterId)).catch((error: unknown) => {
+      const isFinal = error instanceof BackupError && ['RestoreUnfinished', 'LocationMismatch'].includes(error.code)
+      if (isFinal) return barrier.dropAndThrow(error)
+      throw error
+    })
     await folder.writeDocument(manifestPath, manifest)
+    // Until here the previous backup is the newest, and the next incremental one needs its hold.
+    if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
     await barrier.drop()
     return { ...summaryOf({ folder, manifest }), isResumed }
   } finally {
     barrier.stopRenewing()
   }
+}
+
+async function checkNotRestoring(link: ClusterLink): Promise<void> {
+  const record = await new RestoreState(link).read()
+  if (record !== undefined) throw new BackupError('RestoreUnfinished', `cannot back up: ${unfinishedRestoreText(record)}`)
+}
+
+/** Also checks that the location lists what it has stored, before any data is sent there. */
+async function writePlan(folder: BackupFolder, plan: Plan): Promise<void> {
+  await folder.writeDocument(planPath, plan)
+  if ((await folder.storage.sizes(folder.name)).has(planPath)) return
+  throw new BackupError('StorageRefused', `${folder.describe(planPath)} was written, but its folder does not list it. Check the location`)
 }
 
 async function baseOf(storage: BackupStorage, clusterId: string): Promise<Backup> {
@@ -113,12 +129,12 @@ async function newPlan(link: ClusterLink, ts: Ts, base: Backup | undefined): Pro
 async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, options: WorkOptions): Promise<Part[]> {
   const tasks = new Tasks(options, plan.ranges.length)
   const copy = { link, folder, tasks, ts: tsOf(plan.ts) }
-  const [finished, stored] = [await folder.storage.sizes(`${folder.name}/parts`), await folder.storage.sizes(`${folder.name}/data`)]
+  const finished = await folder.storage.sizes(`${folder.name}/parts`)
   const regions = await link.regions()
   return await tasks.run(plan.ranges, async ({ kind, start, end }, index) => {
     const name = `${index}.json`
     const earlier = finished.has(name) ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged) : undefined
-    if (earlier?.files.every(file => stored.get(dataName(file)) === file.storedBytes) === true) return earlier
+    if (earlier !== undefined && await areIntact(folder, earlier.files)) return earlier
     const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
     const part = await (kind === 'raw' ? copyRaw(copy, range)
       : plan.base === undefined ? copyAll(copy, range) : copyChanges(copy, range, tsOf(plan.base.ts)))
@@ -126,6 +142,16 @@ async function copyRanges(link: ClusterLink, folder: BackupFolder, plan: Plan, o
     if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
     return part
   }, ({ start }) => leaderAt(regions, Buffer.from(start, 'hex')))
+}
+
+async function areIntact(folder: BackupFolder, files: readonly DataFile[]): Promise<boolean> {
+  try {
+    for (const file of files) await folder.readStored(file)
+    return true
+  } catch (error) {
+    if (!isDamage(error)) throw error
+    return false
+  }
 }
 
 function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
@@ -138,60 +164,11 @@ function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
   return regions[low]?.storeId ?? 0
 }
 
-/** The GC barriers of one location. A store refuses reads below the safe point, so losing one fails the backup and cannot falsify it. */
-class Barrier {
-  readonly #link: ClusterLink
-  readonly #location: string
-  readonly #owner: string
-  #timer: NodeJS.Timeout | undefined
-
-  constructor(link: ClusterLink, storage: BackupStorage) {
-    this.#link = link
-    this.#location = storage.describe('').slice(0, 100)
-    this.#owner = `backup-${createHash('sha256').update(storage.describe('')).digest('hex').slice(0, 12)}`
-  }
-
-  async exists(): Promise<boolean> { return (await this.#link.pd.getGcStatus()).barriers.some(({ owner }) => owner === this.#owner) }
-
-  /** Sets the barrier of a running backup, and keeps renewing it. @returns false if GC has passed the plan's timestamps */
-  async set({ ts, base }: Plan): Promise<boolean> {
-    const barrier = { owner: this.#owner, ts: tsOf(base?.ts ?? ts), ttlMs: barrierTtlMs, reason: `backup to ${this.#location}` }
-    try {
-      await this.#link.pd.setGcBarrier(barrier)
-    } catch (error) {
-      if (error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint') return false
-      throw error
-    }
-    this.#timer = setInterval(() => {
-      this.#link.pd.setGcBarrier(barrier).catch((error: unknown) => { ignore(error, 'the next renewal comes in time') })
-    }, renewMs)
-    return true
-  }
-
-  async hold(ts: Ts, ttlMs: number): Promise<void> {
-    await this.#link.pd.setGcBarrier({ owner: `${this.#owner}-hold`, ts, ttlMs, reason: `next incremental backup to ${this.#location}` })
-  }
-
-  stopRenewing(): void { clearInterval(this.#timer) }
-
-  async drop(): Promise<void> {
-    this.stopRenewing()
-    await this.#link.pd.dropGcBarrier(this.#owner).catch((error: unknown) => { ignore(error, 'it expires') })
-  }
-
-  /** For a failure that leaves nothing to resume. */
-  async dropAndThrow(error: unknown): Promise<never> {
-    await this.drop()
-    throw error
-  }
-}
-
 async function copyEtcdKeys(link: ClusterLink, folder: BackupFolder): Promise<DataFile[]> {
   const files: DataFile[] = []
-  for (let after: Uint8Array = new Uint8Array(); ;) {
-    const rows = (await link.callPd('PdExport', { after })).rows.unpack()
-    if (rows.length === 0) return files
-    files.push(await folder.writeData('etcd', rows))
-    after = rows.at(-1)!.key
+  for await (const page of link.etcdPages()) {
+    const rows = page.filter(({ key }) => textKey(key) !== restoreRecordKey)
+    if (rows.length > 0) files.push(await folder.writeData('etcd', rows))
   }
+  return files
 }

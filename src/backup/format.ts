@@ -58,6 +58,11 @@ export interface Manifest extends Header {
   readonly files: readonly DataFile[]
 }
 
+/** At the top of a location. */
+export interface LocationIdentity { readonly id: string; readonly clusterId: string }
+
+type Document = Plan | Part | Manifest | LocationIdentity
+
 const sha256 = (bytes: Uint8Array | string): string => createHash('sha256').update(bytes).digest('hex')
 const damaged = (path: string): BackupError =>
   new BackupError('ChecksumMismatch', `${path} is damaged: its checksum does not match. Replace it with a good copy, or use another backup`)
@@ -67,27 +72,34 @@ export const missing = (path: string): BackupError =>
 export const dataName = ({ sha256: hash }: Pick<DataFile, 'sha256'>): string => `${hash}.gz`
 export const spaceOfFile = ({ firstKey }: DataFile): Uint8Array => spaceOf(Buffer.from(firstKey, 'hex'))
 
+export async function writeDocument(storage: BackupStorage, path: string, content: Document): Promise<void> {
+  const checked = { version: formatVersion, content }
+  await storage.write(path, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
+}
+
+/** undefined: there is no such file. @throws BackupError */
+export async function readDocument<Content extends Document>(storage: BackupStorage, path: string): Promise<Content | undefined> {
+  const bytes = await storage.read(path)
+  if (bytes === undefined) return undefined
+  const parsed = parseJson(String(bytes))
+  const { version, content, sha256: hash } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
+  if (hash !== sha256(JSON.stringify({ version, content }))) throw damaged(storage.describe(path))
+  if (version === formatVersion) return content as Content
+  throw new BackupError('UnsupportedFormat',
+    `${storage.describe(path)} has format version ${String(version)}, and this karst reads version ${formatVersion}: use a newer karst`)
+}
+
 /** The folder of one backup. */
 export class BackupFolder {
   constructor(readonly storage: BackupStorage, readonly name: string) {}
 
   describe(path: string): string { return this.storage.describe(`${this.name}/${path}`) }
 
-  async writeDocument(path: string, content: Plan | Part | Manifest): Promise<void> {
-    const checked = { version: formatVersion, content }
-    await this.storage.write(`${this.name}/${path}`, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
-  }
+  writeDocument(path: string, content: Document): Promise<void> { return writeDocument(this.storage, `${this.name}/${path}`, content) }
 
   /** undefined: there is no such file. @throws BackupError */
-  async readDocument<Content extends Plan | Part | Manifest>(path: string): Promise<Content | undefined> {
-    const bytes = await this.storage.read(`${this.name}/${path}`)
-    if (bytes === undefined) return undefined
-    const parsed = parseJson(String(bytes))
-    const { version, content, sha256: hash } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
-    if (hash !== sha256(JSON.stringify({ version, content }))) throw damaged(this.describe(path))
-    if (version === formatVersion) return content as Content
-    throw new BackupError('UnsupportedFormat',
-      `${this.describe(path)} has format version ${String(version)}, and this karst reads version ${formatVersion}: use a newer karst`)
+  readDocument<Content extends Document>(path: string): Promise<Content | undefined> {
+    return readDocument<Content>(this.storage, `${this.name}/${path}`)
   }
 
   async writeData(kind: FileKind, rows: readonly Row[]): Promise<DataFile> {
@@ -100,12 +112,18 @@ export class BackupFolder {
     return file
   }
 
-  /** @throws BackupError */
-  async readData(file: DataFile): Promise<PackedRows> {
+  /** The compressed file, with its checksum checked. @throws BackupError */
+  async readStored(file: DataFile): Promise<Buffer> {
     const path = `data/${dataName(file)}`
     const stored = await this.storage.read(`${this.name}/${path}`)
     if (stored === undefined) throw missing(this.describe(path))
     if (sha256(stored) !== file.sha256) throw damaged(this.describe(path))
+    return stored
+  }
+
+  /** @throws BackupError */
+  async readData(file: DataFile): Promise<PackedRows> {
+    const stored = await this.readStored(file)
     return new PackedRows(await promisify(gunzip)(stored, { chunkSize: file.bytes + 64, maxOutputLength: file.bytes }), file.rows)
   }
 

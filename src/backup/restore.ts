@@ -1,19 +1,26 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KarstError } from '../client/errors.js'
-import { fromUtf8, toHex } from '../common/bytes.js'
+import { equalBytes, textKey } from '../common/bytes.js'
 import type { Ts } from '../common/ids.js'
+import { restoreRecordKey, unfinishedRestoreText } from '../common/restore-record.js'
+import type { RestoreRecord } from '../common/restore-record.js'
 import { PackedRows } from '../common/rows.js'
-import { PdRefusedError } from '../pd/api.js'
-import { chainOf } from './catalog.js'
+import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
+import { backupFolders, chainOf } from './catalog.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
+import { compareTarget } from './compare.js'
+import type { Comparison } from './compare.js'
+import { contentsOf, firstKeyIn } from './contents.js'
+import type { Contents, FileSet } from './contents.js'
 import { BackupError } from './errors.js'
-import { spaceOfFile } from './format.js'
 import type { DataFile, Manifest } from './format.js'
 import { ingestFile } from './ingest-file.js'
-import { addKey, emptyDigest, sameDigest } from './key-digest.js'
+import { checkOneCluster } from './location.js'
 import { presplit } from './presplit.js'
-import { dependsOnView, describeSpace, prefixRange, restorePrefix } from './spaces.js'
+import { restorePlacement } from './restore-placement.js'
+import { locationArguments, RestoreState } from './restore-state.js'
+import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
@@ -23,60 +30,188 @@ export interface RestoreOptions extends WorkOptions {
   readonly name?: string | undefined
   /** Also restore placement rules and etcd keys. */
   readonly withMetadata: boolean
+  /** Of comparing the target with the backup. `onProgress` is that of writing. */
+  readonly onCompareProgress?: WorkOptions['onProgress']
 }
 
 export interface Restored {
   readonly name: string
   readonly ts: string
+  /** Of all files of the chain, so a key that an incremental backup has changed counts more than once. */
   readonly rows: number
   readonly bytes: number
+  /** The number of keys that were read back from the target and compared. */
+  readonly keys: number
   readonly isResumed: boolean
   readonly warnings: readonly string[]
 }
 
-interface Step extends Backup { readonly files: readonly DataFile[] }
-
 const usualReplicas = 3
 const noRows = PackedRows.of([])
 
-/** Restores a backup, or finishes its interrupted restore. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
+/**
+ * Restores a backup, or finishes its interrupted restore. It resolves only if the target holds the backup.
+ * @throws BackupError, KarstError, PdUnavailableError, PdRefusedError
+ */
 export async function restoreBackup(link: ClusterLink, storage: BackupStorage, options: RestoreOptions): Promise<Restored> {
   const chain = await chainOf(storage, options.name)
-  const { folder, manifest } = chain.at(-1)!
-  // Every backup has all raw rows, so only those of the last one count.
-  const steps = chain.map((backup): Step => ({
-    ...backup, files: backup.manifest.files.filter(({ kind }) => kind !== 'etcd' && (kind !== 'raw' || backup.manifest === manifest)),
-  }))
-  const etcdFiles = options.withMetadata ? manifest.files.filter(({ kind }) => kind === 'etcd') : []
-  for (const step of [...steps, { folder, files: etcdFiles }]) {
-    const [problem] = await step.folder.checkSizes(step.files)
+  const backup = chain.at(-1)!
+  const warnings = options.name === undefined ? await checkDefaultChoice(storage, backup) : []
+  const contents = contentsOf(chain)
+  for (const { folder, files } of [...contents.steps, contents.raw, ...options.withMetadata ? [contents.etcd] : []]) {
+    const [problem] = await folder.checkSizes(files)
     if (problem !== undefined) throw problem
   }
-  const files = steps.flatMap(step => step.files)
-  const checkpoint = new Checkpoint(link, manifest)
-  const { firstTs, isResumed } = await begin(link, checkpoint, steps)
-  const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
-  const splitWarning = await presplit(link, stores, [...steps[0]!.files, ...steps.slice(1).flatMap(step => step.files.filter(isRaw))])
-  const tasks = new Tasks(options, files.length)
-  const lanes = Math.max(1, Math.min(options.concurrency, Math.ceil(stores / usualReplicas)))
-  for (const [stepIndex, step] of steps.entries()) {
-    const ingest = { link, tasks, commitTs: firstTs + BigInt(stepIndex) as Ts }
-    await tasks.run(interleaved(step.files, lanes), async file => {
-      const mark = `${stepIndex}/${file.kind}/${file.sha256}`
-      if (isResumed && await checkpoint.has(mark)) return
-      await ingestFile(ingest, file.kind, await step.folder.readData(file))
-      await checkpoint.add(mark)
-    })
+  await checkKeyView(link, contents, backup.manifest)
+  const restore = new Restore(link, backup, contents, options)
+  const isResumed = await restore.begin()
+  try {
+    const { keys, warnings: more } = await restore.finish(isResumed)
+    const files = [...contents.steps, contents.raw].flatMap(set => set.files)
+    const total = (field: 'rows' | 'bytes'): number => files.reduce((sum, file) => sum + file[field], 0)
+    const { folder: { name }, manifest: { ts } } = backup
+    return { name, ts, rows: total('rows'), bytes: total('bytes'), keys, isResumed, warnings: [...warnings, ...more] }
+  } catch (error) {
+    if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
+      (error as Error).message += `\n${unfinishedRestoreText(restore.record)}`
+    }
+    throw error
   }
-  if (isResumed) await checkKeys(link, checkpoint, files, manifest)
-  for (const file of etcdFiles) await link.callPd('PdIngest', { afterTs: firstTs, rows: await folder.readData(file) })
-  const warnings = [splitWarning, ...options.withMetadata ? await restorePlacement(link, manifest) : []].filter(text => text !== undefined)
-  await checkpoint.clear()
-  const total = (field: 'rows' | 'bytes'): number => files.reduce((sum, file) => sum + file[field], 0)
-  return { name: folder.name, ts: manifest.ts, rows: total('rows'), bytes: total('bytes'), isResumed, warnings }
 }
 
-const isRaw = ({ kind }: DataFile): boolean => kind === 'raw'
+/** Whether the newest finished backup is the one that the user means. @returns warnings */
+async function checkDefaultChoice(storage: BackupStorage, { folder }: Backup): Promise<string[]> {
+  await checkOneCluster(storage)
+  const [newest] = await backupFolders(storage)
+  return newest === undefined || newest.name === folder.name ? [] : [`the newer backup ${newest.name} is incomplete, and was not used`]
+}
+
+async function checkKeyView(link: ClusterLink, { spaces }: Contents, { keyView }: Manifest): Promise<void> {
+  const targetView = await link.keyView()
+  if (targetView === keyView || !spaces.some(({ prefix }) => dependsOnView(prefix))) return
+  throw new BackupError('TargetMismatch', `the backup's cluster served API version ${keyView} on its standard ports, and the target `
+    + `serves ${targetView}, so clients would not find their keys. Create it with the same storage.api-version and storage.enable-ttl`)
+}
+
+class Restore {
+  readonly #link: ClusterLink
+  readonly #backup: Backup
+  readonly #contents: Contents
+  readonly #options: RestoreOptions
+  readonly #state: RestoreState
+  /** Set by `begin`. */
+  record!: RestoreRecord
+
+  constructor(link: ClusterLink, backup: Backup, contents: Contents, options: RestoreOptions) {
+    this.#link = link
+    this.#backup = backup
+    this.#contents = contents
+    this.#options = options
+    this.#state = new RestoreState(link)
+  }
+
+  get #firstTs(): Ts { return BigInt(this.record.firstTs) as Ts }
+
+  /** Marks the target as unfinished. @returns whether it was marked for this backup before */
+  async begin(): Promise<boolean> {
+    const { clusterId, ts } = this.#backup.manifest
+    const earlier = await this.#state.read()
+    if (earlier?.clusterId === clusterId && earlier.ts === ts) {
+      await this.#claim(earlier.firstTs)
+      return true
+    }
+    if (earlier !== undefined && await this.#hasAnyRow()) throw new BackupError('TargetNotEmpty', unfinishedRestoreText(earlier))
+    await this.#checkEmpty()
+    await this.#claim(await this.#newTimestamps())
+    return false
+  }
+
+  async finish(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'>> {
+    const { withMetadata } = this.#options
+    const splitWarning = await this.#write(isResumed ? await this.#filesLeft() : () => true)
+    const { foreign, lacking, keys, expired } = await this.#compare(true)
+    if (foreign !== undefined || lacking !== undefined) {
+      throw new BackupError('TargetMismatch', `the target was changed while it was being restored: ${
+        foreign === undefined ? lacking : `${foreign} is not from the backup`}`)
+    }
+    await this.#state.confirm()
+    if (withMetadata) await restoreEtcdKeys(this.#link, this.#contents.etcd)
+    const placementWarnings = withMetadata ? await restorePlacement(this.#link.pd, this.#backup.manifest.placement) : []
+    await this.#state.clear()
+    const expiryWarning = expired === 0 ? undefined : `${expired} of the backup's raw rows have expired`
+    return { keys: keys.txn + keys.raw, warnings: [splitWarning, expiryWarning, ...placementWarnings].filter(text => text !== undefined) }
+  }
+
+  async #claim(firstTs: string): Promise<void> {
+    const { folder: { name, storage }, manifest: { clusterId, ts } } = this.#backup
+    this.record = await this.#state.claim({ clusterId, ts, name, location: locationArguments(storage), firstTs })
+  }
+
+  async #hasAnyRow(): Promise<boolean> {
+    for (const kind of ['txn', 'raw'] as const) {
+      for (const range of dataRanges[kind]) if (await firstKeyIn(this.#link, kind, range) !== undefined) return true
+    }
+    return false
+  }
+
+  async #checkEmpty(): Promise<void> {
+    for (const { kind, prefix } of this.#contents.spaces) {
+      const key = await firstKeyIn(this.#link, kind, prefixRange(prefix))
+      if (key === undefined) continue
+      throw new BackupError('TargetNotEmpty', `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${
+        describeSpace(prefix)} (${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any `
+        + 'application starts on it')
+    }
+  }
+
+  /** One commit timestamp for each step, above the backup's and above whatever the target once held and has deleted. */
+  async #newTimestamps(): Promise<string> {
+    const afterTs = BigInt(this.#backup.manifest.ts) as Ts
+    // The request is repeated because a new PD leader forgets it.
+    do {
+      await this.#link.callPd('PdIngest', { afterTs, rows: noRows })
+      await sleep(10)
+    } while (await this.#link.pd.tso(1) <= afterTs)
+    return String(await this.#link.pd.tso(this.#contents.steps.length))
+  }
+
+  #compare(isFinal: boolean): Promise<Comparison> {
+    const options = { ...this.#options, onProgress: this.#options.onCompareProgress, firstTs: this.#firstTs, isFinal }
+    return compareTarget(this.#link, this.#contents, options)
+  }
+
+  /** Only the target's data tells what an interrupted restore has written, and what is still there. */
+  async #filesLeft(): Promise<(file: DataFile) => boolean> {
+    const { foreign, incomplete, keys } = await this.#compare(false)
+    if (foreign !== undefined) {
+      throw new BackupError('TargetMismatch', `the target was changed while the restore was interrupted: ${foreign} is not from the `
+        + 'backup. Nothing more was written')
+    }
+    // If a client has deleted the rows, its deletes would hide rows at the earlier timestamps.
+    if (keys.txn === 0) await this.#claim(await this.#newTimestamps())
+    // The deletes have to follow the rows that are written again.
+    return file => file.kind === 'delete' || incomplete.has(file)
+  }
+
+  /** @returns a warning */
+  async #write(isWanted: (file: DataFile) => boolean): Promise<string | undefined> {
+    const [link, { steps, raw }] = [this.#link, this.#contents]
+    const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
+    const warning = await presplit(link, stores, [...steps[0]!.files, ...raw.files])
+    const sets = [...steps, raw].map(({ folder, files }) => ({ folder, files: files.filter(isWanted) }))
+    const tasks = new Tasks(this.#options, sets.reduce((sum, { files }) => sum + files.length, 0))
+    const lanes = Math.max(1, Math.min(this.#options.concurrency, Math.ceil(stores / usualReplicas)))
+    for (const [step, { folder, files }] of sets.entries()) {
+      const ingest = { link, tasks, commitTs: this.#firstTs + BigInt(step) as Ts }
+      await tasks.run(interleaved(files, lanes), async file => {
+        const rows = await folder.readData(file)
+        await this.#state.confirm()
+        await ingestFile(ingest, file.kind, rows)
+      })
+    }
+    return warning
+  }
+}
 
 /**
  * Orders files as `lanes` ascending runs that advance together, in different regions. Use no more lanes than it takes to reach all stores:
@@ -87,102 +222,19 @@ function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
   return [...files.entries()].sort(([left], [right]) => left % laneLength - right % laneLength).map(([, file]) => file)
 }
 
-const spacesOf = (files: readonly DataFile[]): Uint8Array[] => [...new Map(files.map(spaceOfFile).map(one => [toHex(one), one])).values()]
-
-/** Checks the target, and chooses the commit timestamps: new ones, above whatever the target once held and has deleted. */
-async function begin(link: ClusterLink, checkpoint: Checkpoint, steps: readonly Step[]): Promise<{ firstTs: Ts; isResumed: boolean }> {
-  const earlierTs = await checkpoint.firstTs()
-  if (earlierTs !== undefined) return { firstTs: earlierTs, isResumed: true }
-  const { ts, keyView } = steps.at(-1)!.manifest
-  const files = steps.flatMap(step => step.files)
-  const targetView = await link.keyView()
-  if (targetView !== keyView && spacesOf(files).some(dependsOnView)) {
-    throw new BackupError('TargetMismatch', `the backup's cluster served API version ${keyView} on its standard ports, and the target `
-      + `serves ${targetView}, so clients would not find their keys. Create it with the same storage.api-version and storage.enable-ttl`)
-  }
-  await checkEmpty(link, files)
-  const afterTs = BigInt(ts) as Ts
-  // The request is repeated because a new PD leader forgets it.
-  do {
-    await link.callPd('PdIngest', { afterTs, rows: noRows })
-    await sleep(10)
-  } while (await link.pd.tso(1) <= afterTs)
-  const firstTs = await link.pd.tso(steps.length)
-  await checkpoint.start(firstTs)
-  return { firstTs, isResumed: false }
-}
-
-async function checkEmpty(link: ClusterLink, files: readonly DataFile[]): Promise<void> {
-  const now = await link.pd.tso(1)
-  for (const kind of ['transactional', 'raw']) {
-    for (const space of spacesOf(files.filter(file => isRaw(file) === (kind === 'raw')))) {
-      const range = prefixRange(space)
-      for await (const { rows: [row] } of kind === 'raw' ? link.rawPages(range) : link.txnPages(range, now, { keysOnly: true })) {
-        if (row === undefined) continue
-        throw new BackupError('TargetNotEmpty', `the target already has ${kind} data in ${describeSpace(space)} (key ${
-          toHex(row.key.subarray(0, 48))}). Nothing was written. Restore into a new cluster, before TiDB or any application starts on it`)
-      }
+/** Puts the keys and reads them back. The target may have other etcd keys too. */
+async function restoreEtcdKeys(link: ClusterLink, { folder, files }: FileSet): Promise<void> {
+  for (const file of files) {
+    const rows = (await folder.readData(file)).unpack().filter(({ key }) => textKey(key) !== restoreRecordKey)
+    if (rows.length === 0) continue
+    await link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of(rows) })
+    const unseen = new Map(rows.map(({ key, value }) => [textKey(key), value]))
+    for await (const page of link.etcdPages(rows[0]!.key.subarray(0, -1))) {
+      for (const { key, value } of page) if (equalBytes(unseen.get(textKey(key)) ?? value, value)) unseen.delete(textKey(key))
+      if (unseen.size === 0) break
+    }
+    for (const key of unseen.keys()) {
+      throw new BackupError('TargetMismatch', `the target was changed while it was being restored: etcd key ${JSON.stringify(key)} differs`)
     }
   }
-}
-
-/** The target may have changed while the restore was interrupted. */
-async function checkKeys(link: ClusterLink, checkpoint: Checkpoint, files: readonly DataFile[], manifest: Manifest): Promise<void> {
-  const [digest, now] = [emptyDigest(), await link.pd.tso(1)]
-  for (const space of spacesOf(files.filter(file => !isRaw(file)))) {
-    for await (const { rows } of link.txnPages(prefixRange(space), now, { keysOnly: true })) for (const { key } of rows) addKey(digest, key)
-  }
-  if (sameDigest(digest, manifest.digest)) return
-  await checkpoint.clear()
-  throw new BackupError('TargetMismatch', `the target was changed while the restore was interrupted: its ${digest.keys} transactional keys `
-    + `are not the backup's ${manifest.digest.keys}. Restore into a new cluster`)
-}
-
-interface RuleGroup { readonly group_id: string; readonly rules: readonly { readonly id: string }[] }
-
-/** The target keeps its default rule, which has its own number of replicas. @returns warnings */
-async function restorePlacement({ pd }: ClusterLink, { placement }: Manifest): Promise<string[]> {
-  const warnings: string[] = []
-  for (const group of JSON.parse(placement) as readonly RuleGroup[]) {
-    for (const change of group.group_id === 'pd' ? group.rules.filter(({ id }) => id !== 'default') : [group]) {
-      await pd.setPlacement(JSON.stringify(change)).catch((error: unknown) => {
-        if (!(error instanceof PdRefusedError)) throw error
-        warnings.push(`placement rules of group "${group.group_id}" were not restored: ${error.message}`)
-      })
-    }
-  }
-  return warnings
-}
-
-/** The progress of a restore. It is kept in the target, because the backup may be read-only. */
-class Checkpoint {
-  readonly #link: ClusterLink
-  readonly #prefix: string
-
-  constructor(link: ClusterLink, { clusterId, ts }: Manifest) {
-    this.#link = link
-    this.#prefix = `${restorePrefix}${clusterId}/${ts}/`
-  }
-
-  async firstTs(): Promise<Ts | undefined> {
-    const text = await this.#link.metadata.get(`${this.#prefix}ts`)
-    return text && BigInt(fromUtf8(text)) as Ts
-  }
-
-  /** Also discards the checkpoint of any other restore. */
-  async start(firstTs: Ts): Promise<void> {
-    await this.#link.metadata.deleteRange({ prefix: restorePrefix })
-    await this.#link.metadata.put(`${this.#prefix}ts`, String(firstTs))
-  }
-
-  async has(mark: string): Promise<boolean> { return await this.#link.metadata.get(this.#prefix + mark) !== undefined }
-
-  /** A lost mark only makes a resumed restore repeat that file. */
-  async add(mark: string): Promise<void> {
-    await this.#link.metadata.put(this.#prefix + mark, '').catch((error: unknown) => {
-      if (!(error instanceof KarstError && error.isUndetermined)) throw error
-    })
-  }
-
-  async clear(): Promise<void> { await this.#link.metadata.deleteRange({ prefix: this.#prefix }) }
 }

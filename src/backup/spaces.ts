@@ -1,5 +1,5 @@
 /** Which keys a backup holds. A *space* is one keyspace of one kind, or TiDB's unprefixed `m` or `t` keys. */
-import { compareBytes, prefixEnd, startsWith, utf8 } from '../common/bytes.js'
+import { compareBytes, prefixEnd, startsWith, toHex, utf8 } from '../common/bytes.js'
 import type { EngineRange } from '../common/key-codec.js'
 import { encodeBytes } from '../common/memcomparable.js'
 import { sharedSpace } from '../common/row-kinds.js'
@@ -18,7 +18,7 @@ export const dataRanges: Readonly<Record<RowKind, readonly EngineRange[]>> = {
 
 export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] === 0x72 || key[0] === 0x78 ? 4 : 1)
 
-/** Where a restore records its progress, in the last raw keyspace. */
+/** Where a restore keeps its record, in the last raw keyspace. */
 export const restorePrefix = 'karst-restore/'
 const internalPrefixes = [restorePrefix, ...metadataPrefixes].map(prefix => wireKey(keyspaceMax, utf8(prefix)))
 
@@ -33,6 +33,9 @@ export function describeSpace(space: Uint8Array): string {
   if (dependsOnView(space)) return 'the keys of API V1 clients and TiDB'
   return `keyspace ${space[1]! << 16 | space[2]! << 8 | space[3]!}`
 }
+
+export const describeKey = (kind: RowKind, key: Uint8Array): string =>
+  `${kind === 'raw' ? kind : 'transactional'} key ${toHex(key.subarray(0, 48))}`
 
 /** @param cuts  ascending */
 export function cutRange({ start, end }: EngineRange, cuts: readonly Uint8Array[]): EngineRange[] {

@@ -4,7 +4,7 @@ export interface WorkOptions {
   readonly concurrency: number
   /** Of uncompressed rows, over all tasks. 0: no limit. */
   readonly bytesPerSecond: number
-  readonly onProgress?: (progress: Progress) => void
+  readonly onProgress?: ((progress: Progress) => void) | undefined
   /** Stops the work after the requests in flight. It can be resumed. */
   readonly signal?: AbortSignal
 }

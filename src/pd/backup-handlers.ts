@@ -2,13 +2,14 @@
 import { textKey } from '../common/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { physicalOf } from '../common/ids.js'
+import { restoreRecordKey } from '../common/restore-record.js'
 import { err, ok } from '../common/result.js'
 import { PackedRows } from '../common/rows.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { RpcName } from '../wire/messages.js'
 import type { KeyValue } from './core/etcd/types.js'
 import { EtcdError } from './etcd/etcd-error.js'
-import { putKey, readKeys } from './etcd/operations.js'
+import { deleteKeys, putKey, readKeys } from './etcd/operations.js'
 import type { Leadership } from './leadership.js'
 import type { MemberNode } from './member-node.js'
 
@@ -47,6 +48,11 @@ export const pdIngest = (node: MemberNode): OfLeader<'PdIngest'> => ({ tso }, { 
     return respond(err({ kind: 'InvalidArgument', reason }))
   }
   tso.advanceTo(physicalOf(afterTs) + 1)
-  const putAll = async (): Promise<void> => { for (const row of rows.unpack()) await putKey(node.etcd, row) }
+  const putAll = async (): Promise<void> => {
+    for (const row of rows.unpack()) {
+      const endsRestore = row.value.length === 0 && textKey(row.key) === restoreRecordKey
+      await (endsRestore ? deleteKeys : putKey)(node.etcd, row)
+    }
+  }
   putAll().then(() => { respond(ok({})) }, (error: unknown) => { respond(err(errorOf(error))) })
 }

@@ -1,6 +1,7 @@
 import type { StoreId } from '../common/ids.js'
 import { keepsVote } from '../common/region.js'
 import type { PeerRef } from '../common/region.js'
+import { parseRestoreRecord, restoreRecordKey, unfinishedRestoreText } from '../common/restore-record.js'
 import { tsZero } from '../common/ts-codec.js'
 import type { ClusterHealth, HealthProblem, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
@@ -112,7 +113,7 @@ export class Health {
   /** With the regions as they were counted last: for who asks often. */
   asCounted(): ClusterHealth {
     const stores = this.stores()
-    const first = [...this.#storeProblems(stores), ...this.#port.gcProblems()]
+    const first = [...this.#restoreProblems(), ...this.#storeProblems(stores), ...this.#port.gcProblems()]
     const { counts, problems } = this.#census
     return {
       ...counts, countedMsAgo: this.countedMsAgo, stores,
@@ -139,6 +140,11 @@ export class Health {
   /** Its disk, against those of the others. Of a silent store nobody knows. */
   isSlow({ storeId, liveness }: Pick<StoreHealth, 'storeId' | 'liveness'>): boolean {
     return liveness === 'up' && this.#port.isSlow(storeId)
+  }
+
+  #restoreProblems(): readonly HealthProblem[] {
+    const record = parseRestoreRecord(this.#port.state().etcd.history.get(restoreRecordKey)?.value)
+    return record === undefined ? [] : [{ kind: 'restore-unfinished', subject: 0, text: unfinishedRestoreText(record) }]
   }
 
   #storeProblems(stores: readonly StoreHealth[]): readonly HealthProblem[] {

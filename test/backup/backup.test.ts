@@ -39,7 +39,7 @@ const restore = (storage: DirectoryStorage, options: Partial<RestoreOptions> = {
   onCluster(target, link => restoreBackup(link, storage, { ...work, withMetadata: true, ...options }))
 const statuses = async (storage: DirectoryStorage): Promise<string[]> => (await listBackups(storage)).map(({ status }) => status)
 const barriers = async (): Promise<string[]> => (await client.pd.getGcStatus()).barriers.map(({ owner }) => owner)
-/** Leaves the checkpoints, which are in the last raw keyspace. */
+/** Leaves the record of a restore, which is in the last raw keyspace. */
 const wipeTarget = (): Promise<unknown> => Promise.all([['m', 'r\xff'], ['s', 'y']].map(([start, end]) =>
   target.client().destroyRange({ start: encodeBytes(Buffer.from(start!, 'latin1')), end: encodeBytes(Buffer.from(end!, 'latin1')) })))
 const ingest = (cluster: Cluster, key: Uint8Array, commitTs?: bigint): Promise<unknown> => onCluster(cluster, async link => {
@@ -141,7 +141,8 @@ await t.test('an interrupted backup and an interrupted restore resume', async t 
   await wipeTarget()
   await t.rejects(restore(at('resumed'), abortAfter(3)), { name: 'AbortError' })
   await wipeTarget()
-  await t.rejects(restore(at('resumed')), { code: 'TargetMismatch', message: /changed while/ })
+  t.match(await restore(at('resumed')), { isResumed: true })
+  t.equal(await checksumOf(target), expected, 'what was deleted meanwhile is written again')
 })
 
 await t.test('damage is reported with the name of the file', async t => {

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
+import { abandonRestore, forgetRestore } from '../../backup/abandon.js'
 import { chainOf, listBackups, summaryOf, verifyChain } from '../../backup/catalog.js'
 import { createBackup } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
@@ -14,6 +15,7 @@ import { CommandError, exitCodes, printJson, printLine, printTable } from '../ou
 import { withLink } from './link.js'
 import type { LinkOptions } from './link.js'
 import { sizeText, withProgressBar } from './progress-bar.js'
+import type { OnProgress } from './progress-bar.js'
 
 interface Options extends LinkOptions {
   readonly json?: true
@@ -24,20 +26,23 @@ interface Options extends LinkOptions {
   readonly incremental?: true
   readonly hold?: number
   readonly metadata: boolean
+  readonly keepData?: true
+  readonly force?: true
 }
 
 type Action = (storage: BackupStorage, options: Options, name: string | undefined) => Promise<void>
 
 const help = `
-A location is a directory or s3://BUCKET/PREFIX, and holds any number of backups. S3 credentials come from AWS_ACCESS_KEY_ID,
-AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. To resume an interrupted create or restore, run the same command again.
+A location is a directory or s3://BUCKET/PREFIX, and holds the backups of one cluster. S3 credentials are found as by the AWS
+CLI, starting with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To resume an interrupted create or restore, run the same command again.
 
 Examples:
   karst backup create /backups --hold 25h        take a full backup, and allow an incremental one for 25 hours
   karst backup create /backups --incremental     copy what has changed since the newest backup
   karst backup list s3://bucket/karst            list backups
   karst backup verify /backups                   check every file of the newest backup
-  karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster`
+  karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster
+  karst backup abandon /backups --pd new:2379    delete the rows of an unfinished restore`
 
 function rateOption(text: string): number {
   const bytes = parseBytes(text)
@@ -51,7 +56,8 @@ export function register(program: Command): void {
     .argument('<location>', 'a directory or s3://BUCKET/PREFIX').option('--json', 'print JSON')
     .option('--s3-endpoint <url>', 'an S3 server other than AWS (default: AWS_ENDPOINT_URL)')
     .option('--s3-region <name>', 'the bucket\'s region (default: AWS_REGION, or us-east-1)')
-    .addOption(new Option('--timeout <duration>', 'how long one request is retried').argParser(durationOption).default(60_000, '60s'))
+    .addOption(new Option('--timeout <duration>', 'the time limit of one request with its retries')
+      .argParser(durationOption).default(60_000, '60s'))
     .action((...args: unknown[]) => run(action, args.at(-1) as Command))
   const named = (command: Command): Command => command.argument('[name]', 'as `list` shows it (default: the newest finished backup)')
   const paced = (command: Command, rate: string): Command => command
@@ -70,6 +76,9 @@ export function register(program: Command): void {
   paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)), '0')
   connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)), '0'))
     .option('--no-metadata', 'leave out placement rules and etcd keys')
+  connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon), '0'))
+    .option('--force', 'delete all rows of the backup\'s keyspaces, even if clients have written some of them')
+    .addOption(new Option('--keep-data', 'delete nothing, and accept the incomplete data; the location is not read').conflicts('force'))
 }
 
 async function run(action: Action, command: Command): Promise<void> {
@@ -83,7 +92,9 @@ async function run(action: Action, command: Command): Promise<void> {
   }
 }
 
-const working = <T>(unit: string, { concurrency, rate }: Options, work: (options: WorkOptions) => Promise<T>): Promise<T> =>
+type Work<T> = (options: WorkOptions & { readonly onProgress: OnProgress }) => Promise<T>
+
+const working = <T>(unit: string, { concurrency, rate }: Options, work: Work<T>): Promise<T> =>
   withProgressBar(unit, onProgress => work({ concurrency, bytesPerSecond: rate, onProgress }))
 
 const create: Action = async (storage, options) => {
@@ -120,10 +131,20 @@ const verify: Action = async (storage, options, name) => {
 }
 
 const restore: Action = async (storage, options, name) => {
-  const restored = await withLink(options, link =>
-    working('files', options, work => restoreBackup(link, storage, { ...work, name, withMetadata: options.metadata })))
+  const restored = await withLink(options, link => working('files', options, work => restoreBackup(link, storage, {
+    ...work, name, withMetadata: options.metadata, onCompareProgress: progress => { work.onProgress(progress, 'files compared') },
+  })))
   if (options.json) return printJson(restored)
-  const { rows, bytes, isResumed, warnings } = restored
+  const { rows, bytes, keys, isResumed, warnings } = restored
   printLine(`${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restored.name}: ${rows} rows, ${sizeText(bytes)}`)
+  printLine(`verified ${keys} keys and their values in the target`)
   for (const warning of warnings) printLine(`! ${warning}`)
+}
+
+const abandon: Action = async (storage, options) => {
+  const abandoned = await withLink(options, link => options.keepData ? forgetRestore(link)
+    : working('files compared', options, work => abandonRestore(link, storage, { ...work, isForced: options.force === true })))
+  if (options.json) return printJson(abandoned)
+  const outcome = options.keepData ? 'its rows are kept, and may be incomplete' : `emptied ${abandoned.emptied.join(', ') || 'nothing'}`
+  printLine(`abandoned the restore of backup ${abandoned.name}: ${outcome}`)
 }

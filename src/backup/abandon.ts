@@ -1,0 +1,96 @@
+/** Ends an unfinished restore without finishing it. */
+import { destroyRange } from '../client/destroy-range.js'
+import { RawClient } from '../client/raw-client.js'
+import type { Ts } from '../common/ids.js'
+import type { RestoreRecord } from '../common/restore-record.js'
+import { keyspaceMax, keyspaceOf, sharedKeyspace, userKeyOf } from '../rawkv/codec.js'
+import { chainOf } from './catalog.js'
+import type { ClusterLink } from './cluster-link.js'
+import { compareTarget } from './compare.js'
+import { contentsOf, firstKeyIn } from './contents.js'
+import type { Contents, Space } from './contents.js'
+import { BackupError, isDamage } from './errors.js'
+import { locationArguments, RestoreState } from './restore-state.js'
+import { describeKey, describeSpace, prefixRange } from './spaces.js'
+import type { BackupStorage } from './storage/api.js'
+import type { WorkOptions } from './tasks.js'
+
+export interface AbandonOptions extends WorkOptions {
+  /** Also delete rows that are not known to be the backup's. */
+  readonly isForced: boolean
+}
+
+export interface Abandoned {
+  readonly name: string
+  /** The keyspaces that were emptied, in words. */
+  readonly emptied: readonly string[]
+}
+
+const keepAdvice = 'To end the restore and keep all rows, pass --keep-data'
+
+async function unfinished(state: RestoreState): Promise<RestoreRecord> {
+  const record = await state.read()
+  if (record === undefined) throw new BackupError('NoRestore', 'the cluster has no unfinished restore. Nothing was changed')
+  return record
+}
+
+/** Removes the cluster's mark, and leaves the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
+export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
+  const state = new RestoreState(link)
+  const { name } = await state.claim(await unfinished(state))
+  await state.clear()
+  return { name, emptied: [] }
+}
+
+/** Deletes the restored rows, and then the cluster's mark. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
+export async function abandonRestore(link: ClusterLink, storage: BackupStorage, options: AbandonOptions): Promise<Abandoned> {
+  const state = new RestoreState(link)
+  const record = await unfinished(state)
+  const contents = await contentsFor(record, storage)
+  await state.claim({ ...record, location: locationArguments(storage) })
+  if (!options.isForced) await checkOnlyRestored(link, contents, record, options)
+  for (const space of contents.spaces) {
+    await state.confirm()
+    await deleteSpace(link, space)
+  }
+  for (const { kind, prefix } of contents.spaces) {
+    const key = await firstKeyIn(link, kind, prefixRange(prefix))
+    if (key === undefined) continue
+    throw new BackupError('TargetNotEmpty', `${describeKey(kind, key)} was written during the deletion. Stop the restore and all clients, `
+      + 'and run the command again')
+  }
+  await state.clear()
+  return { name: record.name, emptied: [...new Set(contents.spaces.map(({ prefix }) => describeSpace(prefix)))] }
+}
+
+async function contentsFor({ name, clusterId, ts }: RestoreRecord, storage: BackupStorage): Promise<Contents> {
+  try {
+    const chain = await chainOf(storage, name)
+    const { folder, manifest } = chain.at(-1)!
+    if (manifest.clusterId === clusterId && manifest.ts === ts) return contentsOf(chain)
+    throw new BackupError('LocationMismatch', `${folder.describe('')} is not the backup that was being restored`)
+  } catch (cause) {
+    if (!(cause instanceof BackupError)) throw cause
+    throw new BackupError(cause.code, `${cause.message}. Only the manifest tells which keyspaces to empty. ${keepAdvice}`, { cause })
+  }
+}
+
+async function checkOnlyRestored(link: ClusterLink, contents: Contents, { firstTs }: RestoreRecord, options: WorkOptions): Promise<void> {
+  const advice = `Nothing was deleted. To delete all rows of the backup's keyspaces anyway, pass --force. ${keepAdvice}`
+  const { foreign } = await compareTarget(link, contents, { ...options, firstTs: BigInt(firstTs) as Ts, isFinal: false })
+    .catch((cause: unknown) => {
+      if (!isDamage(cause)) throw cause
+      throw new BackupError(cause.code, `cannot compare the cluster's rows with the backup: ${cause.message}. ${advice}`, { cause })
+    })
+  if (foreign !== undefined) throw new BackupError('TargetMismatch', `${foreign} in the cluster is not from the backup. ${advice}`)
+}
+
+async function deleteSpace(link: ClusterLink, { kind, prefix }: Space): Promise<void> {
+  const { router, pd, timeoutMs } = link
+  if (kind === 'txn') return await destroyRange(router, pd, prefixRange(prefix), timeoutMs)
+  const keyspace = keyspaceOf(prefix) ?? sharedKeyspace
+  const raw = new RawClient(router, keyspace, timeoutMs)
+  if (keyspace !== keyspaceMax) return await raw.deleteRange({ prefix: '' }, { retryUndetermined: true })
+  // The cluster's own records lie among these keys, and `rawPages` leaves them out.
+  for await (const { rows } of link.rawPages(prefixRange(prefix))) await raw.batchDelete(rows.map(({ key }) => userKeyOf(key)))
+}

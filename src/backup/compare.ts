@@ -1,0 +1,168 @@
+/**
+ * Compares the keys and values of a cluster with the contents of a backup, with one file per task in memory.
+ *
+ * The commit timestamp of a transactional row tells which step of the chain wrote it. One scan of the target checks the rows of the full
+ * backup, and counts those of each later step. Point reads then check the files of the later steps, and must account for those counts.
+ * If every row is the backup's and none is outdated, the target has a subset of the backup's keys, and the digest shows if it has all.
+ */
+import { compareBytes, equalBytes } from '../common/bytes.js'
+import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/key-codec.js'
+import { encodeBytes } from '../common/memcomparable.js'
+import type { Row } from '../common/rows.js'
+import { isExpired } from '../rawkv/codec.js'
+import type { ClusterLink } from './cluster-link.js'
+import type { Contents, FileSet, Space } from './contents.js'
+import { isDamage } from './errors.js'
+import type { BackupFolder, DataFile } from './format.js'
+import { addKey, emptyDigest, sameDigest } from './key-digest.js'
+import { describeKey, prefixRange } from './spaces.js'
+import type { RowKind } from './spaces.js'
+import { Tasks } from './tasks.js'
+import type { WorkOptions } from './tasks.js'
+
+export interface Comparison {
+  /** Describes a row that the restore has not written. */
+  readonly foreign: string | undefined
+  /** Describes what the target lacks. Only a final comparison finds all of that. */
+  readonly lacking: string | undefined
+  /** The files that have a row which the target lacks. */
+  readonly incomplete: ReadonlySet<DataFile>
+  /** The number of keys in the target. */
+  readonly keys: Readonly<Record<RowKind, number>>
+  /** The number of the backup's raw rows that are absent because they have expired. */
+  readonly expired: number
+}
+
+export interface CompareOptions extends WorkOptions {
+  readonly firstTs: Ts
+  /** All files have been written. Otherwise, a file that was not written need not be readable. */
+  readonly isFinal: boolean
+}
+
+/** A range of the target, and the one file of the full backup or of the raw rows that has keys in it. */
+interface Segment {
+  readonly kind: RowKind
+  readonly range: EngineRange
+  readonly folder: BackupFolder
+  readonly file: DataFile | undefined
+}
+
+/** A file of an incremental backup. */
+interface Change { readonly step: number; readonly folder: BackupFolder; readonly file: DataFile }
+
+/** Covers the time that a store's heartbeat takes to report its clock. */
+const expirySlackMs = 2_000
+
+function segmentsOf({ kind, prefix, files }: Space, { folder }: FileSet): Segment[] {
+  const { start, end } = prefixRange(prefix)
+  const starts = [start, ...files.slice(1).map(({ firstKey }) => encodeBytes(Buffer.from(firstKey, 'hex')))]
+  return starts.map((from, at) => ({ kind, range: { start: from, end: starts[at + 1] ?? end }, folder, file: files[at] }))
+}
+
+/** @throws BackupError, KarstError, PdUnavailableError */
+export async function compareTarget(link: ClusterLink, contents: Contents, options: CompareOptions): Promise<Comparison> {
+  const { steps, raw, spaces } = contents
+  const segments = spaces.flatMap(space => segmentsOf(space, space.kind === 'raw' ? raw : steps[0]!))
+  const changes = steps.flatMap(({ folder, files }, step) => step === 0 ? [] : files.map(file => ({ step, folder, file })))
+  const tasks = new Tasks(options, segments.length + changes.length)
+  // A row expires by the clock of its store.
+  const { stores } = await link.pd.getHealth()
+  const clockAheadMs = Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - Date.now())) + expirySlackMs
+  const comparer = new Comparer(link, tasks, { ...options, steps: steps.length, clockAheadMs })
+  await tasks.run(segments, segment => comparer.scan(segment))
+  await tasks.run(changes, change => comparer.lookUp(change))
+  return comparer.result(contents)
+}
+
+interface Settings extends Pick<CompareOptions, 'firstTs' | 'isFinal'> { readonly steps: number; readonly clockAheadMs: number }
+
+class Comparer {
+  readonly #link: ClusterLink
+  readonly #tasks: Tasks
+  readonly #settings: Settings
+  readonly #incomplete = new Set<DataFile>()
+  readonly #digest = emptyDigest()
+  /** For each later step, the rows with its timestamp that no file has accounted for. */
+  readonly #unaccounted: number[]
+  #foreign: string | undefined
+  #lacking: string | undefined
+  #rawKeys = 0
+  #expired = 0
+
+  constructor(link: ClusterLink, tasks: Tasks, settings: Settings) {
+    this.#link = link
+    this.#tasks = tasks
+    this.#settings = settings
+    this.#unaccounted = new Array<number>(settings.steps).fill(0)
+  }
+
+  #stepOf(commitTs: Ts): number { return Number(commitTs - this.#settings.firstTs) }
+
+  async scan({ kind, range, folder, file }: Segment): Promise<void> {
+    const read = async (): Promise<readonly Row[]> => file === undefined ? [] : (await folder.readData(file)).unpack()
+    let expected = kind === 'raw' && this.#settings.isFinal ? await read() : undefined
+    let next = 0
+    const pages = kind === 'raw' ? this.#link.rawPages(range) : this.#link.txnPages(range, 'latest', { needCommitTs: true })
+    for await (const { rows, commitTs, bytes } of pages) {
+      for (const [at, { key, value }] of rows.entries()) {
+        const step = kind === 'raw' ? 0 : this.#stepOf(commitTs[at]!)
+        if (kind === 'raw') this.#rawKeys++
+        else addKey(this.#digest, key)
+        if (step === 0) expected ??= await read()
+        let order = 1
+        while (expected !== undefined && next < expected.length && (order = compareBytes(expected[next]!.key, key)) < 0) {
+          this.#absent(file!, expected[next++]!)
+        }
+        const wanted = order === 0 ? expected![next++] : undefined
+        if (step > 0 && step < this.#settings.steps) this.#unaccounted[step]!++
+        else if (step !== 0 || wanted === undefined || !equalBytes(wanted.value, value)) this.#foreign ??= describeKey(kind, key)
+      }
+      await this.#tasks.pace(bytes)
+    }
+    if (expected !== undefined) while (next < expected.length) this.#absent(file!, expected[next++]!)
+    else if (file !== undefined) this.#incomplete.add(file)
+  }
+
+  /** A transactional row may have been deleted by a later step. */
+  #absent(file: DataFile, { key, value }: Row): void {
+    if (file.kind === 'raw' && isExpired(value, Date.now() + this.#settings.clockAheadMs)) {
+      this.#expired++
+      return
+    }
+    this.#incomplete.add(file)
+    if (file.kind === 'raw') this.#lacking ??= `${describeKey('raw', key)} is missing`
+  }
+
+  async lookUp({ step, folder, file }: Change): Promise<void> {
+    const expected = await folder.readData(file).then(rows => rows.unpack(), (error: unknown) => {
+      if (this.#settings.isFinal || !isDamage(error)) throw error
+      return []
+    })
+    let [next, current] = [0, 0]
+    for await (const { rows, commitTs, bytes } of this.#link.txnRows(expected.map(({ key }) => key), 'latest')) {
+      for (const [at, { key, value }] of rows.entries()) {
+        while (!equalBytes(expected[next]!.key, key)) next++
+        const found = this.#stepOf(commitTs[at]!)
+        if (found >= step) current++
+        else this.#lacking ??= `${describeKey('txn', key)} lacks the change of backup ${folder.name}`
+        if (found !== step) continue
+        this.#unaccounted[step]!--
+        if (file.kind === 'delete' || !equalBytes(expected[next]!.value, value)) this.#foreign ??= describeKey('txn', key)
+      }
+      await this.#tasks.pace(bytes)
+    }
+    if (current < file.rows) this.#incomplete.add(file)
+  }
+
+  result({ steps, digest }: Contents): Comparison {
+    const odd = steps[this.#unaccounted.findIndex(count => count !== 0)]
+    const { keys } = this.#digest
+    return {
+      foreign: this.#foreign ?? (odd && `a transactional key at the timestamp of backup ${odd.folder.name}`),
+      lacking: this.#lacking
+        ?? (sameDigest(this.#digest, digest) ? undefined : `its ${keys} transactional keys are not the backup's ${digest.keys}`),
+      incomplete: this.#incomplete, keys: { txn: keys, raw: this.#rawKeys }, expired: this.#expired,
+    }
+  }
+}

@@ -1,0 +1,85 @@
+/** The GC barriers of one location. A store refuses reads below the safe point, so losing one fails the backup and cannot falsify it. */
+import { createHash } from 'node:crypto'
+import { ignore } from '../common/assert.js'
+import type { Ts } from '../common/ids.js'
+import { PdRefusedError } from '../pd/api.js'
+import type { PdClient } from '../pd/api.js'
+import { nameOf } from './catalog.js'
+import type { LocationIdentity, Plan } from './format.js'
+import type { BackupStorage } from './storage/api.js'
+
+/** An interrupted backup is resumed for this long. After that its timestamp is too old for a new request. */
+const barrierTtlMs = 3_600_000
+const renewMs = 60_000
+
+const ownerOf = (text: string): string => `backup-${createHash('sha256').update(text).digest('hex').slice(0, 12)}`
+const oldestTs = ({ ts, base }: Plan): Ts => BigInt(base?.ts ?? ts) as Ts
+
+export class GcBarriers {
+  readonly #pd: PdClient
+  readonly #storage: BackupStorage
+  readonly #location: string
+  readonly #owner: string
+  /** Release 0.3.0 names barriers after the path alone, so one with this name may be another location's. */
+  readonly #pathOwner: string
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(pd: PdClient, storage: BackupStorage, { id }: LocationIdentity) {
+    this.#pd = pd
+    this.#storage = storage
+    this.#location = storage.describe('').slice(0, 100)
+    // A copy of a location has the same id, and needs barriers of its own.
+    this.#owner = ownerOf([id, storage.endpoint, storage.describe('')].join('\n'))
+    this.#pathOwner = ownerOf(storage.describe(''))
+  }
+
+  /** Takes over the barrier of an interrupted backup. @returns false if it has expired */
+  async resume(plan: Plan): Promise<boolean> {
+    const { barriers } = await this.#pd.getGcStatus()
+    const isOld = barriers.some(({ owner, ts }) => owner === this.#pathOwner && ts === oldestTs(plan))
+    if (!(isOld || barriers.some(({ owner }) => owner === this.#owner)) || !await this.set(plan)) return false
+    if (isOld) await this.#drop(this.#pathOwner)
+    return true
+  }
+
+  /** Sets the barrier of a running backup, and keeps renewing it. @returns false if GC has passed the plan's timestamps */
+  async set(plan: Plan): Promise<boolean> {
+    const barrier = { owner: this.#owner, ts: oldestTs(plan), ttlMs: barrierTtlMs, reason: `backup to ${this.#location}` }
+    try {
+      await this.#pd.setGcBarrier(barrier)
+    } catch (error) {
+      if (error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint') return false
+      throw error
+    }
+    this.#timer = setInterval(() => {
+      this.#pd.setGcBarrier(barrier).catch((error: unknown) => { ignore(error, 'the next renewal comes in time') })
+    }, renewMs)
+    return true
+  }
+
+  /** Moves the location's hold to a backup that is complete. */
+  async hold(ts: Ts, ttlMs: number): Promise<void> {
+    const reason = `next incremental backup to ${this.#location}`
+    const { barriers } = await this.#pd.setGcBarrier({ owner: `${this.#owner}-hold`, ts, ttlMs, reason })
+    const old = barriers.find(({ owner }) => owner === `${this.#pathOwner}-hold`)
+    if (old !== undefined && (await this.#storage.folders()).includes(nameOf(old.ts))) await this.#drop(old.owner)
+  }
+
+  stopRenewing(): void { clearInterval(this.#timer) }
+
+  /** Drops the barrier of the running backup. */
+  async drop(): Promise<void> {
+    this.stopRenewing()
+    await this.#drop(this.#owner)
+  }
+
+  async #drop(owner: string): Promise<void> {
+    await this.#pd.dropGcBarrier(owner).catch((error: unknown) => { ignore(error, 'it expires') })
+  }
+
+  /** For a failure that leaves nothing to resume. */
+  async dropAndThrow(error: unknown): Promise<never> {
+    await this.drop()
+    throw error
+  }
+}

@@ -1,0 +1,53 @@
+/** A location holds the backups of one cluster. `location.json` names that cluster, and gives the location an id. */
+import { randomUUID } from 'node:crypto'
+import { backupFolders, manifestPath, planPath } from './catalog.js'
+import { BackupError, isDamage } from './errors.js'
+import { readDocument, writeDocument } from './format.js'
+import type { LocationIdentity, Manifest, Plan } from './format.js'
+import type { BackupStorage } from './storage/api.js'
+
+const identityPath = 'location.json'
+
+/** The name of the newest finished backup of each cluster, by cluster id. */
+async function newestByCluster(storage: BackupStorage): Promise<Map<string, string>> {
+  const newest = new Map<string, string>()
+  for (const folder of await backupFolders(storage)) {
+    const header = await folder.readDocument<Manifest>(manifestPath).catch(async (error: unknown) => {
+      if (!isDamage(error)) throw error
+      return await folder.readDocument<Plan>(planPath).catch((second: unknown) => { if (!isDamage(second)) throw second })
+    })
+    if (header && !newest.has(header.clusterId)) newest.set(header.clusterId, folder.name)
+  }
+  return newest
+}
+
+/** Release 0.3.0 lets several clusters write to one location. Then the newest backup may be that of a new, empty cluster. */
+export async function checkOneCluster(storage: BackupStorage): Promise<void> {
+  const newest = await newestByCluster(storage)
+  if (newest.size <= 1) return
+  const choices = [...newest].map(([clusterId, name]) => `${name} of cluster ${clusterId}`).join(', ')
+  throw new BackupError('LocationMismatch', `${storage.describe('')} holds backups of ${newest.size} clusters. Give the name of the backup `
+    + `after the location; the newest are ${choices}`)
+}
+
+/**
+ * Checks that a cluster may write to a location. One without an identity belongs to the clusters that have finished backups in it.
+ * @returns undefined if it has no identity yet @throws BackupError
+ */
+export async function checkOwner(storage: BackupStorage, clusterId: string): Promise<LocationIdentity | undefined> {
+  const path = storage.describe(identityPath)
+  const identity = await readDocument<LocationIdentity>(storage, identityPath).catch((cause: unknown) => {
+    if (!(cause instanceof BackupError && cause.code === 'ChecksumMismatch')) throw cause
+    throw new BackupError(cause.code, `${path} is damaged. Delete it, and the next backup writes it again`, { cause })
+  })
+  const owners = identity === undefined ? [...(await newestByCluster(storage)).keys()] : [identity.clusterId]
+  if (owners.length === 0 || owners.includes(clusterId)) return identity
+  throw new BackupError('LocationMismatch', `${storage.describe('')} belongs to cluster ${owners[0]}, and this is cluster ${clusterId}. `
+    + 'Check --pd, or give this cluster a location of its own')
+}
+
+export async function writeIdentity(storage: BackupStorage, clusterId: string): Promise<LocationIdentity> {
+  const identity = { id: randomUUID(), clusterId }
+  await writeDocument(storage, identityPath, identity)
+  return identity
+}

@@ -1,0 +1,35 @@
+/** The record of an unfinished restore. `karst backup` writes it (backup/restore-state.ts), and PD reports it as a health problem. */
+import { fromUtf8 } from './bytes.js'
+import { isObject, parseJson } from './json.js'
+import { shellWord } from './shell.js'
+
+/** Its key in PD's etcd store. An empty value means that there is none. */
+export const restoreRecordKey = '/karst/unfinished-restore'
+
+export interface RestoreRecord {
+  /** The backup's cluster, timestamp and name. Numbers are decimal. */
+  readonly clusterId: string
+  readonly ts: string
+  readonly name: string
+  /** As arguments of `karst backup`, quoted for a shell. */
+  readonly location: string
+  /** The commit timestamp of the full backup's rows. Each incremental backup takes the next one. */
+  readonly firstTs: string
+  /** Identifies the command that worked on the restore last. */
+  readonly run: string
+}
+
+const fields = ['clusterId', 'ts', 'name', 'location', 'firstTs', 'run'] as const satisfies readonly (keyof RestoreRecord)[]
+
+/** undefined: the bytes are not a record. */
+export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord | undefined {
+  if (bytes === undefined) return undefined
+  const parsed = parseJson(fromUtf8(bytes))
+  const value = parsed.ok && isObject(parsed.value) ? parsed.value : {}
+  const isRecord = fields.every(field => typeof value[field] === 'string') && /^\d+$/.test(String(value['firstTs']))
+  return isRecord ? value as unknown as RestoreRecord : undefined
+}
+
+export const unfinishedRestoreText = ({ name, location }: RestoreRecord): string =>
+  `the restore of backup ${name} is unfinished, so the cluster's data may be incomplete. If it is not running, finish it with `
+  + `\`karst backup restore ${location} ${shellWord(name)}\`, or delete its rows with \`karst backup abandon ${location}\``
