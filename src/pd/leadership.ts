@@ -3,6 +3,7 @@ import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { peerId, regionId } from '../common/ids.js'
 import type { StoreId, Term } from '../common/ids.js'
+import type { Client } from '../common/quota.js'
 import type { Region } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
@@ -36,6 +37,7 @@ import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { SilentRegions } from './regions/silent-regions.js'
+import { TsoQueue } from './tso-queue.js'
 import { WaitQueue } from './wait-queue.js'
 
 /** undefined: this member cannot say; somebody else may lead. */
@@ -91,7 +93,7 @@ export class Leadership {
   readonly #repair: BoundaryRepair
   readonly #ids: IdAllocator
   readonly #tso: TsoOracle
-  readonly #waitingTso: WaitQueue<Waiting<TsoBatch>>
+  readonly #waitingTso: TsoQueue
   readonly #waitingIds: WaitQueue<Waiting<number>>
   #patrolAtMs: number
   #isOver = false
@@ -139,7 +141,9 @@ export class Leadership {
     this.features = new FeatureSurvey(port.ownFeatures)
     this.#ids = new IdAllocator(port.config.idWindowIds)
     this.#tso = new TsoOracle(port.config)
-    this.#waitingTso = new WaitQueue('pd.tso', port.config.waitingMax)
+    this.#waitingTso = new TsoQueue({
+      ...port.config, env, notLeader, issue: count => this.#issue(count), waitsForClock: () => port.hasLease() && this.#tso.hasWindow,
+    })
     this.#waitingIds = new WaitQueue('pd.ids', port.config.waitingMax)
     this.#patrolAtMs = nowMs + port.config.patrolMs
     this.#tso.begin(port.state().tsoBoundMs, this.#now(), port.sinceHeardMs, port.state().tsoResumeMs)
@@ -180,7 +184,7 @@ export class Leadership {
     this.#tso.end()
     this.guard.end()
     const failure = err(this.#port.notLeader())
-    for (let one = this.#waitingTso.shift(); one; one = this.#waitingTso.shift()) one.done(failure)
+    this.#waitingTso.end()
     for (let one = this.#waitingIds.shift(); one; one = this.#waitingIds.shift()) one.done(failure)
   }
 
@@ -188,7 +192,7 @@ export class Leadership {
     this.guard.onTick()
     this.#saveTsoWindow()
     this.#warnOfJump()
-    this.#serveTso()
+    this.#waitingTso.serve()
     const nowMs = this.#nowMs
     this.#expire(this.#waitingIds, nowMs)
     if (this.#waitingIds.length > 0) this.#askIds(0)
@@ -220,24 +224,13 @@ export class Leadership {
     propose({ kind: 'enableFeatures', features }, result => { if (result?.ok !== true) this.features.failed(features) })
   }
 
-  onLease(): void { this.#serveTso() }
+  onLease(): void { this.#waitingTso.serve() }
 
   // —— timestamps
 
   /** Answers at once when the window and the lease allow. */
-  tsoBatch(count: number, done: (result: Result<TsoBatch, ServerError>) => void): void {
-    if (this.#waitingTso.length === 0) {
-      const batch = this.#issue(count)
-      if (batch !== undefined) {
-        done(ok(batch))
-        return
-      }
-    }
-    const deadlineMs = this.#nowMs + this.config.waitMsMax
-    if (!this.#waitingTso.push({ count, deadlineMs, done })) {
-      done(err({ kind: 'ServerIsBusy', reason: 'too many requests wait for a timestamp', backoffMs: 50 }))
-    }
-    this.#saveTsoWindow()
+  tsoBatch(count: number, client: Client, done: (result: Result<TsoBatch, ServerError>) => void): void {
+    if (!this.#waitingTso.add(count, client, done)) this.#saveTsoWindow()
   }
 
   #issue(count: number): TsoBatch | undefined {
@@ -256,16 +249,6 @@ export class Leadership {
     else this.#port.env.log('info', 'pd.tso.clock-believed-again')
   }
 
-  #serveTso(): void {
-    for (let next = this.#waitingTso.peek(); next !== undefined; next = this.#waitingTso.peek()) {
-      const batch = this.#issue(next.count)
-      if (batch === undefined) break
-      this.#waitingTso.shift()
-      next.done(ok(batch))
-    }
-    this.#expire(this.#waitingTso, this.#nowMs)
-  }
-
   /** Deadlines are in the order of the queue. */
   #expire<T>(queue: WaitQueue<Waiting<T>>, nowMs: number): void {
     for (let next = queue.peek(); next !== undefined && next.deadlineMs <= nowMs; next = queue.peek()) {
@@ -281,7 +264,7 @@ export class Leadership {
     this.#port.propose({ kind: 'tsoWindow', boundMs }, result => {
       if (result?.ok === true) {
         this.#tso.saved(boundMs)
-        this.#serveTso()
+        this.#waitingTso.serve()
       } else {
         this.#tso.saveFailed()
       }

@@ -175,13 +175,13 @@ export class PdServer {
         if (refusal !== undefined) respond(err(refusal))
         else leadership.allocIds(count, result => { respond(result.ok ? ok({ first: result.value }) : result) })
       }),
-      Tso: this.#asVerifiedLeader<'Tso'>((leadership, { count }, respond) => {
+      Tso: this.#asVerifiedLeader<'Tso'>((leadership, { count }, respond, context) => {
         const refusal = outside(count, 'tsoCountMax', logicalMax)
         if (refusal !== undefined) {
           respond(err(refusal))
           return
         }
-        leadership.tsoBatch(count, result => {
+        leadership.tsoBatch(count, context, result => {
           respond(result.ok ? ok({ physicalMs: result.value.physicalMs, logical: result.value.logical, count }) : result)
         })
       }),

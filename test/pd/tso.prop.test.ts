@@ -80,7 +80,7 @@ t.test('physical that follows the clock back is found', async t => {
   t.ok(seeds < 100, `found by seed ${seeds}`)
 })
 
-t.test('logical overflow moves physical on without waiting, as long as the durable bound allows', async t => {
+t.test('logical overflow moves physical on, as far as the clock and the durable bound allow', async t => {
   const oracle = new TsoOracle(config)
   const now = { wallMs: 1_000_000, monotonicMs: 0 }
   oracle.begin(0, now)
@@ -92,6 +92,10 @@ t.test('logical overflow moves physical on without waiting, as long as the durab
   t.same(oracle.issue(logicalMax, now), { physicalMs: 1_000_000, logical: logicalMax })
   t.same(oracle.issue(5, now), { physicalMs: 1_000_001, logical: 5 })
   for (let i = 0; i < 2_998; i++) oracle.issue(logicalMax, now)
+  t.equal(oracle.physicalMs, 1_000_015, 'large batches wait for the clock')
+  t.same(oracle.issue(1, now), { physicalMs: 1_000_016, logical: 1 }, 'small ones go on')
+  Object.assign(now, { wallMs: bound - 2, monotonicMs: 2_998 })
+  for (let i = 0; i < 10; i++) oracle.issue(logicalMax, now)
   t.equal(oracle.physicalMs, bound - 1)
   t.equal(oracle.issue(logicalMax, now), undefined, 'the bound must rise first')
   const next = oracle.windowToSave(now)!

@@ -25,6 +25,12 @@ export interface TsoNow {
 /** A lead over the wall clock of up to so many windows is worked off; a larger one is a clock that somebody set back. */
 const smallLeadWindows = 5
 
+/**
+ * How far a batch may push physical ahead of the oracle's clock: from 100 ms for one timestamp down to 15 ms for the largest batch.
+ * Large batches that use up all timestamps thus leave some for every smaller one.
+ */
+const leadMsMax = (count: number): number => 100 - 5 * Math.floor(Math.log2(count))
+
 /** 18 bits. */
 export const logicalMax = (1 << 18) - 1
 
@@ -45,7 +51,8 @@ export const logicalMax = (1 << 18) - 1
  * `forwardJumpMsMax`. What a new leader believes at most is `durableBound`, and the time since it heard the old one, and
  * one such step: beyond that its clock is wrong, or the old leader's was, and nobody here can tell.
  *
- * When the 18 bits of logical are used up, physical moves one ahead of the clock, which the durable bound allows.
+ * When the 18 bits of logical are used up, physical moves on by one. It stays within `leadMsMax` of the clock, so no request rate can
+ * move the time.
  */
 export class TsoOracle {
   #isLeading = false
@@ -66,6 +73,8 @@ export class TsoOracle {
 
   get boundMs(): number { return this.#boundMs }
   get physicalMs(): number { return this.#physicalMs }
+  /** Whether the durable bound allows another millisecond of timestamps. */
+  get hasWindow(): boolean { return this.#isLeading && this.#physicalMs + 1 < this.#boundMs }
   /** How far the wall clock is ahead of what we believe; an operator should look when it is not 0. */
   get forwardJumpMs(): number { return this.#forwardJumpMs }
 
@@ -125,11 +134,12 @@ export class TsoOracle {
     return Math.max(this.#physicalMs, Math.floor(this.#clockMs)) + 1
   }
 
-  /** @returns undefined when the durable bound must rise first */
+  /** @returns undefined when the durable bound or the clock must rise first */
   issue(count: number, now: TsoNow): TsoBatch | undefined {
     assert(count >= 1 && count <= logicalMax, () => `count of timestamps: ${count}`)
     if (!this.#isLeading || this.#physicalMs >= this.#boundMs) return undefined
-    const hint = Math.min(this.#advance(now), this.#boundMs - 1)
+    const clockMs = this.#advance(now)
+    const hint = Math.min(clockMs, this.#boundMs - 1)
     let physicalMs = this.#physicalMs
     let logical = this.#logical
     if (hint > physicalMs) {
@@ -141,6 +151,7 @@ export class TsoOracle {
       physicalMs++
       logical = 0
     }
+    if (physicalMs > clockMs && physicalMs - clockMs > leadMsMax(count)) return undefined
     this.#physicalMs = physicalMs
     this.#logical = logical + count
     return { physicalMs, logical: this.#logical }

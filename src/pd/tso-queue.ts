@@ -1,0 +1,117 @@
+import type { Env, Timer } from '../common/env.js'
+import type { ServerError } from '../common/errors.js'
+import { holderOf, overQuota, Quota } from '../common/quota.js'
+import type { Client, Share } from '../common/quota.js'
+import { err, ok } from '../common/result.js'
+import type { Result } from '../common/result.js'
+import type { TsoBatch } from './core/tso.js'
+
+type Done = (result: Result<TsoBatch, ServerError>) => void
+
+export interface TsoQueuePorts {
+  readonly env: Env
+  readonly waitingMax: number
+  readonly waitMsMax: number
+  /** undefined: not now */
+  readonly issue: (count: number) => TsoBatch | undefined
+  /** Whether requests wait only for time to pass, and not for the lease or the durable bound. */
+  readonly waitsForClock: () => boolean
+  readonly notLeader: () => ServerError
+}
+
+interface Waiting {
+  readonly count: number
+  readonly deadlineMs: number
+  readonly share: Share
+  readonly done: Done
+}
+
+/** Below the least lead that the oracle allows, so that waiting loses no timestamps. */
+const retryMs = 5
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 50 })
+
+/** The timestamp requests that wait. Clients take turns, and a small request does not wait behind larger ones. */
+export class TsoQueue {
+  readonly #ports: TsoQueuePorts
+  readonly #quota: Quota
+  /** By holder. The one that was served last is the last. */
+  readonly #lines = new Map<string, Waiting[]>()
+  /** The smallest request that is first in its line. */
+  #leastCount = Infinity
+  #timer: Timer | undefined
+  #isServing = false
+
+  constructor(ports: TsoQueuePorts) {
+    this.#ports = ports
+    this.#quota = new Quota(ports.waitingMax)
+  }
+
+  /** @returns whether the request has been answered with timestamps at once */
+  // hot path: client-go transactions
+  add(count: number, client: Client, done: Done): boolean {
+    const { env, issue, waitMsMax, waitingMax } = this.#ports
+    const batch = count < this.#leastCount ? issue(count) : undefined
+    if (batch !== undefined) {
+      done(ok(batch))
+      return true
+    }
+    const share = this.#quota.take(client)
+    if (share === undefined) done(err(busy(overQuota(client, 'requests wait for timestamps', waitingMax))))
+    else {
+      const line = this.#lines.get(holderOf(client)) ?? []
+      if (line.push({ count, deadlineMs: env.clock.monotonicMs() + waitMsMax, share, done }) === 1) {
+        this.#lines.set(holderOf(client), line)
+        this.#leastCount = Math.min(this.#leastCount, count)
+      }
+      this.#retryLater()
+    }
+    return false
+  }
+
+  /** Answers what can be answered, and fails what has waited too long. */
+  serve(): void {
+    if (this.#isServing || this.#lines.size === 0) return
+    this.#isServing = true
+    const { env, issue } = this.#ports
+    let failedCount = Infinity
+    // The iteration also visits the lines that are put back.
+    for (const [holder, line] of this.#lines) {
+      const { count } = line[0]!
+      const batch = count < failedCount ? issue(count) : undefined
+      if (batch === undefined) failedCount = Math.min(failedCount, count)
+      else this.#answer(holder, line, ok(batch))
+    }
+    const nowMs = env.clock.monotonicMs()
+    for (const [holder, line] of this.#lines) if (line[0]!.deadlineMs <= nowMs) this.#answer(holder, line, err(this.#lateError()))
+    this.#leastCount = Infinity
+    for (const [first] of this.#lines.values()) this.#leastCount = Math.min(this.#leastCount, first!.count)
+    this.#isServing = false
+    this.#retryLater()
+  }
+
+  end(): void {
+    this.#timer?.cancel()
+    for (const [holder, line] of this.#lines) this.#answer(holder, line, err(this.#ports.notLeader()))
+  }
+
+  #lateError(): ServerError {
+    return this.#ports.waitsForClock() ? busy('timestamps are requested faster than 262,143 a millisecond: request fewer')
+      : this.#ports.notLeader()
+  }
+
+  #answer(holder: string, line: Waiting[], result: Parameters<Done>[0]): void {
+    const { share, done } = line.shift()!
+    share.change(-1)
+    this.#lines.delete(holder)
+    if (line.length > 0) this.#lines.set(holder, line)
+    done(result)
+  }
+
+  #retryLater(): void {
+    if (this.#timer !== undefined || this.#lines.size === 0 || !this.#ports.waitsForClock()) return
+    this.#timer = this.#ports.env.setTimer(retryMs, () => {
+      this.#timer = undefined
+      this.serve()
+    })
+  }
+}
