@@ -1,6 +1,7 @@
 import type { ServerError } from '../common/errors.js'
 import type { EngineRange, KeyCodec } from '../common/key-codec.js'
 import type { KeyError } from '../common/key-error.js'
+import type { Client } from '../common/quota.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/rows.js'
 import type { ReadAt } from '../mvcc/read.js'
@@ -15,6 +16,8 @@ export interface Program {
 }
 
 export interface CoprocessorRequest {
+  /** Whose quota it counts for. Absent: nobody's. */
+  readonly client?: Client | undefined
   readonly context: RequestContext
   readonly at: ReadAt
   readonly codec: KeyCodec

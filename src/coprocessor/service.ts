@@ -130,10 +130,10 @@ export class CoprocessorService implements Coprocessor {
     const pageOf = (request: PageRequest): RowPage => givenRows ? givenPage(givenRows) : this.#readPage(running, view, pin, at, request)
     cleanups.push(() => { pin.release() })
     const cancel = this.#pool.submit({
-      spec, readPage: snapshot === undefined ? pageOf : undefined,
+      spec, client: running.request.client, readPage: snapshot === undefined ? pageOf : undefined,
       done: outcome => { this.#contained(running, () => { finish(this.#resultOf(running, outcome, view, pin)) }) },
     })
-    if (cancel === undefined) finish(busy('the coprocessor queue is full'))
+    if (cancel === undefined) finish(busy('the coprocessor queue is full, or this client has used up its share of it'))
     else cleanups.unshift(cancel)
   }
 

@@ -110,6 +110,8 @@ export class GcKeeper {
   /** The longest time that an unlimited barrier has not moved; 0 when there is none. */
   get unmovedMs(): number { return Math.max(0, ...this.#barriers().map(barrier => barrier.unmovedMs ?? 0)) }
 
+  get owners(): readonly string[] { return this.#barriers().map(({ owner }) => owner) }
+
   problems(): readonly HealthProblem[] {
     return this.#barriers().flatMap(({ owner, unmovedMs = 0 }) => unmovedMs < unmovedMsMax ? [] : {
       kind: 'gc-hold-stale', subject: 0,

@@ -39,8 +39,8 @@ async function serve(handlers: RpcHandlers, budgets = defaultBudgets) {
   const network: Pick<Network, 'listen'> =
     { listen: (address, accept) => env.network.listen(address, connection => accept(Object.assign(connection, { identity }))) }
   const rpc = await listenRpc({ env, network, address: 'store:1', secret, hello: () => hello('store', 1), handlers, budgets })
-  const connect = (role: Role | undefined, { name = String(role), as = hello('client'), isStalled = false }: { name?: string; as?: Hello; isStalled?: boolean } = {}) => {
-    identity = role && certified(name, role).identity
+  const connect = (role: Role | undefined, { as = hello('client'), isStalled = false }: { as?: Hello; isStalled?: boolean } = {}) => {
+    identity = role && certified(role, role).identity
     const [heard, greeting] = [[] as string[], new Greeting(as)]
     world.env('raw').network.dial('store:1', {
       onMessage: bytes => {

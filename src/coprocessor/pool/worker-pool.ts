@@ -1,5 +1,7 @@
 import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
+import { Quota } from '../../common/quota.js'
+import type { Client } from '../../common/quota.js'
 import type { CoprocessorSettings } from '../api.js'
 import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import { PoolWorker } from './pool-worker.js'
@@ -20,6 +22,8 @@ const oversizedFactor = 4
 export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'tooLarge' | 'cancelled' }>
 
 export interface PoolTask extends WorkerTask {
+  /** Absent: it may use the whole pool. */
+  readonly client?: Client | undefined
   /** Runs in a later turn, unless the task is cancelled or the pool is closed first. */
   readonly done: (outcome: PoolOutcome) => void
 }
@@ -41,7 +45,9 @@ interface Lane {
   readonly queue: Set<Job>
 }
 
-const bytesOf = ({ spec }: PoolTask): number => spec.program.bytes.length + spec.ranges.length
+/** A task of any size fits, and leaves room for others. The server's request memory limits the very large ones. */
+const bytesOf = ({ spec }: PoolTask): number => Math.min(taskBytesMax / 2, spec.program.bytes.length + spec.ranges.length)
+const insider: Client = { remote: '', role: 'store' }
 
 /**
  * Runs tasks on worker threads, which start on first use. Every task begins in the short lane, at normal priority. One that exceeds the
@@ -51,7 +57,8 @@ const bytesOf = ({ spec }: PoolTask): number => spec.program.bytes.length + spec
  */
 export class WorkerPool {
   readonly #env: Env
-  readonly #tasksMax: number
+  readonly #tasks: Quota
+  readonly #bytes = new Quota(taskBytesMax)
   readonly #short: Lane
   readonly #long: Lane
   /** The tasks whose outcome is still wanted. */
@@ -61,14 +68,13 @@ export class WorkerPool {
   readonly #stopping = new Set<Promise<void>>()
   readonly #usedLately = new Set<PoolWorker<Job>>()
   #idleTimer: Timer | undefined
-  #bytes = 0
   #crashes = 0
   #longTasks = 0
 
   constructor(env: Env, { workers, tasksMax }: CoprocessorSettings, readonly programsUrl = new URL('./programs.js', import.meta.url).href) {
     const workersMax = workers || Math.min(availableParallelism(), defaultWorkersMax)
     this.#env = env
-    this.#tasksMax = tasksMax
+    this.#tasks = new Quota(tasksMax)
     this.#short = { name: 'short', workersMax: Math.ceil(workersMax / 4), busyLoad: 8, workers: new Set(), queue: new Set() }
     this.#long = { name: 'long', workersMax, busyLoad: 1, workers: new Set(), queue: new Set() }
   }
@@ -76,12 +82,13 @@ export class WorkerPool {
   /** The threads that run long tasks. */
   get workersMax(): number { return this.#long.workersMax }
 
-  /** @returns a function that cancels the task; undefined if the pool is full */
+  /** @returns a function that cancels the task; undefined if the pool is full, or the client has used up its quota */
   submit(task: PoolTask): (() => void) | undefined {
-    if (this.#jobs.size >= this.#tasksMax || this.#bytes >= taskBytesMax) return undefined
+    const { client = insider } = task
+    if (this.#tasks.take(client) === undefined) return undefined
+    if (this.#bytes.take(client, bytesOf(task)) === undefined) return void this.#tasks.release(client)
     const job: Job = { ...task, lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined }
     this.#jobs.add(job)
-    this.#bytes += bytesOf(job)
     this.#enqueue(job, this.#short)
     return () => { this.#cancel(job) }
   }
@@ -185,7 +192,8 @@ export class WorkerPool {
   #forget(job: Job): void {
     this.#jobs.delete(job)
     job.lane.queue.delete(job)
-    this.#bytes -= bytesOf(job)
+    this.#tasks.release(job.client ?? insider)
+    this.#bytes.release(job.client ?? insider, bytesOf(job))
     const [running, next] = this.#oversized
     this.#oversized.delete(job)
     if (job === running && next !== undefined) this.#enqueue(next, this.#long)

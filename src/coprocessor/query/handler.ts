@@ -11,7 +11,8 @@ const defaultTimeoutMs = 60_000
 
 /** Serves the binary protocol's Query request. */
 export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
-  return ({ context, at, keyspace, bounds, plan, rows, skipsCache }, respond, { arrivedAtMs, onAbandoned }) => {
+  return ({ context, at, keyspace, bounds, plan, rows, skipsCache }, respond, client) => {
+    const { arrivedAtMs, onAbandoned } = client
     const refuse = (reason: string): void => { respond(err({ kind: 'InvalidArgument', reason })) }
     if (keyspace > keyspaceMax) return refuse(`the keyspace is ${keyspace}; the limit is ${keyspaceMax}`)
     if (bounds.length % 2 === 1) return refuse(`a query has ${bounds.length} bounds: send a start and an end for each range`)
@@ -24,7 +25,7 @@ export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
     let cancel = (): void => undefined
     onAbandoned?.(() => { cancel() })
     cancel = service.run({
-      context, at, codec, ranges, program: { format: 'query', type: 0, bytes: plan }, givenRows, skipsCache,
+      client, context, at, codec, ranges, program: { format: 'query', type: 0, bytes: plan }, givenRows, skipsCache,
       // The plan decides where a page ends.
       pagingSize: givenRows === undefined ? Infinity : 0, cachedVersion: undefined,
       deadlineAtMs: arrivedAtMs + (context.timeoutMs || defaultTimeoutMs),

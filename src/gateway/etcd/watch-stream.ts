@@ -1,3 +1,4 @@
+import { overQuota, Quota } from '../../common/quota.js'
 import { spanOf } from '../../pd/api.js'
 import { EventType, FilterType } from '../generated/etcdserverpb.js'
 import type { WatchCreateRequest, WatchRequest, WatchResponse, WatchService } from '../generated/etcdserverpb.js'
@@ -28,25 +29,25 @@ interface Watcher {
   sentAtMs: number
 }
 
-export function watchStreams(access: EtcdAccess): StreamCalls<WatchService> {
-  const total = { watchers: 0 }
-  return { Watch: access.serve(stream => new WatchStream(access, stream, total).run()) }
+export function watchStreams(access: EtcdAccess, watchersMax: number = watchLimits.watchersMax): StreamCalls<WatchService> {
+  const quota = new Quota(watchersMax)
+  return { Watch: access.serve(stream => new WatchStream(access, stream, quota).run()) }
 }
 
 /** The watchers that share one Watch call. */
 class WatchStream {
   readonly #access: EtcdAccess
   readonly #stream: BidiStream<WatchRequest, WatchResponse>
-  readonly #total: { watchers: number }
+  readonly #quota: Quota
   readonly #watchers = new Map<bigint, Watcher>()
   #nextId = 0n
   #isSending = false
   #wantsProgress = false
 
-  constructor(access: EtcdAccess, stream: BidiStream<WatchRequest, WatchResponse>, total: { watchers: number }) {
+  constructor(access: EtcdAccess, stream: BidiStream<WatchRequest, WatchResponse>, quota: Quota) {
     this.#access = access
     this.#stream = stream
-    this.#total = total
+    this.#quota = quota
   }
 
   /** Watchers outlive the client's half-close, as in etcd. */
@@ -74,11 +75,10 @@ class WatchStream {
     // "From now" must not include a write that another member acknowledged earlier.
     if (request.startRevision === 0n) await etcd.sync()
     if (this.#stream.call.isEnded) return
-    const cancelReason = this.#refusal(request)
+    const cancelReason = this.#refusal(request) ?? this.#takePlace()
     if (cancelReason !== undefined) return await this.#send({ watchId: noWatchId, created: true, canceled: true, cancelReason })
     while (this.#watchers.has(this.#nextId)) this.#nextId++
     const watchId = request.watchId === 0n ? this.#nextId++ : request.watchId
-    this.#total.watchers++
     this.#watchers.set(watchId, {
       cursor: new EventCursor(etcd, spanOfWatch(request), request.startRevision, request.prevKv),
       hiddenTypes: [[FilterType.NOPUT, EventType.PUT], [FilterType.NODELETE, EventType.DELETE]]
@@ -93,13 +93,19 @@ class WatchStream {
     if (bytes > watchLimits.rangeBytesMax) return `the watched range has ${bytes} bytes, and the limit is ${watchLimits.rangeBytesMax}`
     const { start, end } = spanOfWatch(request)
     if (start >= end) return 'mvcc: watcher range is empty'
-    if (request.watchId !== 0n && this.#watchers.has(request.watchId)) return 'mvcc: duplicate watch ID provided on the WatchStream'
-    return this.#total.watchers < watchLimits.watchersMax ? undefined : `this member has ${watchLimits.watchersMax} watchers, the limit`
+    const isDuplicate = request.watchId !== 0n && this.#watchers.has(request.watchId)
+    return isDuplicate ? 'mvcc: duplicate watch ID provided on the WatchStream' : undefined
+  }
+
+  /** @returns why there is none */
+  #takePlace(): string | undefined {
+    const { call } = this.#stream
+    return this.#quota.take(call) === undefined ? overQuota(call, 'watchers', this.#quota.max) : undefined
   }
 
   #remove(id: bigint): boolean {
     const existed = this.#watchers.delete(id)
-    if (existed) this.#total.watchers--
+    if (existed) this.#quota.release(this.#stream.call)
     return existed
   }
 

@@ -66,6 +66,8 @@ export interface BidiStream<Request, Response> extends RequestStream<Request>, R
 }
 
 export interface MessageReceiver {
+  /** It does nothing until the client half-closes. */
+  readonly needsEnd?: boolean
   onMessage(message: Buffer): void
   /** The client has half-closed. */
   onEnd(): void
@@ -81,6 +83,11 @@ export interface MessageStream extends CallContext {
   setPaused(isPaused: boolean): void
   /** The messages delivered so far no longer count against the request budget. */
   release(): void
+  /**
+   * Sets how much memory the receiver keeps for work that waits, beyond what the request budget and claims count. If the server lacks
+   * that memory, the call ends before this returns.
+   */
+  retain(bytes: number): void
   /** Reserves memory for one response. */
   claim(): ResponseClaim
   /** @param onWritten  called when the message has left; possibly never, if the call ends first */
@@ -110,6 +117,9 @@ interface StreamHandlers<Request, Response> {
   /** A handler that returns no promise must call `finish`. */
   readonly bidiStream: (stream: BidiStream<Request, Response>) => Promise<void> | undefined
 }
+
+/** The heap that a waiting message or command takes beside its bytes. */
+export const messageOverheadBytes = 256
 
 /** Handles a method of any kind without the codec. */
 export interface EncodedHandler {

@@ -5,6 +5,8 @@ import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import type { ConnectionOptions } from 'node:tls'
 import type { Env } from '../../common/env.js'
+import { overQuota, Quota } from '../../common/quota.js'
+import type { Client } from '../../common/quota.js'
 import { isRole } from '../../common/roles.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status } from './call.js'
@@ -52,7 +54,7 @@ export class Forwarder {
   readonly #sessions = new Map<string, ClientHttp2Session>()
   #addresses: ReadonlySet<string> = new Set()
   #latest = { atMs: -Infinity, done: Promise.resolve() }
-  #calls = 0
+  readonly #calls = new Quota(callsMax)
 
   constructor(env: Env, lookUp: () => Promise<readonly string[]>, keepAliveMs: number, tls?: ForwarderTls) {
     this.#tls = tls
@@ -62,17 +64,16 @@ export class Forwarder {
   }
 
   /** Never rejects. */
-  async forward(stream: Http2Stream, received: Fields, caller?: Identity): Promise<void> {
+  async forward(stream: Http2Stream, received: Fields, client: Client): Promise<void> {
+    const caller = client.identity
     const { [forwardedHostHeader]: host, ...headers } = Object.fromEntries(received)
     headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
     if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
-    this.#calls++
-    const relay = new Relay(stream, () => { this.#calls-- })
+    const share = this.#calls.take(client)
+    const relay = new Relay(stream, () => { share?.change(-1) })
     const address = String(host)
     try {
-      if (this.#calls > callsMax) {
-        throw new CallError(Status.RESOURCE_EXHAUSTED, `this store already forwards ${callsMax} calls: try again later`)
-      }
+      if (share === undefined) throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(client, 'forwarded calls', callsMax))
       if (!await this.#isStore(address)) {
         throw new CallError(Status.PERMISSION_DENIED,
           `${forwardedHostHeader} "${address}" is not a store of this cluster: use an address that PD returns`)
@@ -157,6 +158,12 @@ class Relay implements StreamListener {
   onData(chunk: Buffer): void { if (!this.#request.write(Buffer.from(chunk))) this.#client.setPaused(true) }
   onEnd(): void { this.#request.end() }
   onWritten(): void { this.#store?.resume() }
+  isStalledSince(): boolean { return this.#store?.isPaused() === true }
+
+  finish(error: unknown): void {
+    endStream(this.#client, error as CallError)
+    this.#store?.destroy()
+  }
 
   onClose(): void {
     this.#store?.destroy()

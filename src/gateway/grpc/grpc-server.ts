@@ -19,6 +19,8 @@ import { methodsOf } from './proto-codec.js'
 import type { Method } from './proto-codec.js'
 import { RequestBudget } from './request-budget.js'
 import { ResponseBudget } from './response-budget.js'
+import { StreamBudgets, StreamMemory } from './stream-memory.js'
+import type { StreamLimits } from './stream-memory.js'
 import { serveStream, serveUnary } from './typed-calls.js'
 import type { StreamHandler, UnaryHandler } from './typed-calls.js'
 import { counting } from './value-count.js'
@@ -33,7 +35,7 @@ export interface LargeRequest {
   readonly bytesMax: number
 }
 
-export interface GrpcServerOptions {
+export interface GrpcServerOptions extends StreamLimits {
   readonly responses?: ResponseBudget
   readonly requestBytesMax?: number
   /** For messages above 16 MiB. */
@@ -49,6 +51,7 @@ export interface GrpcServerOptions {
 export class GrpcServer {
   readonly responses: ResponseBudget
   readonly requests: RequestBudgets
+  readonly streams: StreamBudgets
   readonly #env: Env
   readonly #keepAliveMs: number
   readonly #forwarder: Forwarder | undefined
@@ -63,7 +66,10 @@ export class GrpcServer {
     this.#keepAliveMs = options.keepAliveMs ?? 10_000
     this.#forwarder = options.forwardTo && new Forwarder(env, options.forwardTo, this.#keepAliveMs, options.tls)
     this.responses = responses
-    this.requests = { usual: new RequestBudget(env.clock, requestBytesMax), oversized: new RequestBudget(env.clock, oversizedBytesMax) }
+    this.requests = {
+      usual: new RequestBudget(env.clock, requestBytesMax), oversized: new RequestBudget(env.clock, oversizedBytesMax, false),
+    }
+    this.streams = new StreamBudgets(env.clock, options)
     this.add<HealthService>('grpc.health.v1.Health', {
       Check: ({ service }) => this.#services.has(service) ? Promise.resolve({ status: ServingStatus.SERVING })
         : Promise.reject(new CallError(Status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`)),
@@ -94,10 +100,11 @@ export class GrpcServer {
   accept(socket: Socket): void {
     if (this.#isClosed || socket.destroyed) return void socket.destroy()
     const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
-    const responses = this.responses.open(remote, () => { http2.close() })
-    const connection = { env: this.#env, remote, identity: identityOf(socket), requests: this.requests, responses }
+    const [identity, disconnect] = [identityOf(socket), (): void => { http2.close() }]
+    const responses = this.responses.open({ remote, identity }, disconnect)
+    const connection = { env: this.#env, remote, identity, requests: this.requests, responses }
     const http2: Http2Connection = new Http2Connection(socket, {
-      onRequest: (stream, headers) => { this.#serve(connection, stream, headers) },
+      onRequest: (stream, headers) => { this.#serve(connection, stream, headers, disconnect) },
       onClose: () => {
         stopPinging()
         responses.close()
@@ -111,7 +118,7 @@ export class GrpcServer {
     this.#connections.add(http2)
   }
 
-  #serve(connection: CallConnection, stream: Http2Stream, headers: Fields): void {
+  #serve(connection: CallConnection, stream: Http2Stream, headers: Fields, disconnect: () => void): void {
     if (headers.get('content-type')?.startsWith('application/grpc') !== true) return stream.respond(packFields({ ':status': 415 }), true)
     const path = headers.get(':path') ?? ''
     const handler = this.#handlers.get(path)
@@ -120,8 +127,13 @@ export class GrpcServer {
     // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.
     const denial = handler === undefined && forwarder === undefined ? undefined : identity?.denial(path)
     if (denial !== undefined) return endStream(stream, new CallError(Status.PERMISSION_DENIED, denial))
-    if (forwarder !== undefined) return void forwarder.forward(stream, headers, identity)
     const from = identity === connection.identity ? connection : { ...connection, identity }
+    try {
+      stream.account = new StreamMemory(this.streams, from, stream, disconnect)
+    } catch (error) {
+      return endStream(stream, error as CallError)
+    }
+    if (forwarder !== undefined) return void forwarder.forward(stream, headers, from)
     const call = new Http2Call(from, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
     try {
       if (handler === undefined) throw new CallError(Status.UNIMPLEMENTED, `karst does not implement the method ${path}`)

@@ -55,9 +55,12 @@ export class Http2Call implements MessageStream, StreamListener {
   readonly #reader: MessageReader
   readonly #timer: Timer | undefined
   /** Messages that have not left, oldest first. */
-  readonly #queued: { readonly bytes: number; readonly onWritten: (() => void) | undefined }[] = []
+  readonly #queued: { readonly bytes: number; onWritten: (() => void) | undefined }[] = []
   #receiver: MessageReceiver | undefined
   #abort: AbortController | undefined
+  #isHalfClosed = false
+  /** When the client last read a queued message, or had none to read. */
+  #readAtMs = 0
   #isPaused = false
   #isInputHeld = false
 
@@ -90,11 +93,17 @@ export class Http2Call implements MessageStream, StreamListener {
   metadata(name: string): string | undefined { return this.#headers.get(name) }
   claim(): ResponseClaim { return this.#connection.responses.claim() }
   release(): void { this.#reader.release() }
+  retain(bytes: number): void { this.#stream.retain(bytes) }
   deliver(message: Buffer): void { this.#receiver?.onMessage(message) }
   receive(receiver: MessageReceiver): void { this.#receiver = receiver }
   setPaused(isPaused: boolean): void { this.#stream.setPaused((this.#isPaused = isPaused) || this.#isInputHeld) }
   holdInput(isHeld: boolean): void { this.#stream.setPaused((this.#isInputHeld = isHeld) || this.#isPaused) }
   defer(run: () => void): void { if (!afterDelivery(run)) this.#connection.env.defer(run) }
+
+  isStalledSince(sinceMs: number): boolean {
+    return this.#reader.isInsideMessage || (this.#receiver?.needsEnd === true && !this.#isHalfClosed)
+      || (this.#queued.length > 0 && this.#readAtMs <= sinceMs)
+  }
 
   onData(chunk: Buffer): void {
     try {
@@ -105,6 +114,7 @@ export class Http2Call implements MessageStream, StreamListener {
   }
 
   onEnd(): void {
+    this.#isHalfClosed = true
     try {
       if (this.#reader.isInsideMessage) throw new CallError(Status.INVALID_ARGUMENT, 'the request ends in the middle of a message')
       this.#receiver?.onEnd()
@@ -115,6 +125,7 @@ export class Http2Call implements MessageStream, StreamListener {
 
   onWritten(): void {
     const { bytes, onWritten } = this.#queued.shift()!
+    if (this.#queued.length > 0) this.#readAtMs = this.#connection.env.clock.monotonicMs()
     this.#connection.responses.onRead(bytes)
     onWritten?.()
   }
@@ -134,6 +145,7 @@ export class Http2Call implements MessageStream, StreamListener {
   #write(message: Uint8Array, flags: number, onWritten: (() => void) | undefined): boolean {
     this.#stream.respond(responseHeaders)
     if (!this.#stream.write(message, flags)) return false
+    if (this.#queued.length === 0) this.#readAtMs = this.#connection.env.clock.monotonicMs()
     this.#queued.push({ bytes: message.length, onWritten })
     this.#connection.responses.onSent(message.length)
     return true
@@ -150,6 +162,9 @@ export class Http2Call implements MessageStream, StreamListener {
     this.#timer?.cancel()
     this.#reader.close()
     this.#receiver?.onClose()
+    // The stream stays open until the client ends it, and must not keep the receiver's messages alive.
+    this.#receiver = undefined
+    for (const queued of this.#queued) queued.onWritten = undefined
     this.#abort?.abort()
   }
 }

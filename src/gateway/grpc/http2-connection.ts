@@ -11,6 +11,8 @@ const eventHeadBytes = 16
 const windowBytes = 1 << 20
 /** Per connection, as in TiKV. */
 const streamsMax = 1_024
+/** Two strings and an entry of a map. */
+const fieldOverheadBytes = 96
 
 export interface ConnectionListener {
   /** Set the stream's listener before this returns. */
@@ -86,9 +88,10 @@ export class Http2Connection {
   onEvent(kind: number, streamId: number, start: number, end: number): void {
     if (kind === Event.data) return this.#streams.get(streamId)?.onInput(bytes.subarray(start, end))
     if (kind === Event.request) {
-      const stream = new Http2Stream(this.#id, streamId)
+      const fields = unpackFields(bytes.toString('latin1', start, end))
+      const stream = new Http2Stream(this.#id, streamId, end - start + fields.size * fieldOverheadBytes)
       this.#streams.set(streamId, stream)
-      return this.#listener.onRequest(stream, unpackFields(bytes.toString('latin1', start, end)))
+      return this.#listener.onRequest(stream, fields)
     }
     if (kind === Event.output) return this.#send(bytes.subarray(start, end))
     if (kind === Event.closed) return this.close()

@@ -11,6 +11,17 @@ export interface StreamListener {
   onWritten(): void
   /** Both sides have ended the stream, the client has reset it, or the connection has closed. */
   onClose(): void
+  /** Whether it has been waiting since then for the client to send or to read. */
+  isStalledSince(sinceMs: number): boolean
+  /** Ends the call, because its memory is needed. */
+  finish(error: unknown): void
+}
+
+/** Where a stream counts its memory. */
+export interface StreamAccount {
+  /** May end the call. */
+  setWaiting(bytes: number): void
+  close(): void
 }
 
 /** The flags of `Http2Stream.write`. */
@@ -44,6 +55,7 @@ export function unpackFields(packed: string): Fields {
 /** One request and its response. Without a listener, and after the response has ended, input is discarded. */
 export class Http2Stream {
   listener: StreamListener | undefined
+  account: StreamAccount | undefined
   hasResponded = false
   /** The response has ended, or the stream has closed. Nothing more can be sent. */
   isEnded = false
@@ -52,9 +64,12 @@ export class Http2Stream {
   #isPaused = false
   /** Input that arrived while paused, at most one flow-control window. */
   readonly #held: (Buffer | 'end')[] = []
+  #heldBytes = 0
+  #retainedBytes = 0
   #consumedBytes = 0
 
-  constructor(connection: number, id: number) {
+  /** @param fieldBytes  the memory of the request's header fields */
+  constructor(connection: number, id: number, readonly fieldBytes: number) {
     this.#connection = connection
     this.#id = id
   }
@@ -83,6 +98,7 @@ export class Http2Stream {
   #discardInput(): void {
     this.isEnded = true
     this.#isPaused = false
+    this.#retainedBytes = 0
     this.#resume()
   }
 
@@ -93,15 +109,33 @@ export class Http2Stream {
     if (!isPaused && this.#held.length > 0) queueMicrotask(() => { this.#resume() })
   }
 
-  #resume(): void { while (!this.#isPaused && this.#held.length > 0) this.#deliver(this.#held.shift()!) }
+  /** See `MessageStream.retain`. */
+  retain(bytes: number): void {
+    if (bytes === this.#retainedBytes || this.isEnded) return
+    this.#retainedBytes = bytes
+    this.#count()
+  }
+
+  #count(): void { this.account?.setWaiting(this.#heldBytes + this.#retainedBytes) }
+
+  #resume(): void {
+    while (!this.#isPaused && this.#held.length > 0) {
+      const input = this.#held.shift()!
+      if (input !== 'end') this.#heldBytes -= input.length
+      this.#deliver(input)
+    }
+    this.#count()
+  }
 
   onInput(input: Buffer | 'end'): void {
     const held = this.#held
     if (!this.#isPaused && held.length === 0) return this.#deliver(input)
     const last = held.at(-1)
-    if (input === 'end') held.push(input)
-    else if (last === undefined || last === 'end' || last.length >= heldPieceBytes) held.push(Buffer.from(input))
+    if (input === 'end') return void held.push(input)
+    if (last === undefined || last === 'end' || last.length >= heldPieceBytes) held.push(Buffer.from(input))
     else held[held.length - 1] = Buffer.concat([last, input])
+    this.#heldBytes += input.length
+    this.#count()
   }
 
   #deliver(input: Buffer | 'end'): void {
@@ -118,6 +152,8 @@ export class Http2Stream {
   onClosed(): void {
     this.isEnded = true
     this.#held.length = 0
+    this.account?.close()
+    this.account = undefined
     this.listener?.onClose()
   }
 }

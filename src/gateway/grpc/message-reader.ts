@@ -165,8 +165,8 @@ export class MessageReader {
   }
 
   release(): void {
-    this.#budgets.usual.release(this.#usualBytes)
-    this.#budgets.oversized.release(this.#oversizedBytes)
+    this.#budgets.usual.release(this.#call, this.#usualBytes)
+    this.#budgets.oversized.release(this.#call, this.#oversizedBytes)
     this.#usualBytes = this.#oversizedBytes = 0
   }
 

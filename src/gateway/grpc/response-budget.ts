@@ -1,4 +1,6 @@
 import type { Env } from '../../common/env.js'
+import { shareOf } from '../../common/quota.js'
+import type { Client, Share } from '../../common/quota.js'
 import { ResponseMemory } from '../../transport/response-memory.js'
 
 /** For all clients of a server together. */
@@ -33,8 +35,8 @@ export class ResponseBudget {
 
   get heldBytes(): number { return this.memory.heldBytes }
 
-  open(remote: string, disconnect: () => void): ResponseAccount {
-    const account = new ResponseAccount(this, remote, disconnect)
+  open(client: Client, disconnect: () => void): ResponseAccount {
+    const account = new ResponseAccount(this, client, disconnect)
     this.accounts.add(account)
     return account
   }
@@ -51,16 +53,28 @@ export class ResponseBudget {
     return true
   }
 
-  /** For when responses without a claim have used up the memory. */
-  evictLargest(): void {
+  /** A certificate below admin cannot keep the place of the oversized response from an admin. @returns whether it was freed */
+  freeOversizedFor(account: ResponseAccount): boolean {
+    const holder = this.oversized
+    if (account.share !== undefined || !(holder instanceof ResponseAccount) || holder.share === undefined) return false
+    holder.evict()
+    return true
+  }
+
+  /** For when responses without a claim have used up the memory. @param share  only among the connections of this certificate */
+  evictLargest(share?: Share): void {
     let largest: ResponseAccount | undefined
-    for (const account of this.accounts) if (account.unreadBytes > (largest?.unreadBytes ?? 0)) largest = account
+    for (const account of this.accounts) {
+      if ((share === undefined || account.share === share) && account.unreadBytes > (largest?.unreadBytes ?? 0)) largest = account
+    }
     largest?.evict()
   }
 }
 
 /** One connection's part of the budget. */
 export class ResponseAccount {
+  /** Of its certificate, if that is below admin. */
+  readonly share: Share | undefined
   unreadBytes = 0
   /** When the client last read something, or had nothing to read. */
   #movedAtMs = 0
@@ -73,9 +87,10 @@ export class ResponseAccount {
   #heldBytes = 0
   #isClosed = false
 
-  constructor(budget: ResponseBudget, remote: string, disconnect: () => void) {
+  constructor(budget: ResponseBudget, client: Client, disconnect: () => void) {
+    this.share = budget.memory.open(client)
     this.#budget = budget
-    this.#remote = remote
+    this.#remote = client.remote
     this.#disconnect = disconnect
   }
 
@@ -88,9 +103,9 @@ export class ResponseAccount {
     // Responses for a closed connection are dropped, not kept.
     if (this.#isClosed) return true
     const { memory } = this.#budget
-    if (!memory.tryTake(this.#heldBytes, bytes)) {
+    if (!memory.tryTake(this.#heldBytes, bytes, this.share)) {
       this.#budget.evictStalled()
-      if (this.#isClosed || !memory.tryTake(this.#heldBytes, bytes)) return false
+      if (this.#isClosed || !memory.tryTake(this.#heldBytes, bytes, this.share)) return false
     }
     this.#heldBytes += bytes
     return true
@@ -99,7 +114,7 @@ export class ResponseAccount {
   change(bytes: number): void {
     if (this.#isClosed) return
     this.#heldBytes += bytes
-    this.#budget.memory.change(bytes)
+    this.#budget.memory.change(bytes, this.share)
   }
 
   onSent(bytes: number): void {
@@ -108,6 +123,8 @@ export class ResponseAccount {
     this.unreadBytes += bytes
     if (!this.#isClosed && budget.holdOversized(this, bytes)) this.#oversizedBytes = bytes
     else this.change(bytes)
+    // Only responses without a claim can take a certificate that far.
+    if (this.share !== undefined && this.share.held > shareOf(this.share.quota.max)) budget.evictLargest(this.share)
     if (budget.memory.isFull) budget.evictStalled()
     if (budget.memory.isFull) budget.evictLargest()
   }
@@ -131,6 +148,7 @@ export class ResponseAccount {
   }
 
   close(): void {
+    if (!this.#isClosed) this.share?.close()
     this.change(-this.#heldBytes)
     this.#dropOversized()
     this.#isClosed = true
@@ -162,7 +180,9 @@ export class ResponseClaim {
     if (budget.oversized !== this) {
       if (bytes > budget.usualBytesMax) budget.evictStalled()
       if (budget.holdOversized(this, bytes)) this.#account.change(-this.#bytes)
-      else if (!this.#account.take(more)) return false
+      else if (!this.#account.take(more)) {
+        return bytes > budget.usualBytesMax && budget.freeOversizedFor(this.#account) && this.reach(bytes)
+      }
     }
     this.#bytes = bytes
     return true

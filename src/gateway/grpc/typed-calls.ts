@@ -1,6 +1,6 @@
 /** Runs the typed handlers of call.ts on streams of encoded messages. */
 import type { Clock } from '../../common/env.js'
-import { CallError, decoded, Status } from './call.js'
+import { CallError, decoded, messageOverheadBytes, Status } from './call.js'
 import type { BidiStream, Caller, MessageReceiver, MessageStream } from './call.js'
 import type { Method, Sent } from './proto-codec.js'
 
@@ -12,19 +12,35 @@ const queuedBytesMax = 64 << 10
 
 const noRequest = (): CallError => new CallError(Status.INVALID_ARGUMENT, 'the call has no request message: send exactly one')
 
+/** A shorter message is covered by the memory that is counted for its call, and a longer one by the request budget. */
+const [shortBytesMax, frameBytesMax] = [1 << 10, 16 << 10]
+
+/** A message that arrived in one piece is a view, and would keep all input of its event-loop iteration alive. */
+function detached(message: Buffer): Buffer {
+  if (message.length === message.buffer.byteLength || message.length > frameBytesMax) return message
+  const copy = Buffer.allocUnsafeSlow(message.length)
+  copy.set(message)
+  return copy
+}
+
 /** Runs `serve` once the only request of the call is complete. */
 function onRequest(call: MessageStream, serve: (message: Buffer) => Promise<void>, onClose = (): void => {}): void {
   let request: Buffer | undefined
   call.receive({
+    needsEnd: true,
     onMessage: message => {
       if (request !== undefined) throw new CallError(Status.INVALID_ARGUMENT, 'the call has several request messages: send exactly one')
-      request = message
+      request = detached(message)
+      if (message.length > shortBytesMax && message.length <= frameBytesMax) call.retain(message.length)
     },
     onEnd: () => {
       if (request === undefined) throw noRequest()
       finishAfter(call, serve(request))
     },
-    onClose,
+    onClose: () => {
+      request = undefined
+      onClose()
+    },
   })
 }
 
@@ -34,6 +50,7 @@ function finishAfter(call: MessageStream, handled: Promise<unknown>): void {
 
 export function serveUnary(clock: Clock, { request, response }: Method, handler: UnaryHandler, call: MessageStream): void {
   onRequest(call, async message => {
+    call.retain(0)
     const claim = call.claim()
     let encoded: Buffer
     try {
@@ -65,6 +82,8 @@ export function serveStream(method: Method, handler: StreamHandler, call: Messag
 class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
   readonly #method: Method
   readonly #received: Buffer[] = []
+  /** Since `#received` was last empty. */
+  #receivedBytes = 0
   #isHalfClosed = false
   #wakeReader: (() => void) | undefined
   #queuedBytes = 0
@@ -73,8 +92,10 @@ class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
   constructor(method: Method, readonly call: MessageStream) { this.#method = method }
 
   onMessage(message: Buffer): void {
-    this.#received.push(message)
+    this.#received.push(detached(message))
+    this.#receivedBytes += messageOverheadBytes + (message.length > frameBytesMax ? 0 : message.length)
     if (this.#received.length > 1) this.call.setPaused(true)
+    if (this.#receivedBytes > shortBytesMax) this.call.retain(this.#receivedBytes)
     this.#wakeReader?.()
   }
 
@@ -84,6 +105,7 @@ class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
   }
 
   onClose(): void {
+    this.#received.length = 0
     this.#wakeReader?.()
     this.#wakeSenders()
   }
@@ -96,6 +118,7 @@ class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
       else if (this.#isHalfClosed) return
       else {
         this.call.release()
+        this.call.retain(this.#receivedBytes = 0)
         this.call.setPaused(false)
         await new Promise<void>(resolve => { this.#wakeReader = resolve })
       }

@@ -4,7 +4,7 @@ import { commandsOf, encodeAnswers, undeclaredResponse } from './batch-message.j
 import type { CommandId, CommandResponse, UnparsedCommand } from './batch-message.js'
 import type { BatchedRequest, TikvService } from '../generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
-import { decoded, Status, statusOf } from '../grpc/call.js'
+import { decoded, messageOverheadBytes, Status, statusOf } from '../grpc/call.js'
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import { counting } from '../grpc/value-count.js'
@@ -42,6 +42,8 @@ const responseBytesMax = 2 << 20
 /** Of the commands that one stream runs at a time. Further commands wait. */
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
+/** Of the buffer in which the addon delivers input. */
+const chunkBytesMax = 128 << 10
 
 export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler =>
   ({ messageBytesMax: batchBytesMax, serve: stream => { stream.receive(new BatchStream(env, commands, points, stream)) } })
@@ -94,6 +96,12 @@ class BatchStream implements MessageReceiver {
   get #isOver(): boolean { return this.#stream.isEnded }
   get #isFull(): boolean { return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax }
 
+  /** Waiting commands, with the chunk of input that they are views of, and responses behind one that the client has not read. */
+  get #waitingBytes(): number {
+    const unread = this.#isWriting ? this.#answers.length : 0
+    return (this.#waiting.length + unread) * messageOverheadBytes + (this.#waiting.length > 0 ? chunkBytesMax : 0)
+  }
+
   /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
   #goOn(): void {
     while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) this.#run(this.#waiting[this.#started++]!)
@@ -103,6 +111,7 @@ class BatchStream implements MessageReceiver {
       this.#stream.release()
     }
     this.#stream.setPaused(this.#isFull)
+    this.#stream.retain(this.#waitingBytes)
     if (this.#isHalfClosed && this.#running === 0) this.#stream.finish()
   }
 

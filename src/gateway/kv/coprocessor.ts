@@ -36,7 +36,7 @@ export function coprocessorCommands(calls: StoreCalls, service: Coprocessor | un
     const pending = call && cancels.of(call)
     const entry = { cancel: (): void => undefined }
     pending?.add(entry)
-    entry.cancel = service.run(request, result => {
+    entry.cancel = service.run({ ...request, client: call }, result => {
       pending?.delete(entry)
       resolve(result)
     })

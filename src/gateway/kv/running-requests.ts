@@ -1,3 +1,4 @@
+import { Quota } from '../../common/quota.js'
 import type { Caller } from '../grpc/call.js'
 
 /** What a request costs beside its bytes. */
@@ -5,17 +6,14 @@ const overheadBytes = 4 << 10
 
 /** The memory of the requests that a store is running, for all clients together. */
 export class RunningRequests {
-  readonly #bytesMax: number
-  #bytes = 0
+  readonly #quota: Quota
 
-  constructor(bytesMax: number) { this.#bytesMax = bytesMax }
+  constructor(bytesMax: number) { this.#quota = new Quota(bytesMax) }
 
   /** @returns false: there is no memory for the request or its response. Otherwise call `leave`. */
-  enter({ bytes, claim }: Caller): boolean {
-    if (this.#bytes + bytes + overheadBytes > this.#bytesMax || claim?.isRefused === true) return false
-    this.#bytes += bytes + overheadBytes
-    return true
+  enter(caller: Caller): boolean {
+    return caller.claim?.isRefused !== true && this.#quota.take(caller.call ?? caller, caller.bytes + overheadBytes) !== undefined
   }
 
-  leave({ bytes }: Caller): void { this.#bytes -= bytes + overheadBytes }
+  leave(caller: Caller): void { this.#quota.release(caller.call ?? caller, caller.bytes + overheadBytes) }
 }

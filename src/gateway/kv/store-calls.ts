@@ -42,8 +42,10 @@ export interface StoreCallsOptions {
 export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
 
 /** No fallback to two-phase commit: not every client checks whether it happened. */
-export const rpcOf = ({ remote, arrivedAtMs }: Caller): RpcHandlerContext =>
-  ({ remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true, isUnpaged: true })
+export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
+  remote, identity: call?.identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true,
+  isUnpaged: true,
+})
 
 /** Since the request arrived. */
 export const elapsedNs = ({ clock }: Env, { arrivedAtMs }: Caller): number => Math.round((clock.monotonicMs() - arrivedAtMs) * 1e6)

@@ -1,10 +1,11 @@
 import type { Env } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
 import { physicalOf, tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { TsoRequest, TsoResponse } from '../generated/pdpb.js'
-import { CallError, decoded, Status } from '../grpc/call.js'
+import { CallError, decoded, messageOverheadBytes, Status } from '../grpc/call.js'
 import type { EncodedHandler, MessageReceiver, MessageStream } from '../grpc/call.js'
 import { codecOf } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
@@ -13,6 +14,10 @@ import { callErrorOf, checkCluster } from './pd-calls.js'
 const logicalMask = (1n << tsLogicalBits) - 1n
 const requests = codecOf<TsoRequest>('pdpb.TsoRequest')
 const responses = codecOf<TsoResponse>('pdpb.TsoResponse')
+const retryMs = 250
+
+/** PD is also busy while it waits for the stores after a restart. */
+const isThrottled = (error: ServerError): boolean => error.kind === 'ServerIsBusy' && error.reason.includes('timestamps')
 
 export interface TsoSources {
   readonly env: Env
@@ -65,6 +70,8 @@ class TsoStream implements MessageReceiver {
     this.#isServing = false
     this.#call.setPaused(this.#waiting.length > 0)
     if (this.#waiting.length === 0) this.#call.release()
+    // Waiting messages are views of one chunk of input.
+    this.#call.retain(this.#waiting.length * messageOverheadBytes + (this.#waiting[0]?.buffer.byteLength ?? 0))
     if (this.#isHalfClosed && !this.#isBusy) this.#call.finish()
   }
 
@@ -78,10 +85,18 @@ class TsoStream implements MessageReceiver {
     this.#isBusy = true
     // `pd` learns the cluster's id with its first request to the leader.
     if (ownTso === undefined || pd.clusterId === 0n) return this.#forward(request)
+    const { remote, identity } = this.#call
     ownTso({ count }, result => {
       if (result.ok) this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
+      // Forwarding would run the request under this member's quota.
+      else if (isThrottled(result.error)) this.#retry(request)
       else this.#forward(request)
-    }, { remote: this.#call.remote, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() })
+    }, { remote, identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() })
+  }
+
+  /** As with TiKV's PD, a client that requests too many timestamps waits. */
+  #retry(request: TsoRequest): void {
+    this.#sources.env.setTimer(retryMs, () => { if (!this.#call.isEnded) this.#start(request) })
   }
 
   #forward(request: TsoRequest): void {

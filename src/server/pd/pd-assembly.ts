@@ -16,6 +16,7 @@ import { ownFeatures, spoken } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import { Closers } from '../process/closers.js'
 import { withoutScheme } from '../config/fields.js'
+import { BarrierQuota } from './barrier-quota.js'
 import { GcRequests } from './gc-requests.js'
 import { RequestTimings } from '../metrics/request-timings.js'
 import { memberRequests, pdRequests, RpcEndpoint } from '../network/rpc-endpoint.js'
@@ -25,6 +26,8 @@ export interface PdPlace {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly budgets?: ServerBudgets
+  /** The names of the certificates below admin. */
+  readonly limitedNames?: readonly string[]
   /** Opens the client ports. Default: the network of `env`. */
   readonly clientNetwork?: Pick<Network, 'listen'>
   /** The simulator's wire is worse than the one that it stands on. */
@@ -117,8 +120,10 @@ export class PdAssembly {
     const gc = new GcRequests(this.node!, this.openLockCleaner)
     this.#closers.add(() => { gc.close() })
     const { handlers } = this.node!.server
+    const owners = (): readonly string[] => this.node!.leadership?.gc.owners ?? []
+    const setBarrier = new BarrierQuota(this.#place.limitedNames ?? []).guard(owners, handlers.SetGcBarrier!)
     const SetGcBarrier: RpcHandlers['SetGcBarrier'] = (request, respond, context) => {
-      handlers.SetGcBarrier!({ ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner }, respond, context)
+      setBarrier({ ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner }, respond, context)
     }
     for (const one of [this.#clients, this.#members]) one.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
   }

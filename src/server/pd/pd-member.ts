@@ -94,6 +94,7 @@ export class PdProcess implements PdFace {
     this.#closeEnv = close
     this.#closers.add(close)
     this.#assembly = new PdAssembly({
+      limitedNames: options.tls === undefined ? [] : [...options.tls.names['read-only'], ...options.tls.names['read-write']],
       env, secret: options.secret, budgets: options.settings.budgets, clientNetwork: this.#ports, onSuperseded: () => {
         options.onFatal(new StartupError('memberRefused', `${this.name} has since been started from another copy of this folder: the `
           + 'other members now ignore this process. Remove this folder'))

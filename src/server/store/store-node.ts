@@ -27,6 +27,7 @@ import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
+import { withRoleLimits } from './role-limits.js'
 import { StoreAssembly } from './store-assembly.js'
 import type { StoreFaults } from './store-faults.js'
 import { supersededError, tombstoneError } from './store-join.js'
@@ -209,8 +210,10 @@ export class StoreNode implements StoreFace {
     const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
     this.#closers.add(() => coprocessor.close())
     assembly.vitals.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
+    const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly.listen(settings.address, {
-      handlers: { SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor) }, budgets: settings.budgets,
+      handlers: { ...handlers, SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor) },
+      budgets: settings.budgets,
     }).catch((error: unknown) => {
       throw new StartupError('addressInUse', `${(error as Error).message}. If another store runs here, give this one its own --addr `
         + '(port 0 takes any free one).', { cause: error })
@@ -218,7 +221,7 @@ export class StoreNode implements StoreFace {
     const server = this.#server
     this.#closers.add(() => { server.close() })
     const grpc = this.#grpc = new StoreGrpc({
-      env: this.env, handlers: assembly.handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
+      env: this.env, handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
       name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
       folder: this.#storage?.folder,
     }, this.#keeper?.standardView)

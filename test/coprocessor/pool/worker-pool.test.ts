@@ -30,7 +30,7 @@ t.teardown(async () => {
   await bed.close()
 })
 
-function start(type: number, rows = 10): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
+function start(type: number, rows = 10, remote?: string): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
   const codec = KeyCodec.unprefixed
   const spec = {
     program: { format: 'tipb', type, bytes: emptyBytes }, at: latest, layout: codec.layout, snapshot: snapshot.shared, pagingSize: 0,
@@ -39,6 +39,7 @@ function start(type: number, rows = 10): { readonly cancel: (() => void) | undef
   let cancel: (() => void) | undefined
   const outcome = new Promise<string>(resolve => {
     cancel = pool.submit({
+      client: remote === undefined ? undefined : { remote },
       spec, done: one => { resolve(one.kind === 'data' ? Buffer.from(one.data).toString() : 'reason' in one ? one.reason : one.kind) },
     })
   })
@@ -71,6 +72,14 @@ void t.test('a full pool refuses a task, and queued tasks can be cancelled', asy
   for (const { cancel } of endless) cancel!()
   await tasks(0, 0)
   t.equal(await start(TestProgram.count).outcome, '10')
+})
+
+void t.test('one client cannot fill the pool', async t => {
+  const endless = Array.from({ length: settings.tasksMax }, () => start(TestProgram.yieldForever, 10, 'greedy'))
+  t.equal(endless.filter(({ cancel }) => cancel !== undefined).length, 18)
+  t.equal(await start(TestProgram.count, 10, 'other').outcome, '10')
+  for (const { cancel } of endless) cancel?.()
+  await tasks(0, 0)
 })
 
 void t.test('a crash fails only the task that caused it', async t => {

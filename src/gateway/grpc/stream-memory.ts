@@ -1,0 +1,86 @@
+import type { Clock } from '../../common/env.js'
+import { isLimited, overQuota, Quota } from '../../common/quota.js'
+import type { Client, Share } from '../../common/quota.js'
+import type { Identity } from '../../common/roles.js'
+import { CallError, Status } from './call.js'
+import type { Http2Stream, StreamAccount } from './http2-stream.js'
+import { RequestBudget } from './request-budget.js'
+import type { BudgetedCall } from './request-budget.js'
+
+/** The objects of one call, here and in libnghttp2, with a short request. */
+const callBytes = 4 << 10
+/** PD's gateway sends the requests of all its clients on one connection, which carries this many. */
+const limitedCallsMax = 16_384
+
+export interface StreamLimits {
+  /** For calls and their header fields. */
+  readonly openBytesMax?: number
+  /** For input that waits for a paused call. */
+  readonly waitingBytesMax?: number
+}
+
+/** What the streams of all connections hold besides request messages and responses. */
+export class StreamBudgets {
+  readonly open: RequestBudget
+  readonly waiting: RequestBudget
+  /** The calls of certificates below admin. */
+  readonly limitedCalls = new Quota(limitedCallsMax)
+
+  constructor(clock: Clock, { openBytesMax = 256 << 20, waitingBytesMax = 128 << 20 }: StreamLimits) {
+    this.open = new RequestBudget(clock, openBytesMax)
+    this.waiting = new RequestBudget(clock, waitingBytesMax)
+  }
+}
+
+/** One stream's part of them, until the stream closes. That may be long after its call has ended. */
+export class StreamMemory implements BudgetedCall, StreamAccount {
+  readonly remote: string
+  readonly identity: Identity | undefined
+  readonly #budgets: StreamBudgets
+  readonly #stream: Http2Stream
+  readonly #opened: BudgetedCall
+  readonly #share: Share | undefined
+  #waitingBytes = 0
+
+  /** @param disconnect  the only way to close a stream whose client neither sends nor reads @throws CallError */
+  constructor(budgets: StreamBudgets, { remote, identity }: Client, stream: Http2Stream, disconnect: () => void) {
+    this.remote = remote
+    this.identity = identity
+    this.#budgets = budgets
+    this.#stream = stream
+    this.#opened = { remote, identity, isStalledSince: isNever, finish: disconnect }
+    budgets.open.take(this.#opened, callBytes + stream.fieldBytes)
+    if (!isLimited(this)) return
+    this.#share = budgets.limitedCalls.take(this)
+    if (this.#share !== undefined) return
+    this.close()
+    throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(this, 'open calls', limitedCallsMax))
+  }
+
+  isStalledSince(sinceMs: number): boolean { return this.#stream.listener?.isStalledSince(sinceMs) ?? true }
+
+  finish(error: unknown): void {
+    this.setWaiting(0)
+    this.#stream.listener?.finish(error)
+  }
+
+  /** Ends the call if there is no memory. */
+  setWaiting(bytes: number): void {
+    const more = bytes - this.#waitingBytes
+    this.#waitingBytes = bytes
+    if (more <= 0) return this.#budgets.waiting.release(this, -more)
+    try {
+      this.#budgets.waiting.take(this, more)
+    } catch (error) {
+      this.finish(error)
+    }
+  }
+
+  close(): void {
+    this.setWaiting(0)
+    this.#budgets.open.release(this.#opened)
+    this.#share?.change(-1)
+  }
+}
+
+const isNever = (): boolean => false

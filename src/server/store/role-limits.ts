@@ -1,0 +1,62 @@
+/** What a store requires of certificates below admin beyond the route table (common/roles.ts), on both protocols. */
+import { compareBytes, prefixEnd, startsWith, utf8 } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import { isLimited, overQuota, Quota } from '../../common/quota.js'
+import { err } from '../../common/result.js'
+import { metadataKeyspace, metadataPrefixes } from '../../gateway/pd/metadata-store.js'
+import { keyspaceOf, wireKey } from '../../rawkv/codec.js'
+import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { Requests, RpcName } from '../../wire/messages.js'
+
+/** PD's records, and those of tools such as restore. Other keys of that keyspace belong to applications. */
+const reservedPrefixes = [...metadataPrefixes, 'karst-'].map(prefix => wireKey(metadataKeyspace, utf8(prefix)))
+const reservedRoute = `a write to the cluster's own keys in keyspace ${metadataKeyspace}`
+
+const isReserved = (key: Uint8Array): boolean => key[1] === 0xff && reservedPrefixes.some(prefix => startsWith(key, prefix))
+const hasReservedKey = ({ key }: { readonly key: Uint8Array }): boolean => isReserved(key)
+
+const writesReserved: { readonly [N in RpcName]?: (request: Requests[N]) => boolean } = {
+  RawPut: hasReservedKey, RawDelete: hasReservedKey, RawCas: hasReservedKey,
+  RawBatchPut: ({ pairs }) => pairs.some(hasReservedKey), RawBatchDelete: ({ keys }) => keys.some(isReserved),
+  // No raw range leaves the keyspace of its start.
+  RawDeleteRange: ({ start, end }) => keyspaceOf(start) === metadataKeyspace
+    && reservedPrefixes.some(prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0)),
+  // Transactional values share a column family with raw ones.
+  KvPrewrite: ({ mutations }) => mutations.some(hasReservedKey), KvFlush: ({ mutations }) => mutations.some(hasReservedKey),
+  KvPessimisticLock: ({ keys }) => keys.some(hasReservedKey),
+}
+
+/** The size of the store's tables of watch polls, and of transactional commands with their lock waits. */
+const tableSize = 65_536
+const tables: Readonly<Record<string, readonly RpcName[]>> = {
+  'open watch requests': ['KvWatch'],
+  'transactional commands': [
+    'KvPrewrite', 'KvFlush', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvPessimisticLock', 'KvPessimisticRollback', 'KvResolveLock',
+    'KvTxnHeartBeat', 'KvCheckTxnStatus', 'KvCheckSecondaryLocks',
+  ],
+}
+
+/** A single connection cannot fill these tables, because it runs fewer requests at a time. The connections of a certificate could. */
+export function withRoleLimits(handlers: RpcHandlers, size = tableSize): RpcHandlers {
+  const quotas = Object.entries(tables).map(([what, names]) => ({ what, names, quota: new Quota(size) }))
+  const limited = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
+    const isDenied = writesReserved[name] as ((request: Requests[RpcName]) => boolean) | undefined
+    const table = quotas.find(({ names }) => names.includes(name))
+    if (isDenied === undefined && table === undefined) return handler
+    return (request, respond, rpc) => {
+      if (!isLimited(rpc)) return handler(request, respond, rpc)
+      const denial = isDenied?.(request) === true ? rpc.identity?.denial(reservedRoute) : undefined
+      if (denial !== undefined) return respond(err<ServerError>({ kind: 'PermissionDenied', reason: denial }))
+      if (table === undefined) return handler(request, respond, rpc)
+      const share = table.quota.take(rpc)
+      if (share === undefined) {
+        return respond(err<ServerError>({ kind: 'ServerIsBusy', reason: overQuota(rpc, table.what, size), backoffMs: 200 }))
+      }
+      handler(request, result => {
+        share.change(-1)
+        respond(result)
+      }, rpc)
+    }
+  }
+  return Object.fromEntries(Object.entries(handlers).map(([name, run]) => [name, limited(name as RpcName, run as RpcHandler<RpcName>)]))
+}
