@@ -24,7 +24,7 @@ export interface RouterParts {
   readonly labels?: Labels | undefined
 }
 
-/** All that finds the way to regions; whoever closes the pool closes it. */
+/** Assembles the routing components. Closing the pool closes all of them. */
 export function openRouter(parts: RouterParts): { readonly pool: StorePool; readonly router: Router } {
   const { env, pd, openChannel, aborts, labels = {} } = parts
   const cache = new RegionCache()

@@ -11,17 +11,17 @@ const prefixBytes = 4
 const isTidbBoundary = (key: Uint8Array): boolean =>
   key[0] === 0x6d || key[0] === 0x74 || (key.length === 1 && (key[0] === 0x6e || key[0] === 0x75))
 
-/** @returns the engine key of a row, which may have a timestamp behind it; undefined: regions cannot meet there */
+/** Strips any timestamp from a row's key. @returns the engine key, or undefined if it is not a valid region boundary */
 export function boundaryOf(row: Uint8Array, allowsTidb = false): Uint8Array | undefined {
   const key = row.subarray(0, decodeBytes(row)?.taken ?? 0)
   return boundaryMistake(key, allowsTidb) === undefined ? key : undefined
 }
 
 /**
- * May regions meet at this engine key? Clients decode boundaries and go on from there, so each must be the encoding of what a
- * key can be, or of a keyspace's beginning: a boundary that is none stays for ever.
- * @param allowsTidb  whether the cluster feature `tidbBoundaries` is on
- * @returns what is wrong with it
+ * Validates a region boundary. Clients decode boundaries and continue from them, so each must encode a valid key or the start
+ * of a keyspace. An invalid boundary would stay forever.
+ * @param allowsTidb  whether the cluster feature `tidbBoundaries` is enabled
+ * @returns the reason if it is invalid
  */
 export function boundaryMistake(engineKey: Uint8Array, allowsTidb = false): string | undefined {
   const decoded = decodeBytes(engineKey)

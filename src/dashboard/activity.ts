@@ -29,7 +29,7 @@ function totals(sample: Sample | undefined, isWanted: (kind: string) => boolean)
   }
 }
 
-/** @param before  undefined: since the node started */
+/** @param before  undefined means since the node started */
 export function outcomesSince(now: Sample, before: Sample | undefined, isWanted: (kind: string) => boolean): Outcomes {
   const [last, first] = [totals(now, isWanted), totals(before, isWanted)]
   const all = bucketsSince(last.all, first.all)
@@ -38,7 +38,7 @@ export function outcomesSince(now: Sample, before: Sample | undefined, isWanted:
   return { all, ok: okCount === 0 ? [] : bucketsSince(last.ok, first.ok), okCount, failedCount }
 }
 
-/** A count that went back means a restart. */
+/** A counter that decreased means that the node restarted. */
 const countSince = (now: number, before = 0): number => now < before ? now : now - before
 
 export interface CoprocessorRates {

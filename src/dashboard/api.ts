@@ -77,7 +77,7 @@ export interface Cause {
   /** The number of regions, stores or members that are affected. */
   readonly count: number
   readonly text: string
-  /** Some keys cannot be read or written. */
+  /** Whether some keys cannot be read or written. */
   readonly isOutage: boolean
   /** A few of the affected regions. */
   readonly regionIds: readonly number[]

@@ -49,7 +49,7 @@ export function causesOf({ health, availability: { unavailable, underReplicated,
 }
 
 function otherCauses(health: ClusterHealth, silent: ReadonlySet<number>): (readonly [kind: string, count: number, text: string])[] {
-  // What a silent store last said about its disk or clock is no longer known to be true.
+  // Drop the disk and clock problems of an unresponsive store, because its last report may be out of date.
   const problems = health.problems.filter(({ kind, subject }) => !covered.includes(kind) && !(kind in storeKinds && silent.has(subject)))
   // PD lists only its first problems, but counts all regions.
   const counted: Readonly<Record<string, number>> = {

@@ -11,21 +11,21 @@ import { Survey } from './survey.js'
 import type { DashboardPort } from './survey.js'
 import { explanationOf, heatMapOf, periodOf, regionMapOf } from './views.js'
 
-/** An overview grows with the stores, and so does the time between two. */
+/** The overview's cost grows with the number of stores, so its refresh interval does too. */
 const refreshMsMin = 1_500
 const refreshMsPerStore = 15
-/** Different questions whose answers are kept. */
+/** Maximum number of cached responses. */
 const answersMax = 16
 /** How long a response about one node or region is shared. */
 const liveMs = 500
 
-/** The data of the page and of `karst top`. Viewers share answers, so a second one costs PD little more than its HTTP. */
+/** Serves the data of the dashboard page and `karst top`. Responses are cached, so each further viewer costs PD little more than HTTP. */
 export class Dashboard {
   readonly #port: DashboardPort
   readonly #readings = new Readings()
   readonly #answers = new Map<string, { readonly json: Promise<Uint8Array>; untilMs: number }>()
   #survey: Survey | undefined
-  /** The last of the survey's rounds, which wait for each other. */
+  /** The most recent polling round. Rounds are chained, so that they never overlap. */
   #round = Promise.resolve()
   #roundAtMs = -Infinity
   #timer: Timer
@@ -38,7 +38,7 @@ export class Dashboard {
   get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
   get #refreshMs(): number { return Math.max(refreshMsMin, refreshMsPerStore * (this.#survey?.probes.size ?? 0)) }
 
-  /** @returns JSON, as api.ts has it; undefined: this member does not lead. Rejects with ApiError */
+  /** @returns JSON in the types of api.ts, or undefined if this member is not the leader. Rejects with ApiError. */
   async answer(path: string, query: URLSearchParams): Promise<Uint8Array | undefined> {
     const survey = this.#currentSurvey()
     if (survey === undefined) return undefined
@@ -66,7 +66,7 @@ export class Dashboard {
     const json = Promise.resolve(make()).then(value => utf8(JSON.stringify(value)))
       .finally(() => { answer.untilMs = this.#nowMs + (forMs ?? this.#refreshMs) })
     const answer = { json, untilMs: Infinity }
-    // The overview is always kept: it is what bounds the questions to stores.
+    // Always cache the overview, because that is what limits how often stores are polled.
     if (this.#answers.size < answersMax || question === 'overview') this.#answers.set(question, answer)
     return json
   }
@@ -81,7 +81,7 @@ export class Dashboard {
     return { ...overviewOf(this.#port, survey), refreshMs: this.#refreshMs, latest: this.#readings.latest }
   }
 
-  /** Never rejects: whatever goes wrong with figures for people, PD goes on. */
+  /** Queues a polling round. Never rejects, because a failure in monitoring must not stop PD. */
   #nextRound(survey: Survey, purpose: 'viewer' | 'history'): Promise<void> {
     this.#roundAtMs = this.#nowMs
     return this.#round = this.#round.then(() => survey === this.#survey ? survey.round(purpose) : undefined)

@@ -1,7 +1,7 @@
 /** Formats figures and untrusted text, the same way on the page and in a terminal. */
 import type { KeyLabel, Overview, RangeLabel, SlowRow, StoreRow } from './api.js'
 
-/** To three digits. */
+/** Rounds to three significant digits, or to an integer from 100 on. */
 export const rounded = (value: number): number => value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
 
 function scaled(value: number, base: number, units: readonly string[]): string {
@@ -21,7 +21,7 @@ export function durationText(ms: number | null = null): string {
 export const agoText = (ms: number): string => ms < 1_000 ? 'now' : `${durationText(ms - ms % 1_000)} ago`
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
 
-/** Control characters steer terminals, and format characters reorder or hide text: both are spelt out. */
+/** Escapes control characters, which a terminal would interpret, and format characters, which can reorder or hide text. */
 export const printable = (text: string): string =>
   text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, sign => {
     const code = sign.codePointAt(0)!
@@ -72,6 +72,6 @@ export function uptimeText(ms: number): string {
 
 const troubleOf = ({ condition, state }: StoreRow): number => condition !== 'up' ? 2 : state !== 'serving' ? 1 : 0
 
-/** Where not all stores are shown, these are. */
+/** Sorts stores with problems first, so that they are shown when the list is cut short. */
 export const troubledFirst = (stores: readonly StoreRow[]): StoreRow[] =>
   [...stores].sort((left, right) => troubleOf(right) - troubleOf(left))

@@ -6,7 +6,7 @@ import { ceilWireKey, rawMode, sharedSpace, wirePrefixBytes } from '../rawkv/cod
 import type { KeyLabel, RangeLabel } from './api.js'
 import { clipped, printable } from './format.js'
 
-/** Of an engine key, in whole groups: an answer has hundreds of keys, and two must fit into a URL. */
+/** Engine keys are cut to this length, in whole 9-byte groups. A response has hundreds of keys, and two must fit into a URL. */
 const labelBytesMax = 9 * 64
 const textLengthMax = 120
 const txnMode = 0x78
@@ -14,7 +14,7 @@ const utf8 = new TextDecoder('utf-8', { ignoreBOM: true })
 
 type Spell = (bytes: Uint8Array) => string
 
-/** @param border  an engine key as pd/core/key-text.ts has it */
+/** @param border  an engine key in the string form of pd/core/key-text.ts */
 export function borderLabel(border: string): KeyLabel {
   if (border === '' || border === afterAllKeys) return { hex: '', space: '', text: border === '' ? '-∞' : '∞' }
   return labelOf(keyBytes(border.substring(0, labelBytesMax)), border.length > labelBytesMax, escaped)
@@ -36,7 +36,7 @@ function labelOf(bytes: Uint8Array, isCut: boolean, spell: Spell): KeyLabel {
 export const rangeLabel = ({ start, end }: RegionRecord): RangeLabel =>
   ({ start: borderLabel(start), end: borderLabel(end || afterAllKeys) })
 
-/** @param key  as it travels, with mode and keyspace */
+/** @param key  a wire key, with its mode and keyspace prefix */
 export const keyLabel = (key: Uint8Array): KeyLabel => borderLabel(String.fromCharCode(...encodeBytes(key.subarray(0, labelBytesMax))))
 
 function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {

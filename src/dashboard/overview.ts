@@ -75,11 +75,11 @@ function operatorsOf({ operators, coordinator: { history, nowMs } }: Leadership)
   return [...running, ...history.list(() => true, nowMs, operatorsMax)]
 }
 
-/** Of each store the one that holds its resolved timestamp back, and those that others wait for. */
+/** For each store, the transaction that holds back its resolved timestamp, and those that others wait for. */
 function oldestTransactions({ leadership: { heat: { nowMs } }, lockWaits }: Survey, stores: readonly StoreHealth[]): TransactionRow[] {
   const rows = [
     ...stores.flatMap(({ storeId, liveness, silentMs, stats: { heldBy } }) =>
-      // Its age when the store told of it: it may have ended since.
+      // Use its age at the time of the store's report, because it may have ended since.
       heldBy === undefined || liveness !== 'up' ? [] : { storeId, key: keyLabel(heldBy.key), ...ageOf(heldBy.startTs, nowMs - silentMs) }),
     ...lockWaits.flatMap(({ storeId, key, holder }) => holder === null ? [] : { storeId, key, ...holder }),
   ]

@@ -2,10 +2,10 @@ import { minutesKeptMs } from '../pd/core/heat/heat-history.js'
 import { seriesNames } from './api.js'
 import type { Reading, Series, SeriesName } from './api.js'
 
-/** An hour at the pace of an open page: less than 1 MiB. */
+/** One hour of readings at the refresh rate of an open page. They take less than 1 MiB. */
 const readingsMax = 2_400
 const pointsMax = 240
-/** Readings that are further apart have a gap between them. */
+/** Readings further apart than this are shown with a gap between them. */
 const apartMsMax = 40_000
 
 const byName = <T>(of: (name: SeriesName) => T): Record<SeriesName, T> =>
@@ -14,7 +14,7 @@ const nothing: Reading = byName(() => null)
 
 interface Point { readonly atMs: number; readonly reading: Reading }
 
-/** Rates and latencies of the last hour, as far as this member has led PD in it. */
+/** Rates and latencies of the last hour, for the periods in which this member led PD. */
 export class Readings {
   readonly #points: Point[] = []
 
@@ -28,7 +28,7 @@ export class Readings {
     while (points.length > readingsMax || points[0]!.atMs < atMs - minutesKeptMs) points.shift()
   }
 
-  /** Where a point stands for several readings it has the highest, so that no peak is lost. */
+  /** A point that covers several readings takes their maximum, so that no peak is lost. */
   series(fromMs: number, toMs: number): Series {
     const slots = new Map<number, Point[]>()
     for (const point of this.#points) {

@@ -14,13 +14,13 @@ import { keyLabel } from './key-label.js'
 
 export type StoreChannel = Pick<RpcChannel, 'call' | 'close'>
 
-/** Of each list on the page. */
+/** Maximum number of rows in each list on the page. */
 export const rowsMax = 8
-/** As `karst ctl status` has it. */
+/** The same timeout as in `karst ctl status`. */
 export const answerMsMax = 1_500
 export const slowWithinMs = 300_000
 
-/** Requests that may wait for a lock are in neither: their time says nothing of the store. */
+/** Requests that may wait for a lock count as neither, because their latency says nothing about the store. */
 const kinds = { reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/, writes: /^Raw.*(Put|Delete|DeleteRange|Cas)$|^Kv(Prewrite|Commit|Flush)$/ }
 type Pair<T> = { readonly reads: T; readonly writes: T }
 const both = <T>(of: (kind: keyof typeof kinds) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })
@@ -30,17 +30,17 @@ export interface Rates extends CoprocessorRates, Readonly<Record<`${keyof typeof
 
 export const ageOf = (txn: Ts, nowMs: number): TxnAge => ({ txn: String(txn), ageMs: Math.max(0, nowMs - physicalOf(txn)) })
 
-/** Asks one store for what its heartbeats do not tell, and keeps the last answer. */
+/** Polls one store for what its heartbeats do not include, and keeps the last response. */
 export class StoreProbe {
   readonly #clock: Clock
   readonly #open: () => StoreChannel
   #channel: StoreChannel | undefined
   #last: { readonly sample: Sample; readonly atMs: number; idleAtMs: number } | undefined
   #slowest: { readonly rows: readonly SlowRow[]; readonly atMs: number } = { rows: [], atMs: 0 }
-  /** On the clock of timestamps; for who takes turns. */
+  /** When the store was last polled, on the timestamp clock. It orders the polling rotation. */
   askedAtMs = -Infinity
   answers = true
-  /** Between its last two responses. undefined: unknown, or the store was idle. */
+  /** The rates between its last two responses. Undefined if unknown, or if the store was idle. */
   rates: Rates | undefined
 
   constructor(clock: Clock, readonly store: Pick<StoreMeta, 'storeId' | 'address'>, open: (address: string) => StoreChannel) {
@@ -53,7 +53,7 @@ export class StoreProbe {
     return this.#slowest.rows.map(row => ({ ...row, msAgo: row.msAgo + sinceMs })).filter(row => row.msAgo <= slowWithinMs)
   }
 
-  /** @returns what it has served since its last response; undefined: not known */
+  /** @returns what the store has served since its last response, or undefined if that is unknown */
   async askVitals(): Promise<Pair<Outcomes> | undefined> {
     const sample = await this.#ask('StoreVitals', { slowMax: rowsMax, slowWithinMs })
     const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
@@ -77,7 +77,7 @@ export class StoreProbe {
 
   get isFailing(): boolean { return this.rates !== undefined && this.rates.readsFailed + this.rates.writesFailed > 0 }
 
-  /** Replaces a request when its heartbeats show that it has served nothing. */
+  /** Called instead of a poll when the store's heartbeats show that it has served nothing. */
   noteIdle(): void {
     this.rates = undefined
     if (this.#last !== undefined) this.#last.idleAtMs = this.#clock.monotonicMs()
@@ -104,14 +104,14 @@ export class StoreProbe {
     return lock === undefined ? null : ageOf(lock.lockVersion, physicalOf(maxTs))
   }
 
-  /** A refusal, as by a store of an older version, is a sign of life too. */
+  /** An error response, as from a store of an older version, also shows that the store is alive. */
   async #ask<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N] | undefined> {
     const answer = await (this.#channel ??= this.#open()).call(name, request, { timeoutMs: answerMsMax })
     this.answers = answer.answered
     return answer.answered && answer.result.ok ? answer.result.value : undefined
   }
 
-  /** The next question dials anew. */
+  /** Closes the connection. The next poll opens a new one. */
   hangUp(): void {
     this.#channel?.close()
     this.#channel = undefined

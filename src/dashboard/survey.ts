@@ -11,28 +11,28 @@ import type { Readings } from './readings.js'
 import { StoreProbe } from './store-probe.js'
 import type { Rates, StoreChannel } from './store-probe.js'
 
-/** What the dashboard needs of a member of PD. */
+/** What the dashboard needs from a PD member. */
 export interface DashboardPort {
   readonly env: Pick<Env, 'clock' | 'setTimer' | 'log'>
   readonly pd: { readonly leadership: Leadership | undefined; readonly state: ClusterState }
   readonly members: () => readonly MemberRow[]
-  /** Of all requests for timestamps that this member has answered. */
+  /** Latency buckets of all timestamp requests that this member has served. */
   readonly tsoBuckets: () => readonly number[]
   readonly openChannel: (address: string) => StoreChannel
   /** undefined: the member does not respond, or runs an older version. */
   readonly sampleMember: (name: string) => Promise<MemberSample | undefined>
 }
 
-/** More stores take turns. */
+/** Maximum number of stores in one round. A larger cluster is polled in rotation. */
 const roundStoresMax = 32
 
-/** Rounds of questions to stores, in one leadership of PD. Each round makes one reading. */
+/** Polls the stores in rounds during one PD leadership. Each round produces one reading. */
 export class Survey {
   readonly #port: DashboardPort
   readonly #readings: Readings
   readonly probes = new Map<StoreId, StoreProbe>()
   #tsoBuckets: readonly number[]
-  /** Of the last round. */
+  /** The lock waits found in the last round. */
   lockWaits: readonly LockWaitRow[] = []
   storesAsked = 0
 
@@ -42,7 +42,7 @@ export class Survey {
     this.#tsoBuckets = port.tsoBuckets()
   }
 
-  /** One at a time. @param purpose  for the history idle stores are left alone, and nobody is asked for locks */
+  /** Runs one round. Calls must not overlap. @param purpose  `history` skips idle stores and does not ask for lock waits */
   async round(purpose: 'viewer' | 'history'): Promise<void> {
     const { leadership } = this
     const asked = this.#choose(purpose)
@@ -81,7 +81,7 @@ export class Survey {
     return ['disconnected', 'down'].includes(this.leadership.liveness.of(id, this.#port.env.clock.monotonicMs()))
   }
 
-  /** Those that were asked longest ago. No connection stays open to the others. */
+  /** Picks the stores that were polled longest ago, and closes the connections to the others. */
   #choose(purpose: 'viewer' | 'history'): readonly StoreProbe[] {
     this.#followStores()
     const { liveness, health, heat, heat: { nowMs } } = this.leadership
@@ -92,7 +92,7 @@ export class Survey {
       const isIdle = isCalm && !probe.isFailing && heat.busyAtMs(probe.store.storeId) <= probe.askedAtMs
       if (isIdle) probe.noteIdle()
       else if (this.#hasMissedHeartbeats(probe.store.storeId)) probe.rates = undefined
-      // Its next turn may be minutes away; a heartbeat since its last one shows that it is back.
+      // The next poll of this store may be minutes away, so take a heartbeat since the last poll as proof that it is back.
       if (liveness.silentMs(probe.store.storeId, this.#port.env.clock.monotonicMs()) < nowMs - probe.askedAtMs) probe.answers = true
       if (isIdle || asked.length === roundStoresMax) probe.hangUp()
       else asked.push(probe)

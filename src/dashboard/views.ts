@@ -15,7 +15,7 @@ import { borderLabel, rangeLabel } from './key-label.js'
 const heatRowsMax = 128
 const tilesMax = 240
 
-/** The `seconds` that end at `until`. */
+/** Reads the period from the query: `seconds` long, and ending at `until`. */
 export function periodOf(query: URLSearchParams, latestMs: number): { readonly fromMs: number; readonly toMs: number } {
   const toMs = Math.min(latestMs, parameter(query, 'until').or(latestMs).integer(0))
   const seconds = parameter(query, 'seconds').or(stepsKeptMs / 1_000).integer(stepMs / 1_000, minutesKeptMs / 1_000)

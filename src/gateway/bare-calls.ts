@@ -10,7 +10,7 @@ import { inRegionError } from './kv/store-calls.js'
 import type * as errorpb from './generated/errorpb.js'
 import type * as metapb from './generated/metapb.js'
 
-/** Calls of clients of API version 1: messages are those of version 2 with other keys, so keys are exchanged on the way in and out. */
+/** Serves API V1 clients. Their messages differ from those of V2 only in the keys, which are translated in requests and responses. */
 type Message = Readonly<Record<string, unknown>>
 type Call = (request: Message, caller: Caller) => Promise<Message>
 type Encode = (key: Uint8Array) => Uint8Array
@@ -21,16 +21,16 @@ const keyFields: ReadonlySet<string> =
 const keyless: ReadonlySet<string> = new Set(['context', 'regionError', 'header', 'execDetailsV2'])
 
 const isMessage = (value: unknown): value is Message => typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
-/** What a message leaves out stands in its prototype. */
+/** Keeps the prototype, which holds the defaults of the fields that were not sent. */
 const copyOf = (message: Message): Record<string, unknown> =>
   Object.assign(Object.create(Object.getPrototypeOf(message) as object) as object, message)
 
-/** @param more  changes what is about more than one field */
+/** @param more  makes the changes that involve more than one field */
 function withKeys(
   message: Message, encode: Encode, more: (copy: Record<string, unknown>) => void = () => {},
 ): Record<string, unknown> {
   const copy = copyOf(message)
-  // Protobuf omits an empty key, which is a key all the same.
+  // Protobuf omits an empty key, but it still has to be translated.
   for (const name of keyFields) if (copy[name] instanceof Uint8Array) copy[name] = message[name]
   for (const [name, value] of Object.entries(copy)) {
     const each = (one: unknown): unknown =>
@@ -41,7 +41,7 @@ function withKeys(
   return copy
 }
 
-/** Of what has bounds; downwards they are the other way round. */
+/** Translates the bounds of a message, if it has any. In a reverse scan, start and end are swapped. */
 function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Encode, end: Encode): void {
   if (!('startKey' in copy)) return
   const { startKey, endKey } = copy as { startKey: Uint8Array; endKey: Uint8Array }
@@ -49,7 +49,7 @@ function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Enc
   copy['endKey'] = isReverse ? start(endKey) : end(endKey)
 }
 
-// —— of stores
+// --- store calls -------------------------------------------------------------------------------------------------
 
 export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys): UnaryCalls<TikvService> {
   const bare = (name: string, run: Call): Call => async (request, caller) => {
@@ -125,9 +125,9 @@ export function answerOut(answer: Message, keys: BareKeys): Message {
   }
 }
 
-// —— of PD
+// --- PD calls ----------------------------------------------------------------------------------------------------
 
-/** @param keysOf  undefined: the cluster has API version 2, and its keys are as they are */
+/** @param keysOf  resolves to undefined if the cluster uses API V2, whose keys need no translation */
 export function barePdCalls<Calls extends object>(calls: Calls, keysOf: () => Promise<BareKeys | undefined>): Calls {
   const bare = (run: Call): Call => async (request, caller) => {
     const keys = await keysOf()

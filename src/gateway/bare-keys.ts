@@ -4,33 +4,33 @@ import { ceilWireKey, keyspaceMax, sharedSpace, spaceEnd, wireKey } from '../raw
 import type * as metapb from './generated/metapb.js'
 import type { Sent } from './grpc/proto-codec.js'
 
-/** What a cluster of API version 1 calls itself (label of its stores); of version 2 there is no word. With TTL it has raw keys only. */
+/** The store label value of a cluster that uses API V1. V2 has no label. With TTL, the cluster has only raw keys. */
 export type BareApi = '1' | '1ttl'
 
 /**
- * Keys of API version 1 have no prefix, and region boundaries are what the client makes of them: raw keys as they are, those of
- * transactions memcomparable. PD is not told which. So both are one space, and here it is a part of karst's own:
+ * Translates the keys of API V1. They have no prefix, and the client decides how region boundaries are encoded: raw keys as they
+ * are, transactional keys memcomparable. PD is not told which, so both kinds share one space, under a prefix P of karst's own:
  *
  *   client's raw key k              P ‖ k
  *   client's transactional key k    P ‖ memcomparable(k)
- *   client's boundary b             memcomparable(P ‖ b), an engine key as all boundaries are
+ *   client's boundary b             memcomparable(P ‖ b), an engine key like every boundary
  */
 export class BareKeys {
   readonly #prefix: Uint8Array
   readonly #behind: Uint8Array
-  /** The same as boundaries. */
+  /** The start and the end of the space, as region boundaries. */
   readonly #first: Uint8Array
   readonly #end: Uint8Array
 
   constructor(readonly api: BareApi) {
-    // Rows that expire are looked for among raw keys.
+    // With TTL, use a raw keyspace, because only raw keyspaces are searched for expired rows.
     this.#prefix = api === '1' ? sharedSpace : wireKey(keyspaceMax - 1, emptyBytes)
     this.#behind = spaceEnd(this.#prefix)!
     this.#first = encodeBytes(this.#prefix)
     this.#end = encodeBytes(this.#behind)
   }
 
-  /** Bounds of ranges, for requests that take client's keys: an empty one is none. */
+  /** Translates the range bounds of a request. An empty bound is open, and becomes the edge of the V1 space. */
   start(key: Uint8Array, encode: (key: Uint8Array) => Uint8Array): Uint8Array { return key.length === 0 ? this.#prefix : encode(key) }
   end(key: Uint8Array, encode: (key: Uint8Array) => Uint8Array): Uint8Array { return key.length === 0 ? this.#behind : encode(key) }
 
@@ -42,7 +42,7 @@ export class BareKeys {
   readonly boundary = (key: Uint8Array): Uint8Array => encodeBytes(this.raw(key))
   readonly endBoundary = (key: Uint8Array): Uint8Array => key.length === 0 ? this.#end : this.boundary(key)
 
-  /** As the client sees it; undefined: nothing of it is there. */
+  /** The region as the client sees it, or undefined if it lies outside the V1 space. */
   region(region: Sent<metapb.Region>): Sent<metapb.Region> | undefined {
     const { startKey = emptyBytes, endKey = emptyBytes } = region
     const isOutside = compareBytes(startKey, this.#end) >= 0 || (endKey.length > 0 && compareBytes(endKey, this.#first) <= 0)

@@ -10,7 +10,7 @@ const roles: Readonly<Record<PeerRole, number>> = {
 export const peerOut = ({ peerId, storeId, role }: PeerRef): Sent<metapb.Peer> =>
   ({ id: BigInt(peerId), storeId: BigInt(storeId), role: roles[role] })
 
-/** Boundaries are engine keys here and there. */
+/** Converts a region to kvproto. Boundaries are engine keys in both forms. */
 export const regionOut = ({ regionId, startKey, endKey, epoch, peers }: Region): Sent<metapb.Region> => ({
   id: BigInt(regionId), startKey, endKey, regionEpoch: { confVer: BigInt(epoch.confVer), version: BigInt(epoch.version) },
   peers: peers.map(peerOut),

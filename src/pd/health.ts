@@ -29,16 +29,16 @@ export interface HealthPort {
   readonly gcProblems: () => readonly HealthProblem[]
 }
 
-/** Regions counted in one go: some milliseconds. */
+/** Regions counted in one step, which takes a few milliseconds. */
 const regionsPerStep = 4_096
-/** A leader whose report is this many of its intervals old is none any more. */
+/** A region counts as leaderless after this many heartbeat intervals without a report from its leader. */
 const beatsMissedMax = 3
-/** Of a store that does not tell its own. */
+/** For a store that does not report its interval. */
 const regionHeartbeatMsDefault = 10_000
-/** Wall clocks serve times to live, in seconds; a difference beyond this is told. */
+/** A larger clock offset is reported as a problem. Wall clocks decide TTLs, which are in seconds. */
 const clockAheadMsMax = 2_000
 
-/** What PD's leader concludes of heartbeats: who leads, who lives, and what is wrong now. */
+/** Cluster health as PD's leader derives it from heartbeats: region leaders, store liveness and current problems. */
 export class Health {
   readonly #port: HealthPort
   readonly #census = new RegionCensus()
@@ -61,7 +61,7 @@ export class Health {
       this.#port.nowMs())
   }
 
-  /** undefined: nobody, or one whom no store confirms any more: buried, silent, or without a report for long. */
+  /** Undefined if no leader is known, its store is a tombstone or disconnected, or its last report is too old. */
   leaderOf(region: RegionRecord): PeerRef | undefined {
     const leader = region.leader
     if (leader === undefined || !this.#isThere(leader.storeId)) return undefined
@@ -96,7 +96,7 @@ export class Health {
     }
   }
 
-  // —— the whole
+  // --- reports -----------------------------------------------------------------------------------------------------
 
   placement(): PlacementReport {
     if (this.#port.tree.size <= regionsPerStep) this.#count()
@@ -105,12 +105,12 @@ export class Health {
   }
 
   describe(): ClusterHealth {
-    // What is counted in one go is counted now.
+    // A cluster that fits in one step is counted afresh.
     if (this.#port.tree.size <= regionsPerStep) this.#count()
     return this.asCounted()
   }
 
-  /** With the regions as they were counted last: for who asks often. */
+  /** Uses the last region census without counting again, for frequent callers. */
   asCounted(): ClusterHealth {
     const stores = this.stores()
     const first = [...this.#restoreProblems(), ...this.#storeProblems(stores), ...this.#port.gcProblems()]
@@ -121,7 +121,7 @@ export class Health {
     }
   }
 
-  /** All but those that are buried. */
+  /** All stores except tombstones. */
   stores(): readonly StoreHealth[] {
     const { liveness, tree, config } = this.#port
     const nowMs = this.#port.nowMs()
@@ -137,7 +137,7 @@ export class Health {
     return stores
   }
 
-  /** Its disk, against those of the others. Of a silent store nobody knows. */
+  /** True if the store's disk is much slower than the others. False for a store without recent heartbeats. */
   isSlow({ storeId, liveness }: Pick<StoreHealth, 'storeId' | 'liveness'>): boolean {
     return liveness === 'up' && this.#port.isSlow(storeId)
   }

@@ -40,7 +40,7 @@ import { SilentRegions } from './regions/silent-regions.js'
 import { TsoQueue } from './tso-queue.js'
 import { WaitQueue } from './wait-queue.js'
 
-/** undefined: this member cannot say; somebody else may lead. */
+/** Undefined if the outcome is unknown, e.g. because leadership changed. */
 export type Proposed = CommandResult | undefined
 
 export interface LeadershipPort {
@@ -49,10 +49,10 @@ export interface LeadershipPort {
   readonly state: () => ClusterState
   readonly heatHistory: HeatHistory
   readonly hasLease: () => boolean
-  /** Monotonic ms since this member heard a leader, or was it, before this leadership; undefined: not in this life. */
+  /** Monotonic time since this member last heard a leader or led, as of the election; undefined if not since the process started. */
   readonly sinceHeardMs: number | undefined
   readonly notLeader: () => ServerError
-  /** What this program understands beyond its version, and what the other members said of theirs; undefined: not heard. */
+  /** The features of this build, and those that the members have reported (undefined if a member has not). */
   readonly ownFeatures: bigint
   readonly memberFeatures: () => readonly (bigint | undefined)[]
   /** `done` runs once, in a later turn. */
@@ -67,9 +67,9 @@ interface Waiting<T> {
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 
-/** All that a leader knows beyond the replicated state. Made when a term's leader is ready, dropped with it. */
+/** The PD leader's in-memory state. Created when a term's leader is ready, and dropped when it steps down. */
 export class Leadership {
-  /** What stores have confirmed to this leader. Clients are answered from `routes`, which may know more. */
+  /** The regions that stores have confirmed to this leader. Clients are served from `routes`, which may hold more. */
   readonly tree = new RegionTree()
   readonly routes: Routes
   readonly lockout = new Lockout()
@@ -88,7 +88,7 @@ export class Leadership {
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
   readonly #port: LeadershipPort
-  /** The member's own, with what was set at run time over it. */
+  /** The member's configuration, overridden by run-time settings. */
   readonly config: PdConfig
   readonly #repair: BoundaryRepair
   readonly #ids: IdAllocator
@@ -213,7 +213,7 @@ export class Leadership {
     this.#buryEmptyStores()
   }
 
-  /** What the judgement of regions depends on (core/patrol-pace.ts). */
+  /** A fingerprint of everything that region checks depend on (core/patrol-pace.ts). */
   readonly #circumstances = (): string => [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
 
   #enableFeatures(): void {
@@ -226,9 +226,9 @@ export class Leadership {
 
   onLease(): void { this.#waitingTso.serve() }
 
-  // —— timestamps
+  // --- timestamps --------------------------------------------------------------------------------------------------
 
-  /** Answers at once when the window and the lease allow. */
+  /** Calls `done` synchronously if the TSO window and the lease allow it. */
   tsoBatch(count: number, client: Client, done: (result: Result<TsoBatch, ServerError>) => void): void {
     if (!this.#waitingTso.add(count, client, done)) this.#saveTsoWindow()
   }
@@ -249,7 +249,7 @@ export class Leadership {
     else this.#port.env.log('info', 'pd.tso.clock-believed-again')
   }
 
-  /** Deadlines are in the order of the queue. */
+  /** The queue is in deadline order. */
   #expire<T>(queue: WaitQueue<Waiting<T>>, nowMs: number): void {
     for (let next = queue.peek(); next !== undefined && next.deadlineMs <= nowMs; next = queue.peek()) {
       queue.shift()
@@ -271,7 +271,7 @@ export class Leadership {
     })
   }
 
-  // —— ids
+  // --- ids ---------------------------------------------------------------------------------------------------------
 
   allocIds(count: number, done: (result: Result<number, ServerError>) => void): void {
     const first = this.#waitingIds.length === 0 ? this.#ids.take(count) : undefined
@@ -329,9 +329,9 @@ export class Leadership {
     })
   }
 
-  // —— regions and stores
+  // --- regions and stores ------------------------------------------------------------------------------------------
 
-  /** Nobody has reported yet; the leader is most likely where the old region's was. */
+  /** Records the new regions before their first heartbeats, assuming that their leaders are on the same store as the parent's. */
   reportSplit(regions: readonly Region[], isAutomatic = false): void {
     const nowMs = this.#nowMs
     this.merger.onSplit(regions)
@@ -363,7 +363,10 @@ export class Leadership {
     return undefined
   }
 
-  /** What changed; and, when the store has told all, whether that is what we know. Then the answer is for the silent ones, too. */
+  /**
+   * Applies the reports of changed regions. If the store also sent a digest of all that it leads and it matches, the response
+   * includes the operators for its unchanged regions.
+   */
   regionHeartbeat({ beats, led }: Requests['RegionHeartbeat']): Responses['RegionHeartbeat'] {
     const operators = this.scheduler.onBeats(beats)
     const knowsAll = led !== undefined && this.tree.confirm(led.storeId, led, this.#nowMs)
@@ -380,8 +383,8 @@ export class Leadership {
   }
 
   /**
-   * A wish of people. An epoch of 0:0 means: as it is now. A peer with id 0 is a new one and gets an id. What would
-   * cost the region its quorum asks for isForced.
+   * Adds a manual operator. An epoch of 0:0 means the current epoch. A peer with id 0 is new and gets an id. An operator that
+   * would cost the region its quorum requires `isForced`.
    */
   addOperator(asked: Operator, done: (result: Result<undefined, ServerError>) => void): void {
     const record = this.tree.byId(asked.regionId)
@@ -417,13 +420,13 @@ export class Leadership {
     done(refusal === undefined ? ok(undefined) : err(refusal))
   }
 
-  /** Why people may not bury a store, but by force. */
+  /** Why the store cannot be made a tombstone without force. */
   burialRefusal(storeId: StoreId): RequestError | undefined {
     const reason = this.scheduler.burialRefusal(storeId)
     return reason === undefined ? undefined : invalid(reason)
   }
 
-  /** What was heard of stores that are buried is of no use to anybody. */
+  /** Drops the in-memory state of tombstone stores. */
   #forgetStores(): void {
     for (const { state, storeId } of this.#port.state().stores.values()) {
       if (state !== 'tombstone') continue
@@ -435,7 +438,7 @@ export class Leadership {
     }
   }
 
-  /** An offline store without a region has left. Only when we know of all regions. */
+  /** Makes an offline store a tombstone once it has no regions. That is certain only when PD knows all regions. */
   #buryEmptyStores(): void {
     for (const store of this.#port.state().stores.values()) {
       if (store.state !== 'offline' || this.tree.countsOf(store.storeId).regions > 0) continue

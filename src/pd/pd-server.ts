@@ -15,22 +15,22 @@ import { Membership } from './group/membership.js'
 import type { MemberNode } from './member-node.js'
 import { scheduleHandlers } from './scheduling/schedule-handlers.js'
 
-/** Ids that one request may take. */
+/** The most ids that one request may allocate. */
 const idsPerRequestMax = 1 << 16
 const empty = {}
 
-/** What this member's folder knows of the beginning of the group. */
+/** What this member's data directory records about the founding of the group. */
 export interface PdOrigin {
   readonly name: string
-  /** 0: a folder that is older than tokens. */
+  /** 0 in a directory created before tokens existed. */
   readonly token: number
-  /** By name. */
+  /** The founders' tokens, by member name. */
   readonly tokens: ReadonlyMap<string, number>
 }
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 
-/** A wish of a later version is not guessed at. */
+/** A value from a newer version is refused, not guessed at. */
 const unknownState: RequestError = { kind: 'Unimplemented', what: 'this store state' }
 const unknownOperator: RequestError = { kind: 'Unimplemented', what: 'this kind of operator' }
 
@@ -45,12 +45,12 @@ type Seen = Partial<Pick<Requests['StoreHeartbeat'], 'tsoBoundMs' | 'position'>>
 
 const nowhere: RouteAnswer = { route: undefined, heardStoreId: 0, heardMsAgo: 0 }
 
-/** A leader that no store confirms any more is told as what was heard last, not as a leader. */
+/** If no store confirms the leader any more, the route has no leader, and the response only says where it was last seen. */
 function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs: number): RouteAnswer {
   if (record === undefined) return nowhere
   const { routes, health, liveness, tree } = leadership
   const confirmed = routes.confirmedOf(record)
-  // An inherited leader is believed for as long as a store may be silent.
+  // An inherited leader is trusted until its store would count as disconnected.
   const isEarly = nowMs - liveness.sinceMs < liveness.config.storeDisconnectMs
   const route = { region: record.region(), leader: confirmed ? health.leaderOf(confirmed) : isEarly ? record.leader : undefined }
   const heardMsAgo = Math.max(0, Math.round(nowMs - (confirmed ? tree.heardAtMs(confirmed) : record.heardAtMs)))
@@ -58,8 +58,8 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 }
 
 /**
- * PD's side of the RPCs. Only GetMembers, Ping and greetings are answered by every member; all others by the leader while
- * it holds its lease, and by the rest with NotLeader (region 1 stands for PD's own group).
+ * PD's RPC handlers. Every member serves GetMembers, JoinMember, GreetMember and Ping. All other requests are served by the
+ * leader while it holds its lease; other members return NotLeader, with region 1 standing for PD's own group.
  */
 export class PdServer {
   readonly #node: MemberNode
@@ -74,11 +74,11 @@ export class PdServer {
       ...this.#placementHandlers(), ...scheduleHandlers(handle => this.#asLeader(handle)) }
   }
 
-  /** For requests that are answered from what the leader knows. */
+  /** Wraps a handler that only the leader may run. */
   #asLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
     return (request, respond, context) => {
       const { leadership } = this.#node
-      // Without a cluster id nobody could have a claim on any answer yet.
+      // Nothing is served before the cluster has an id, because a caller could not tell which cluster had responded.
       if (leadership === undefined || !this.#node.hasLease || this.#node.clusterId === 0n) {
         respond(err(this.#node.notLeader()))
       } else {
@@ -213,7 +213,7 @@ export class PdServer {
     const { store, force, incarnation, previous } = request
     const refusal = this.#storeRefusal(leadership, request, context)
     if (refusal !== undefined) return respond(err(refusal))
-    // With force, an operator takes an offline store back. Without it, the store registers.
+    // With force, an administrator brings an offline store back up. Without it, the store is registering.
     const command: PdCommand = store.state === 'up' && force
       ? { kind: 'setStoreState', storeId: store.storeId, state: 'up' }
       : incarnation !== 0 && store.state === 'up' ? { kind: 'registerStore', store, incarnation, previous }
@@ -307,7 +307,7 @@ export class PdServer {
     }
   }
 
-  /** What the state machine cannot know: who asks, what it understands, and which replicas a burial would cost. */
+  /** Checks what the state machine cannot know: the caller's role and features, and the replicas that a tombstone would lose. */
   #storeRefusal(leadership: Leadership, { store, force }: Requests['PutStore'], from: RpcHandlerContext): RequestError | undefined {
     const { storeId, state } = store
     const { stores } = this.#node.state

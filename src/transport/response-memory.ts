@@ -64,10 +64,10 @@ export interface RoomLimits {
 }
 
 /**
- * Memory for answers, of all connections: those that are not made yet (reserved) and those that are not read yet (unread).
- * Who holds something gets more only while it holds less than half of what is free (dynamic thresholds, Choudhury and
- * Hahne 1998): so however many do not read, some room is left for whoever comes next. The connections of a certificate
- * below admin also share a quota, and what they hold beyond it does not count against others.
+ * Limits the memory for responses across all connections: those not built yet (reserved) and those the client has not read (unread).
+ * A connection that holds memory gets more only while it holds less than half of what is free (dynamic thresholds, Choudhury
+ * and Hahne 1998). So some memory stays free for a new client, however many have stopped reading. The connections of a
+ * non-admin certificate also share a quota, and what they hold beyond it does not count against others.
  */
 export class ResponseMemory {
   readonly #limits: RoomLimits

@@ -1,13 +1,16 @@
 /** Plain words for OpenSSL's codes. Each text contains "TLS", by which callers tell it from a network failure. */
 
-/** In the response to a refused connection: why. A client that rejects the server's certificate sends it too, instead of a request. */
+/**
+ * The header that carries the reason for refusing a connection. A client that rejects the server's certificate sends it too,
+ * instead of a request.
+ */
 export const refusalHeader = 'Karst-Refusal'
 
 const untrusted = 'is not signed by a CA that the other side trusts (wrong CA): compare their CA files, and append any intermediate '
   + 'certificates to the certificate file'
 const notCa = 'has an issuer that may not sign it: check basicConstraints and keyUsage of the CA and its intermediates'
 
-/** By verification code. */
+/** Messages by certificate verification code. */
 const certificateProblems: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted, UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted, SELF_SIGNED_CERT_IN_CHAIN: untrusted,
   DEPTH_ZERO_SELF_SIGNED_CERT: untrusted, CERT_SIGNATURE_FAILURE: untrusted, CERT_UNTRUSTED: untrusted,
@@ -17,7 +20,7 @@ const certificateProblems: Readonly<Record<string, string>> = {
   UNSPECIFIED: 'fails verification: check its name constraints, critical extensions and key sizes with openssl verify',
 }
 
-/** By the end of the code of an alert, which the other side sent. */
+/** Messages for the other side's TLS alerts, by the suffix of the error code. */
 const alerts: Readonly<Record<string, string>> = {
   UNKNOWN_CA: 'the other side does not trust the CA of this side\'s certificate (wrong CA)',
   CERTIFICATE_EXPIRED: 'the other side found that this side\'s certificate, or its CA, has expired',

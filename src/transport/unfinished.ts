@@ -39,7 +39,7 @@ export class UnfinishedFrames {
     this.#bytes -= bytes
   }
 
-  /** Ends connections until the others have room, first those of certificates below admin. */
+  /** Closes connections until usage is within the limit, starting with those of non-admin certificates. */
   makeRoom(): void {
     while (this.#bytes > this.#limits.bytesMax) {
       const all = [...this.#sinceMs.keys()]

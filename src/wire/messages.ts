@@ -315,9 +315,9 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Upk
   CheckPlacement: Empty
   /** An empty value removes a label. */
   SetStoreLabels: { readonly storeId: StoreId; readonly labels: Readonly<Record<string, string>> }
-  // a new PD to stores; generation 0: it only looks
+  // from a rebuilt PD to stores; generation 0 changes nothing
   SurveyStore: { readonly generation: number; readonly afterRegionId: RegionId | 0 }
-  // anyone
+  // any node
   Ping: { readonly sentAtMs: number }
 }
 
@@ -427,9 +427,9 @@ export interface RaftEnvelope {
 
 /** First frame in both directions of every connection. */
 export interface Hello {
-  /** The lowest version that the sender speaks. */
+  /** The lowest protocol version that the sender supports. */
   readonly protocolVersion: number
-  /** The highest; undefined: the lowest is the only one. */
+  /** The highest protocol version that it supports; undefined if it equals the lowest. */
   readonly protocolVersionMax?: number | undefined
   /** 0n: not known yet (a client or a store before its first PD contact). Both known and different: connection refused. */
   readonly clusterId: bigint
@@ -438,15 +438,15 @@ export interface Hello {
   readonly nodeId: number
   /** Bits of wire/features.ts; undefined: none. */
   readonly features?: bigint | undefined
-  /** Challenge of a store or member of PD, and of a server that answers one. */
+  /** The authentication challenge, sent by a store or PD member and by the server that responds to one. */
   readonly nonce?: Uint8Array | undefined
-  /** The server's answer to a challenge. */
+  /** The server's response to the challenge. */
   readonly proof?: Uint8Array | undefined
-  /** Of a store or member of PD: this life of it, higher than all before; undefined: it does not bear its id yet. */
+  /** The incarnation of a store or PD member, which is higher at each start. undefined if the process does not own its id yet. */
   readonly incarnation?: number | undefined
-  /** The server's answer to an older life of a node: the newest that it has heard of. */
+  /** In the server's response to an outdated incarnation: the newest one that it knows. */
   readonly newerIncarnation?: number | undefined
-  /** Higher each time that PD was made anew. Of PD: its own; of a store: the highest that it has obeyed; undefined: 0. */
+  /** Increases each time PD is rebuilt. PD sends its own, and a store the highest that it has accepted. undefined means 0. */
   readonly pdGeneration?: number | undefined
 }
 

@@ -38,11 +38,11 @@ export interface TxnParts {
   readonly aborts: AbortWatch
 }
 
-/** A command waits for raft: a leader that is silent for longer is asked no more. All of them may be repeated. */
+/** A command waits for Raft, so it gets longer than a read before another peer is tried. All commands are safe to repeat. */
 const attemptMs = 3_000
 const recentMs = 1_000
 const pdIsSilent = 'PD did not return a timestamp'
-/** Only these may be the one that decides: of the others nobody needs to know whether they happened. */
+/** Only these requests can decide a transaction, so only their unknown outcomes are tracked. The others are retried like reads. */
 const deciding: ReadonlySet<TxnRpc> = new Set<TxnRpc>(['KvPrewrite', 'KvCommit'])
 const kindOf = (name: TxnRpc): CallKind => deciding.has(name) ? 'idempotentWrite' : 'read'
 

@@ -20,13 +20,13 @@ export interface CommitPlan {
   readonly startedAtMs: number
   readonly ttlMs: number
   readonly mutations: readonly Mutation[]
-  /** Of a mutation that leaves a lock. */
+  /** The key of a mutation that leaves a lock. */
   readonly primary: Uint8Array
-  /** The latest of its pessimistic locks; 0: it has none. */
+  /** The latest for-update timestamp of its pessimistic locks; 0 if it has none. */
   readonly forUpdateTs: Ts
   readonly asyncCommit: boolean
   readonly onePc: boolean
-  /** Above all that was acknowledged before commit was called; undefined: a timestamp has to be fetched for that. */
+  /** A timestamp above every commit acknowledged before `commit` was called; undefined if one must be fetched from PD. */
   readonly minCommitTs: Ts | undefined
 }
 
@@ -37,40 +37,40 @@ export interface CommitParts {
   readonly isClosed: () => boolean
 }
 
-/** With async commit the primary's lock lists all other keys: as many as are worth it, as in TiKV's clients. */
+/** With async commit the primary lock lists all other keys, so their number and size are limited, as in TiKV's clients. */
 const asyncKeysMax = 256
 const asyncKeyBytesMax = 4_096
-/** Keys that are committed together with the primary, when they are in its region. */
+/** In a transaction of up to this many keys, those in the primary's region are committed in the same request. */
 const togetherMax = 256
 /** Next to a larger value, the list of secondaries might not fit into the raft entry. */
 const asyncValueBytesMax = 4 << 20
 const afterwardsMsMin = 10_000
 
 /**
- * Carries a transaction's writes out, all or none (Percolator §2.2 with TiKV's shortcuts).
+ * Commits a transaction's writes atomically (Percolator §2.2, with TiKV's optimizations).
  *
  *   two phases     prewrite all ─▶ timestamp ─▶ commit the primary: decided ─▶ the others, in the background
  *   async commit   timestamp ─▶ prewrite all: decided ─▶ commit all, in the background
  *   one phase      timestamp ─▶ prewrite the only region: decided, nothing is left to do
  *
- * The store may grant less than it is asked for. Until the request that decides is sent, each failure is certain; later it is
- * CommitUndeterminedError unless a store says what became of it.
+ * A store may fall back to a slower mode. Every failure before the deciding request is sent is definite. After that, a failure
+ * is a CommitUndeterminedError unless a store reports the outcome.
  */
 export class Committer {
   readonly #parts: CommitParts
   readonly #calls: TxnCalls
   readonly #plan: CommitPlan
-  /** Those that leave locks behind. */
+  /** The keys whose mutations leave a lock. */
   readonly #locking: readonly Uint8Array[]
   readonly #secondaries: readonly Uint8Array[] | undefined
   readonly #tryOnePc: boolean
-  /** What has to be rolled back if it comes to that: all, unless it is certain that less was prewritten. */
+  /** The keys to roll back on failure: all of them, unless fewer were certainly prewritten. */
   #prewritten: readonly Uint8Array[]
   #minCommitTs = tsZero
   #onePcCommitTs = tsZero
   #asyncCommitTs = tsZero
   #isAsync: boolean
-  /** One phase was asked for, and the region was cut before it was granted: it may be all over since the answer that never came. */
+  /** The region split after a one-phase request was sent. That request may have committed although its response was lost. */
   #isCut = false
   #askedOnePc = false
   /** Set once a prewrite has met a lock. */
@@ -107,7 +107,7 @@ export class Committer {
     }
   }
 
-  /** The caller waits no longer, and the outcome is open. Others would wait for its locks until they expire: we know that it is over. */
+  /** Decides an undetermined commit in the background, so that other transactions need not wait for its locks to expire. */
   async #settle(): Promise<void> {
     const { startTs, primary } = this.#plan
     const commitTs = await this.#parts.resolver.end(startTs, primary, this.#afterwards())
@@ -135,7 +135,7 @@ export class Committer {
 
   // ---- first phase ----
 
-  /** @returns why a store will not have it */
+  /** @returns the error if a store has refused the prewrite */
   async #prewrite(deadline: Deadline): Promise<KeyError | undefined> {
     const { mutations } = this.#plan
     const backoff = this.#calls.backoff()
@@ -167,12 +167,12 @@ export class Committer {
         await this.#calls.batch(shape, deadline)
         if (refusal !== undefined && this.#plan.forUpdateTs === tsZero) this.#prewritten = granted
       } catch (error) {
-        // That a store will never have a part of it outweighs that another's answer is missing.
+        // A definite refusal of one part decides the transaction, even if another part's response is missing.
         if (refusal === undefined) throw this.#lost(error, deadline)
       }
       if (refusal !== undefined) return refusal
       const rival = this.#rivalIn(locks, granted.length > 0)
-      // The first time we only wait a moment.
+      // On the first encounter, only back off briefly.
       if (rival !== undefined && backoff.times('lock') > 0 && await this.#parts.resolver.clearDead([rival], deadline) !== undefined) {
         this.#prewritten = granted
         return { kind: 'Locked', lock: rival }
@@ -194,8 +194,8 @@ export class Committer {
   }
 
   /**
-   * Two that have locked a part of their keys and wait for the rest would wait for ever, as both live. So the younger one gives way to the
-   * older, and both to a pessimistic lock, whose owner may wait for anybody.
+   * Two live transactions that each hold some locks and wait for the other's would deadlock. So the younger yields to the
+   * older, and both yield to a pessimistic lock, whose owner may be waiting for any transaction.
    */
   #mayWaitForUs({ lockType, lockVersion }: LockInfo): boolean {
     return lockType === 'PessimisticLock' || lockVersion < this.#plan.startTs
@@ -222,7 +222,7 @@ export class Committer {
     if (minCommitTs === tsZero) this.#isAsync = false
   }
 
-  /** A prewrite whose outcome is open may have been the one that decides. In two phases it never is. */
+  /** With async or one-phase commit, a prewrite with an unknown outcome may have decided the transaction. With two phases it cannot. */
   #lost(error: unknown, { timeoutMs }: Deadline): unknown {
     if (!(error instanceof KarstError) || !error.isUndetermined) return error
     if (this.#isAsync || this.#tryOnePc) return this.#undetermined(error)
@@ -235,8 +235,8 @@ export class Committer {
   }
 
   /**
-   * A key that was changed stays so: no copy of the request will ever do better. Any other refusal may be of the moment; where a prewrite
-   * may decide, a copy that comes late could still succeed, so one key has to say that all is over.
+   * A write conflict or an existing key is permanent, so no copy of the request can succeed. Other refusals may be temporary. If a prewrite
+   * can decide the transaction, a delayed copy could then still commit it, so the outcome is forced at the primary key.
    */
   async #giveUp(refusal: KeyError, deadline: Deadline): Promise<Ts> {
     const { startTs, primary } = this.#plan
@@ -255,7 +255,7 @@ export class Committer {
 
   // ---- second phase ----
 
-  /** @returns the timestamp at which it stands, which is another than we would choose now */
+  /** @returns the commit timestamp if an earlier one-phase request has already committed the transaction */
   async #committedInOnePhase(deadline: Deadline): Promise<Ts | undefined> {
     if (!this.#isCut) return undefined
     const { startTs, primary } = this.#plan
@@ -282,7 +282,7 @@ export class Committer {
           await this.#commitLater(this.#locking.filter(key => !done.has(key)), commitTs)
           return commitTs
         }
-        // A reader who came in between was promised a later one.
+        // A reader has pushed the lock's minimum commit timestamp, so retry with a new one.
         if (error.kind === 'CommitTsExpired') continue
         throw txnErrorOf(error, startTs)
       } catch (error) {
@@ -293,7 +293,7 @@ export class Committer {
     }
   }
 
-  /** It is decided. @returns when the next transaction may come: at once, unless too much waits for its end */
+  /** Commits the remaining keys in the background. It waits for that only if too many background tasks are running. */
   async #commitLater(keys: readonly Uint8Array[], commitTs: Ts): Promise<void> {
     if (keys.length === 0) return
     const { startTs } = this.#plan
@@ -303,7 +303,7 @@ export class Committer {
     if (background.isFull) await done
   }
 
-  /** For what is left to do when the caller has its answer: a short time-out of the commit would leave locks behind. */
+  /** The deadline for background cleanup. Reusing a short commit timeout would leave locks behind. */
   #afterwards(): Deadline { return this.#calls.deadline(Math.max(afterwardsMsMin, this.#plan.ttlMs)) }
 
   #rollBack(): void {
@@ -314,7 +314,7 @@ export class Committer {
   }
 }
 
-/** What has left an outcome open: a time-out, an abort, a lost link. */
+/** The underlying cause of an unknown outcome: a timeout, an abort or a lost connection. */
 function causeOf(error: KarstError): KarstError {
   let cause = error
   while (cause.isUndetermined && cause.cause instanceof KarstError) cause = cause.cause

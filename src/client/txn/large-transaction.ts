@@ -39,7 +39,7 @@ export interface LargeTxnOptions extends ReadOptions {
 
 export const flushBytesMax = 64 << 20
 const flushBytesDefault = 8 << 20
-/** A flush waits for locks of others, and for stores that are busy. */
+/** The default timeout of a flush, which may wait for other transactions' locks and for busy stores. */
 const flushMs = 60_000
 const ttlMsDefault = 20_000
 const idleMsDefault = 60_000
@@ -63,12 +63,12 @@ export class LargeTransaction {
   #buffer = new WriteBuffer()
   #sending: WriteBuffer | undefined
   #flight: Promise<void> | undefined
-  /** Of flushes: what a later one says holds. */
+  /** Numbers the flushes. A later flush of a key overrides an earlier one. */
   #generation = 0n
   #kept: LockHolder | undefined
   /** The first key that was written. */
   #primary: Uint8Array | undefined
-  /** Wire keys, of all that was sent. */
+  /** The smallest and largest wire keys flushed so far. */
   #first: Uint8Array = emptyBytes
   #last: Uint8Array = emptyBytes
   #failure: Error | undefined
@@ -84,7 +84,7 @@ export class LargeTransaction {
   }
 
   get isOpen(): boolean { return this.#end === undefined }
-  /** Its end, once it takes no more locks. */
+  /** How the transaction ended; undefined while it can still take locks, which includes the commit. */
   get #left(): TxnEnd | undefined { return this.#end === 'being committed' ? undefined : this.#end }
 
   // ---- writes ----
@@ -191,7 +191,7 @@ export class LargeTransaction {
     }))
     const primary = this.#primary!
     if (this.#kept === undefined) {
-      // The primary's lock says whether the others live: it is there first.
+      // The primary lock is written first, because it determines the status of all the others.
       await this.#lock(mutations.splice(0, 1), primary, startTs, deadline)
       this.#checkFlushing()
       this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.#ttlMs, user: this.#user(startTs) }
@@ -316,7 +316,7 @@ export class LargeTransaction {
           throw new CommitUndeterminedError(startTs, userKey(primary), error.message, { cause: error })
         })
       if (error === undefined) return commitTs
-      // A reader who came in between was promised a later one.
+      // A reader has pushed the lock's minimum commit timestamp, so retry with a new one.
       if (error.kind !== 'CommitTsExpired') throw txnErrorOf(error, startTs)
     }
   }
@@ -364,7 +364,7 @@ export class LargeTransaction {
 
   #deadline(options: ReadOptions | undefined): Deadline { return deadlineOf(this.#services, options, this.#options) }
 
-  /** @throws what has ended it */
+  /** @throws the error that ended the transaction */
   #check(): void {
     if (this.#end !== undefined) throw this.#failure ?? new TxnEndedError(this.#end)
   }

@@ -19,10 +19,10 @@ export interface LockWish {
 }
 
 export interface LockWait {
-  /** For locks of others, all together. */
+  /** The total time to wait for other transactions' locks. */
   readonly waitMs: number
   readonly deadline: Deadline
-  /** What is locked may not have changed since; undefined: the latest is what is wanted. */
+  /** Fail if a key has changed since this timestamp. If undefined, the latest version is locked. */
   readonly unchangedSince?: Ts | undefined
   /** Fetch the values with the locks. */
   readonly withValues: boolean
@@ -32,7 +32,7 @@ export interface LockOwner {
   readonly startTs: Ts
   readonly startedAtMs: number
   readonly ttlMs: number
-  /** Set: it takes no locks any more, and those that are on their way go back. */
+  /** Returns a value once the transaction has ended. No more locks are then taken, and those in flight are released. */
   readonly end: () => TxnEnd | undefined
   /** Throws if the transaction cannot hold these locks and their values. */
   readonly checkRoom: (locks: readonly TakenLock[]) => void
@@ -40,19 +40,19 @@ export interface LockOwner {
 
 interface LockParts { readonly calls: TxnCalls; readonly resolver: LockResolver; readonly background: Background }
 
-/** Who is in the way now. */
+/** The lock that currently blocks the call. */
 interface Met { living: LockInfo | undefined }
 
 interface How extends LockWait { readonly forUpdateTs: Ts }
 interface Round { readonly errors: readonly KeyError[]; readonly left: readonly LockWish[] }
 
 /**
- * Several keys are locked at one timestamp, if nobody has changed any since. Where others are faster so often, each is locked as it is:
- * who waits for his turn would hear each time that he comes too late.
+ * Several keys are locked at one timestamp, which fails if any has changed since. After this many conflicts, each key is locked
+ * separately at its latest version. Otherwise a waiter would get a write conflict every time its turn came.
  */
 const conflictsMax = 2
 
-/** The store waits so long in one request; then we look whether the holder lives. First a short one, as it may be long dead. */
+/** How long a store waits per request before the client checks the holder. The first wait is short, as the holder may be long dead. */
 const firstWaitMs = 200
 const sliceMs = 1_000
 /** Requests in flight when keys are locked one by one. */
@@ -64,7 +64,7 @@ export class PessimisticLocks {
   readonly #resolver: LockResolver
   readonly #background: Background
   readonly #owner: LockOwner
-  /** When locks were given back last. What is locked later stays, also if a copy of that request comes late. */
+  /** The timestamp of the last release. Later locks use a higher one, so a delayed copy of the release cannot remove them. */
   #givenBackAt: Promise<Ts> | undefined
 
   constructor({ calls, resolver, background }: LockParts, owner: LockOwner) {
@@ -75,9 +75,9 @@ export class PessimisticLocks {
   }
 
   /**
-   * All or none, as far as the caller hears: what was taken of a call that fails is given back.
+   * Takes all the locks or none: if the call fails, those that it took are released.
    *
-   * @throws LockTimeoutError, DeadlockError, WriteConflictError, KeyExistsError, TxnLostError, and what every request may end in
+   * @throws LockTimeoutError, DeadlockError, WriteConflictError, KeyExistsError, TxnLostError, or any request error
    */
   async take(wishes: readonly LockWish[], primary: Uint8Array, wait: LockWait): Promise<TakenLock[]> {
     const taken: TakenLock[] = []
@@ -128,7 +128,7 @@ export class PessimisticLocks {
       this.#checkEnd()
       const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'waiting for locks of other transactions')
       const waitMs = Math.max(0, Math.min(slice, startedAtMs + wait.waitMs - this.#calls.nowMs, timeoutMs - 10))
-      // One key alone is locked as it is, however new, and its value told: that needs no new timestamp.
+      // A single key is locked at its latest version and returns that value, so it needs no new timestamp.
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
       const how = { ...wait, waitMs, forUpdateTs }
@@ -137,7 +137,7 @@ export class PessimisticLocks {
       for (const error of round.errors) {
         const lock = lockOf(error)
         if (lock !== undefined) locks.push(lock)
-        // Somebody was faster: at a new timestamp there is no conflict.
+        // Another transaction committed first. A retry at a new timestamp resolves the conflict.
         else if (error.kind !== 'WriteConflict' || error.reason === 'SelfRolledBack' || wait.unchangedSince !== undefined) {
           throw txnErrorOf(error, this.#owner.startTs)
         } else conflicts++
@@ -149,7 +149,7 @@ export class PessimisticLocks {
       if (living !== undefined && this.#calls.nowMs - startedAtMs >= wait.waitMs) {
         throw new LockTimeoutError(userKey(living.key), living.lockVersion, wait.waitMs)
       }
-      // Where the dead were, there may be more of them: nobody waits for these.
+      // After removing dead locks, retry without waiting, because there may be more of them.
       slice = living === undefined && locks.length > 0 ? 0 : sliceMs
       wanted = round.left
     }
@@ -210,13 +210,13 @@ export class PessimisticLocks {
     return { errors, left }
   }
 
-  /** The transaction goes on, and may lock them again. */
+  /** Releases the locks of a failed call. The transaction continues, and may lock the keys again. */
   async #giveBackNow(keys: readonly Uint8Array[], timeoutMs: number): Promise<void> {
     this.#givenBackAt = this.#calls.timestamp(this.#calls.deadline(timeoutMs))
     await this.giveBack(keys, timeoutMs, await this.#givenBackAt)
   }
 
-  /** @param until  locks of later requests stay */
+  /** @param until  locks with a later for-update timestamp are kept */
   giveBack(keys: readonly Uint8Array[], timeoutMs: number, until = tsMax): Promise<void> {
     const { startTs } = this.#owner
     return this.#calls.each('KvPessimisticRollback', keys, (context, part) => ({ context, startTs, forUpdateTs: until, keys: part }),

@@ -22,13 +22,13 @@ export interface EtcdOptions {
 const enableWaitMs = 5_000
 /** After an import found too many keys, the next attempt waits this long. */
 const importRetryMs = 60_000
-/** Elections take less. Streams of clients that require a leader end after this long without one. */
+/** Streams of clients that require a leader end after this long without one. It is longer than an election. */
 const leaderlessMsMax = 5_000
 
 export const etcdCallError = (error: unknown): unknown =>
   error instanceof EtcdError ? new CallError(Status[error.status], error.message) : callErrorOf(error)
 
-/** The gateway's way to the etcd store: it opens once the feature is enabled and the keys of earlier releases are imported. */
+/** The gateway's access to the etcd store. It opens once the feature is enabled and the keys of earlier releases are imported. */
 export class EtcdAccess {
   readonly env: Env
   readonly etcd: EtcdMember

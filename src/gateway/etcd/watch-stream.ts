@@ -10,9 +10,9 @@ import { batchBytes, EventCursor, eventBytes } from './event-cursor.js'
 import type { WatchEvent } from './event-cursor.js'
 
 export const watchLimits = {
-  /** Of all streams of one listener. */
+  /** The limit for all streams of one listener together. */
   watchersMax: 10_000,
-  /** The key and the range end of a watcher together. */
+  /** The limit on a watcher's key and range end together. */
   rangeBytesMax: 16 << 10,
   /** An idle watcher that asked for progress notifications gets one this often; etcd's default. */
   progressMs: 10 * 60_000,

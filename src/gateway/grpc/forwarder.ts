@@ -34,7 +34,7 @@ export function callerOf(sender: Identity, headers: Fields): Identity {
 
 export interface ForwarderTls {
   dialOptions(host: string): ConnectionOptions
-  /** Words for a failed connection. */
+  /** Describes a connection failure. */
   problemOf(error: Error): string
 }
 

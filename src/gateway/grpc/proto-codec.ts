@@ -3,8 +3,8 @@ import { emptyBytes } from '../../common/bytes.js'
 import { definitions } from '../generated/definitions.js'
 
 /**
- * protobufjs with 64-bit fields as bigint: a timestamp is no number, and the library has neither in mind. What a message
- * leaves out is 0, '', no bytes or undefined.
+ * Adapts protobufjs to use bigint for 64-bit fields, because a timestamp does not fit a number.
+ * An omitted field reads as 0, '', empty bytes or undefined.
  */
 type Wide = ReturnType<typeof protobuf.Reader.prototype.uint64>
 
@@ -21,7 +21,7 @@ const word = new BigUint64Array(1)
 const halves = new Uint32Array(word.buffer)
 
 export class WideReader extends protobuf.Reader {
-  /** One bigint, where the library's way needs four. */
+  /** Allocates one bigint, where the library's method needs four. */
   override uint64(): Wide {
     const { buf, len } = this
     let [low, high] = [0, 0]
@@ -64,7 +64,7 @@ class WideWriter extends protobuf.BufferWriter {
   override sfixed64(value: Wide): protobuf.Writer { return super.sfixed64(bitsOf(value)) }
 }
 
-/** A message that we send: what it leaves out is the default. */
+/** An outgoing message. An omitted field has its default value. */
 export type Sent<Message> =
   Message extends Uint8Array | string | number | bigint | boolean | undefined ? Message
     : Message extends readonly (infer Item)[] ? readonly Sent<Item>[]

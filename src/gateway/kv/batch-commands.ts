@@ -14,7 +14,7 @@ import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
 
-/** What a command in a batch is called when it comes alone. */
+/** The unary method name of each command in a batch. */
 const names = {
   Get: 'KvGet', Scan: 'KvScan', Prewrite: 'KvPrewrite', Commit: 'KvCommit', Cleanup: 'KvCleanup', BatchGet: 'KvBatchGet',
   BatchRollback: 'KvBatchRollback', DeleteRange: 'KvDeleteRange', ScanLock: 'KvScanLock', ResolveLock: 'KvResolveLock',
@@ -34,12 +34,12 @@ const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb
 const requests = counting('tikvpb.BatchedRequest', codecOf<BatchedRequest>('tikvpb.BatchedRequest'))
 const bytesMaxOf = new Map(Object.entries(names).map(([cmd, name]) => [cmd, largeReads[name]?.bytesMax]))
 
-/** Of all oversized request messages of a store. client-go packs up to 128 commands into one whatever their size. */
+/** The limit on all oversized request messages of a store together. client-go packs up to 128 commands into one, whatever their size. */
 export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
 /** Responses share a message up to this size, half of what gRPC clients accept by default. A larger response travels alone. */
 const responseBytesMax = 2 << 20
 
-/** Of the commands that one stream runs at a time. Further commands wait. */
+/** Limits on the commands that one stream runs at a time. Further commands wait. */
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
 /** Of the buffer in which the addon delivers input. */
@@ -63,7 +63,7 @@ class BatchStream implements MessageReceiver {
   readonly #commands: Commands
   readonly #points: PointCommands | undefined
   readonly #stream: MessageStream
-  /** Commands whose answer has not left. */
+  /** Commands whose response has not been sent. */
   #running = 0
   #requestBytes = 0
   /** Received commands, of which the first `#started` have been started. */
@@ -193,7 +193,7 @@ class BatchStream implements MessageReceiver {
     this.#goOn()
   }
 
-  /** Those of the next message. */
+  /** Removes and returns the responses that go into the next message. */
   #takeAnswers(): Answer[] {
     const answers = this.#answers
     let count = 1

@@ -7,12 +7,12 @@ import { answered, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, deleteEndOf } from './txn-keys.js'
 
-/** In the whole cluster, whoever leads there; engine keys. Rejects with KarstError. */
+/** Deletes a range of engine keys in the whole cluster, whichever stores lead its regions. Rejects with KarstError. */
 export type DestroyRange = (start: Uint8Array, end: Uint8Array) => Promise<void>
 
 type Deletes = Pick<UnaryCalls<TikvService>, 'KvDeleteRange' | 'UnsafeDestroyRange'>
 
-/** All that stands in a range, with all versions, and without a look at it. */
+/** The commands that delete every version of every key in a range, without reading them. */
 export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Deletes => ({
   KvDeleteRange: answered(inText, async ({ context: asked, startKey, endKey, notifyOnly }, caller) => {
     checkTxnKeys(asked, [startKey])
@@ -22,8 +22,8 @@ export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Del
     return {}
   }),
   /**
-   * A store of TiKV destroys what it has itself, so clients ask every one. Here the replicas of a region stay alike: whichever store is
-   * asked deletes everywhere, and each region's leader writes one entry for the requests of all stores.
+   * A TiKV store destroys only its own data, so clients ask every store. In karst, a region's replicas must stay identical: any
+   * store that is asked deletes the range everywhere, and each region's leader writes one entry for the requests of all stores.
    */
   UnsafeDestroyRange: answered(inText, async ({ startKey, endKey }) => {
     if (startKey.length === 0 || endKey.length === 0) refuse('both bounds are needed')

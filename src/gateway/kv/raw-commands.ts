@@ -18,7 +18,7 @@ import type { StoreCalls } from './store-calls.js'
 type Raw = Pick<UnaryCalls<TikvService>, Exclude<Extract<keyof TikvService, `Raw${string}`>, 'RawCoprocessor'>>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 
-/** There is one family of raw values. */
+/** Raw values have a single column family. */
 function checkCf(cf: string): void {
   if (cf !== '' && cf !== 'default') refuse(`there is no column family "${cf}": leave it empty`)
 }
@@ -59,11 +59,11 @@ interface Scan {
   readonly limit: number
   readonly keysOnly: boolean
   readonly reverse: boolean
-  /** As the client sends them: downwards, the first is the upper one. */
+  /** As the client sends them: in a reverse scan, the start key is the upper bound. */
   readonly bounds: kvrpcpb.KeyRange
 }
 
-/** Page after page, to the end of the range or of the region. */
+/** Yields pages up to the end of the range or of the region. */
 async function* pagesOf(
   calls: StoreCalls, { limit, keysOnly, reverse, bounds, ...request }: Scan, caller: Caller,
 ): AsyncGenerator<PackedRows> {
@@ -87,8 +87,8 @@ async function* pagesOf(
 }
 
 /**
- * Fewer rows than asked for mean that the region is done.
- * @param bytes  of the answer, before these
+ * Reads all pages, because the client takes fewer rows than it asked for as the end of the region.
+ * @param bytes  the size of the response so far
  */
 async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0): Promise<readonly Pair[]> {
   const pairs: Pair[] = []
@@ -99,7 +99,7 @@ async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0)
   return pairs
 }
 
-/** Of each row by itself, key first; then all are put together, in whatever order. */
+/** Hashes each row separately, key first, and combines the hashes in a way that does not depend on their order. */
 async function checksum(
   calls: StoreCalls, { context, ranges }: kvrpcpb.RawChecksumRequest, caller: Caller,
 ): Promise<Sent<kvrpcpb.RawChecksumResponse>> {
@@ -151,7 +151,7 @@ async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest,
     context: calls.contextOf(request.context), key, expected: previousNotExist ? undefined : previousValue,
     ...(request.delete ? { value: undefined, ttlSeconds: 0 } : { value, ttlSeconds: secondsOf(request.ttl) }),
   }, caller)
-  // It has happened: what it found cannot be asked for again.
+  // The swap has already run, so a retry could not return the same previous value.
   if (previous !== undefined && caller.claim?.reach(previous.length) === false) {
     throw new Refused({ kind: 'Undetermined', reason: 'responses are not being read: no memory is left for the previous value' })
   }

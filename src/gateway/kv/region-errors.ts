@@ -5,7 +5,7 @@ import type * as errorpb from '../generated/errorpb.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'
 
-/** Ends a command; `answered` in store-calls.ts makes its answer of it. */
+/** Ends a command with an error. `answered` in store-calls.ts turns it into the response. */
 export class Refused extends Error {
   override readonly name = 'Refused'
   constructor(readonly refusal: ServerError) { super(refusal.kind) }
@@ -32,7 +32,7 @@ export function refuse(reason: string): never { throw new Refused({ kind: 'Inval
 
 type Out = Sent<errorpb.Error>
 
-/** One to one: kinds and fields are the same. */
+/** Converts a region error to kvproto, which has the same kinds and fields. */
 export function regionErrorOut(error: RegionError): Out {
   const { kind: message } = error
   switch (error.kind) {
@@ -76,13 +76,10 @@ export function regionErrorOut(error: RegionError): Out {
   }
 }
 
-/** The client looks for both texts, and asks somebody else at once. */
+/** The client matches both texts, and then tries another replica at once. */
 export const lateOut: Out = { message: 'Deadline is exceeded', serverIsBusy: { reason: 'deadline is exceeded' } }
 
-/**
- * For answers that have no place for an error of the request itself: this kind is the one that clients neither retry nor pass
- * over in silence.
- */
+/** For responses that have no field for a request error. Clients neither retry nor ignore this kind of region error. */
 export const finalOut = (reason: string): Out => ({ message: reason, raftEntryTooLarge: {} })
 
 export function reasonOf(error: RequestError): string {

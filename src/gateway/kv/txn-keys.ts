@@ -67,7 +67,7 @@ export async function inBatches(
   }
 }
 
-/** Of a range; none stays none. */
+/** Encodes a range bound. An open bound stays open. */
 export const boundOf = (key: Uint8Array): Uint8Array => key.length === 0 ? emptyBytes : encodeBytes(key)
 
 /** Before ADD INDEX, TiDB checks whether the table is empty with a read at the largest signed timestamp. It means the latest version. */

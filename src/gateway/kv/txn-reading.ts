@@ -33,8 +33,8 @@ export const readAt = (context: kvrpcpb.Context | undefined, version: bigint, ne
 const keyOf = (error: KeyError): Uint8Array => error.kind === 'Locked' ? error.lock.key : 'key' in error ? error.key : emptyBytes
 
 /**
- * Our own requests answer pages, a client of TiKV knows none: fewer rows than it asked for mean that the region is done, and a
- * key that is not answered is absent. So all pages are read here before anything is said.
+ * karst's reads return pages, but TiKV's clients do not page: they take a short scan as the end of the region, and a missing
+ * key as absent. So all pages are read here before responding.
  */
 export const readCommands = (calls: StoreCalls): Reads => ({
   KvGet: answered(inKeyError, async ({ context, key, version, needCommitTs }, caller) => {
@@ -54,10 +54,10 @@ export const readCommands = (calls: StoreCalls): Reads => ({
   ReadIndex: answered(inRegionError, (request, caller) => readIndex(calls, request, caller)),
 })
 
-/** Each is looked for among the locks in memory, in one turn. */
+/** Each range is checked against the in-memory locks, all in one event-loop iteration. */
 const readIndexRangesMax = 1_024
 
-/** What a follower asks its leader, so only a leader answers, whatever the context says of replicas. */
+/** This is a follower's request to its leader, so only a leader serves it, even if the context allows replica reads. */
 async function readIndex(
   calls: StoreCalls, { context, startTs, ranges }: kvrpcpb.ReadIndexRequest, caller: Caller,
 ): Promise<Sent<kvrpcpb.ReadIndexResponse>> {
@@ -174,7 +174,7 @@ const isAhead = (key: Uint8Array, resume: Uint8Array, isReverse: boolean): boole
 
 const laterOf = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
 
-/** A client goes on behind the last pair. */
+/** Merges rows and errors in scan order, because the client continues after the last pair. */
 function merged(rows: readonly Pair[], errors: readonly KeyError[], isReverse: boolean): readonly Pair[] {
   if (errors.length === 0) return rows
   const order = isReverse ? -1 : 1

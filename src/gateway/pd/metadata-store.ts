@@ -23,7 +23,7 @@ export class MetadataStore {
 
   constructor(raw: RawClient) { this.#raw = raw }
 
-  // —— where the members of PD speak gRPC
+  // --- the gRPC URLs of PD members ---------------------------------------------------------------------------------
 
   async announce(member: string, url: string): Promise<void> { await this.#raw.put(memberUrlPrefix + member, url) }
 
@@ -33,12 +33,12 @@ export class MetadataStore {
     return new Map(rows.map(({ key, value }) => [text(key).substring(memberUrlPrefix.length), text(value)]))
   }
 
-  // —— a time at which clients agree to read
+  // --- the external timestamp --------------------------------------------------------------------------------------
 
-  /** 0: nobody has set one. */
+  /** 0 if none has been set. */
   async externalTs(): Promise<bigint> { return tsOf(await this.#raw.get(externalTsKey)) }
 
-  /** @returns false: it is not above the last one */
+  /** @returns false if `ts` is not above the current value */
   async raiseExternalTs(ts: bigint): Promise<boolean> {
     for (;;) {
       const before = await this.#raw.get(externalTsKey)
@@ -47,7 +47,7 @@ export class MetadataStore {
     }
   }
 
-  // —— etcd keys of earlier releases, and their copies (etcd/legacy-keys.ts, etcd/store-copies.ts)
+  // --- etcd keys of earlier releases, and their copies (etcd/legacy-keys.ts, etcd/store-copies.ts) 
 
   getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> { return this.#raw.get(etcdKey(key)) }
   async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> { await this.#raw.put(etcdKey(key), value) }

@@ -9,11 +9,11 @@ import type { Sent } from '../grpc/proto-codec.js'
 
 export type Header = Sent<pdpb.ResponseHeader>
 
-/** Errors in the header are answers; clients do not look for another member after them. */
+/** Clients take an error in the header as final, and do not try another member. */
 export const refusedHeader = (clusterId: bigint, type: keyof typeof ErrorType, message: string): Header =>
   ({ clusterId, error: { type: ErrorType[type], message } })
 
-/** What PD or a store could not do now becomes a status on which clients come again. */
+/** Maps an error to a gRPC status. A temporary failure of PD or a store gets one that clients retry. */
 export function callErrorOf(error: unknown): unknown {
   if (error instanceof PdUnavailableError) return new CallError(Status.UNAVAILABLE, error.message)
   if (error instanceof PdRefusedError) return new CallError(Status.FAILED_PRECONDITION, error.message)
@@ -29,7 +29,7 @@ export function checkCluster(pd: Pick<PdClient, 'clusterId'>, header: { readonly
   throw new CallError(Status.FAILED_PRECONDITION, `mismatch cluster id, need ${pd.clusterId} but got ${clusterId}`)
 }
 
-/** Runs a call of PD's side. The cluster's id is known once PD has answered anything. */
+/** Wraps the handler of a PD call. The cluster id is known once PD has responded to any request. */
 export function pdCall<Request extends { readonly header?: { readonly clusterId: bigint } | undefined }, Response>(
   pd: PdClient, run: (request: Request, header: Header, caller: Caller) => Promise<Response>,
 ): (request: Request, caller: Caller) => Promise<Response> {

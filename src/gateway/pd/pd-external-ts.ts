@@ -6,7 +6,7 @@ import { pdCall, refusedHeader } from './pd-calls.js'
 
 type ExternalTs = Pick<UnaryCalls<PDService>, 'GetExternalTimestamp' | 'SetExternalTimestamp'>
 
-/** The time at which TiDB's sessions read that ask for it (`tidb_enable_external_ts_read`). It only grows, and is never in the future. */
+/** The timestamp at which TiDB sessions with `tidb_enable_external_ts_read` read. It only increases, and is never in the future. */
 export const externalTsCalls = (pd: PdClient, kept: MetadataStore): ExternalTs => ({
   GetExternalTimestamp: pdCall(pd, async (_request, header) => ({ header, timestamp: await kept.externalTs() })),
   SetExternalTimestamp: pdCall(pd, async ({ timestamp }, header) => {

@@ -34,7 +34,7 @@ function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
   }
 }
 
-/** That a store is still being filled is known to the schedulers alone. */
+/** Only the schedulers know whether a store is still being filled. */
 async function storesOut(pd: PdClient, port: Port): Promise<readonly Sent<metapb.Store>[]> {
   const [stores, scheduling] = await Promise.all([pd.getStores(), pd.getScheduling().catch((error: unknown) => {
     ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
@@ -101,7 +101,7 @@ function rangesMistake(ranges: readonly Range[]): string | undefined {
   return undefined
 }
 
-/** The one before the region of `key`. */
+/** The region before the one that contains `key`. */
 export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<RegionRoute | undefined> {
   const route = await pd.getRegion(key)
   return route === undefined || route.region.startKey.length === 0 ? undefined : await pd.getPreviousRegion(route.region.startKey)
@@ -109,7 +109,7 @@ export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<Reg
 
 type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 
-/** PD answers pages. */
+/** Collects the pages that PD returns. */
 async function scanRegions(pd: PdClient, { startKey, endKey }: Range, regionsMax: number): Promise<readonly RegionRoute[]> {
   const routes: RegionRoute[] = []
   for (let start = startKey; routes.length < regionsMax;) {

@@ -9,7 +9,7 @@ import { pdCall } from './pd-calls.js'
 
 type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafePoint'
 
-/** As TiDB's collector calls itself. PD's own gives way to it. */
+/** The service name of TiDB's garbage collector. PD's own collector yields to it. */
 export const collector = 'gc_worker'
 /** BR sets this safe point before it backs up or restores anything. It would retry any later refusal for minutes. */
 const brService = /^br-[0-9a-f-]{36}$/
@@ -40,7 +40,7 @@ export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePo
   }),
 })
 
-/** Who asks for what may be gone gets no place, and is told of the lowest need: that is how he learns it. */
+/** A safe point below what may already be collected is not set. The client detects this from the minimum in the response. */
 async function set(pd: PdClient, owner: string, safePoint: bigint, ttlMs: number): Promise<GcStatus> {
   if (ttlMs === 0) return await pd.dropGcBarrier(owner)
   try {
@@ -62,7 +62,7 @@ function lowestOf({ barriers: [lowest], safePoint }: GcStatus): Lowest {
   return { service: lowest.owner, minSafePoint: lowest.ts, TTL: ttlSecondsOf(lowest) }
 }
 
-/** Where client-go looks before it reads: what is below is refused there already. */
+/** client-go checks this key, and rejects reads below its value by itself. */
 export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
 
 /** @param saved  what an external collector wrote to that key @returns the higher of that and PD's safe point; undefined: none yet */

@@ -12,7 +12,7 @@ import { regionOut } from '../regions.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import { lookUpAll } from './query-region.js'
 
-/** Clients scatter right after a split, of which PD hears a moment later. */
+/** Retry, because clients scatter right after a split, which reaches PD a moment later. */
 const attemptsMax = 5
 const pauseMs = 100
 
@@ -35,7 +35,7 @@ async function hiddenIds(pd: PdClient, keys: BareKeys | undefined, ids: readonly
 }
 
 interface Scattered {
-  /** As in TiKV: of the regions that PD has accepted. GetOperator tells when they have arrived. */
+  /** As in TiKV, the percentage of regions that PD has accepted. GetOperator reports when they have moved. */
   readonly finishedPercentage: bigint
   readonly failedRegionsId: readonly bigint[]
 }
@@ -63,7 +63,7 @@ export const scatterCalls = (
       throw new CallError(Status.FAILED_PRECONDITION, `regionIdsMax exceeded: ${ids.length}, at most ${regionIdsMax}: send fewer`)
     }
     const scattered = await scatterRegions(env, pd, ids, group, await hiddenIds(pd, await keysOf(), ids))
-    // Who names a single region in the old field reads only the header.
+    // A client that names a single region in the old field reads only the header.
     const isRefused = regionsId.length === 0 && scattered.failedRegionsId.length > 0
     return { header: isRefused ? refusedHeader(pd.clusterId, 'REGION_NOT_FOUND', `region ${id} was not accepted`) : header, ...scattered }
   }),

@@ -38,7 +38,7 @@ export interface PdGrpcOptions {
   readonly etcd: EtcdMember
   /** This member's handler of timestamp requests. Default: all of them go through `client`. */
   readonly ownTso?: RpcHandler<'Tso'> | undefined
-  /** To a store, by its own protocol. */
+  /** Returns a binary-protocol channel to a store. */
   readonly channel: (address: string) => RpcChannel
   /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
   readonly port?: Port
@@ -52,7 +52,7 @@ export interface PdGrpcOptions {
 
 const defaultKeyspace = { id: 0, name: 'DEFAULT', state: KeyspaceState.ENABLED }
 
-/** PD as TiKV's clients know it. Every member serves everything, and calls the leader where needed, as any client of karst does. */
+/** The gRPC services that PD offers to TiKV's clients. Every member serves all calls, and asks the leader where needed. */
 export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServer } {
   const { env, client: { pd, raw }, port = 'extra' } = options
   const kept = new MetadataStore(raw)
@@ -124,7 +124,7 @@ class PortKeys {
   async keys(): Promise<BareKeys | undefined> {
     if (this.#final !== undefined) return this.#final.keys
     const stores = await this.#pd.getStores()
-    // Before there is a store there is no region either.
+    // A cluster without stores has no regions, so there is nothing to translate yet.
     if (stores.length === 0) return undefined
     this.#final = { keys: bareKeysOf(viewOf(this.#port, stores)) }
     return this.#final.keys

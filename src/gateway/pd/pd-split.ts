@@ -14,7 +14,7 @@ interface SplitPlace {
 
 type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'> & { readonly refusal: string | undefined }
 
-/** Clients wait for three seconds. */
+/** Stay below the three seconds that clients wait. */
 const waitMsMax = 2_500
 const pauseMs = 50
 
@@ -29,7 +29,7 @@ export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array
   const { env, client: { pd } } = place
   const untilMs = env.clock.monotonicMs() + waitMsMax
   const keys = [...asked].sort(compareBytes).filter((key, at, all) => at === 0 || !equalBytes(key, all[at - 1]!))
-  /** Of the first keys, in their order. */
+  /** The regions that start at the keys handled so far, in key order. */
   const regionsId: bigint[] = []
   const take = (regions: readonly Region[]): void => {
     for (const { startKey, regionId } of [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))) {
@@ -56,7 +56,7 @@ export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array
 const isInside = ({ startKey, endKey }: Region, key: Uint8Array): boolean =>
   compareBytes(key, startKey) > 0 && (endKey.length === 0 || compareBytes(key, endKey) < 0)
 
-/** @returns the parts, none if it may work later, or why it never will */
+/** @returns the resulting regions, an empty list if a retry may succeed, or the reason for a permanent failure */
 async function splitAt(
   { client: { pd }, channel }: SplitPlace, { region, leader }: RegionRoute, keys: readonly Uint8Array[], timeoutMs: number,
 ): Promise<readonly Region[] | string> {

@@ -2,7 +2,7 @@ import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/region.js'
 import type { RegionRecord } from './region-record.js'
 
-/** The one that is being made: the known one as long as that is it. */
+/** The learner that is being added to the region, preferring the one that is already tracked. */
 function joiningOf(region: RegionRecord, known: PeerId | undefined, staying: number): PeerRef | undefined {
   const learners = region.peers().filter(peer => peer.role === 'learner')
   const behind = learners.length > staying ? learners : learners.filter(peer => region.pending.includes(peer.peerId))
@@ -12,19 +12,19 @@ function joiningOf(region: RegionRecord, known: PeerId | undefined, staying: num
 interface Joining {
   readonly storeId: StoreId
   readonly peerId: PeerId
-  /** The region itself has told of it: before, there is only our wish. */
+  /** Whether a region heartbeat has shown it. Until then there is only the operator. */
   isSeen: boolean
   /** This PD leader requested it, so it is not an old learner that has fallen behind. */
   readonly isNew: boolean
-  /** The most it ever had, and when that grew. */
+  /** Its highest progress so far, and when that last increased. */
   progress: number
   movedAtMs: number
   heardAtMs: number
 }
 
 /**
- * Replicas that are being made, from the wish for a learner to its promotion or removal. Each holds a place, of all and of its
- * store: a store that gets more snapshots than it can take would refuse most of them again and again.
+ * Tracks the replicas being added, from the addLearner operator until promotion or removal. Each takes a slot in the cluster's
+ * limit and in its store's, because a store that is sent more snapshots than it can take would keep refusing most of them.
  */
 export class Learners {
   readonly #joining = new Map<RegionId, Joining>()
@@ -42,12 +42,12 @@ export class Learners {
 
   wished(region: RegionId, peer: PeerRef, nowMs: number): void { this.#begin(region, peer, false, nowMs) }
 
-  /** The wish was not carried out. One that was is ended by `observe`. */
+  /** Frees the slot of an operator that was not executed. `observe` frees that of an executed one. */
   givenUp(region: RegionId): void { if (this.#joining.get(region)?.isSeen === false) this.#end(region) }
 
   /**
-   * The region reports. Learners of before our time are found like this, too.
-   * @param staying  so many are to learn for good: they hold no place once they have caught up
+   * Updates from a region heartbeat, which also discovers learners that an earlier PD leader added.
+   * @param staying  the number of permanent learners. They take no slot once they have caught up.
    */
   observe(region: RegionRecord, nowMs: number, staying = 0): void {
     const known = this.#joining.get(region.regionId)
@@ -63,16 +63,16 @@ export class Learners {
     joining.heardAtMs = nowMs
     const isDown = region.down.some(down => down.peerId === learner.peerId)
     const isWaiting = !isDown && !region.pending.includes(learner.peerId)
-    // It starts over after a failed transfer: only what it never had before is progress.
+    // A failed snapshot starts again from zero, so only a new maximum counts as progress.
     if (!isWaiting && region.pendingProgress <= joining.progress) return
     joining.progress = Math.max(joining.progress, region.pendingProgress)
     joining.movedAtMs = nowMs
   }
 
-  /** How long a region's learner has got no further. */
+  /** How long the region's learner has made no progress. */
   stuckMs(region: RegionId, nowMs: number): number { return nowMs - (this.#joining.get(region)?.movedAtMs ?? nowMs) }
 
-  /** Regions that are gone, or silent for so long, hold no place. */
+  /** Frees the slots of regions that no longer exist or have not reported for `silentMsMax`. */
   expire(nowMs: number, silentMsMax: number): void {
     for (const [region, { heardAtMs }] of this.#joining) if (nowMs - heardAtMs >= silentMsMax) this.#end(region)
   }

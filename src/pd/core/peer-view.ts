@@ -6,9 +6,9 @@ import type { StoreView } from './store-view.js'
 
 export interface PeerView {
   readonly peer: PeerRef
-  /** Its replica is lost or leaves: it must be replaced. Not merely silent for a while. */
+  /** The replica is lost or its store is being removed, so it must be replaced. A short silence does not count. */
   readonly isLost: boolean
-  /** Would answer now, as far as we know. */
+  /** Whether the replica would respond now, as far as PD knows. */
   readonly isHealthy: boolean
   readonly isPending: boolean
   readonly isLeader: boolean
@@ -31,7 +31,7 @@ export function silenceOf(
   return isSilent ? `store ${storeId} has not responded to the region's leader for ${seconds} s` : undefined
 }
 
-/** @param isReporting  its leader told us of it just now */
+/** @param isReporting  the region's leader has just sent a heartbeat */
 export function peerViewOf(
   peer: PeerRef, region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: { readonly maxStoreDownMs: number },
   isReporting: boolean,

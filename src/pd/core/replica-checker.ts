@@ -22,57 +22,57 @@ export interface ReplicaConfig extends SpaceConfig, PlacementConfig {
   readonly isolationLevel: string
   readonly storeDisconnectMs: number
   readonly maxStoreDownMs: number
-  /** `learner-timeout`: one that gets no further for so long is taken away, and another store is tried. */
+  /** `learner-timeout`: a learner that makes no progress for this long is removed, and another store is tried. */
   readonly learnerTimeoutMs: number
-  /** `max-pending-peer-count`: replicas that are made on one store at a time. */
+  /** `max-pending-peer-count`: the number of replicas that may be added to one store at a time. */
   readonly maxPendingPeers: number
 }
 
-/** What is under way elsewhere, and what went wrong before. */
+/** What the checker needs to know beyond the region: other work in progress, and earlier failures. */
 export interface Circumstances {
-  /** How long the region's learner has got no further. */
+  /** How long the region's learner has made no progress. */
   readonly stuckMs: number
   /** The store on which PD is creating a replica of this region. */
   readonly newOn?: StoreId | undefined
-  /** Replicas that are being made on a store. */
+  /** The number of replicas being added to a store. */
   readonly joiningOn: (store: StoreId) => number
-  /** Why a store is not to be tried now. */
+  /** The reason to avoid a store for now, if any. */
   readonly avoided: (store: StoreId) => string | undefined
-  /** All nodes know how one voter takes another's place in a single change. */
+  /** Whether all nodes support replacing a voter in one joint change. */
   readonly mayReplace: boolean
-  /** Why no leader should go to a store now: it is being emptied of them, or slow. */
+  /** The reason why a store should get no leaders now, such as being evicted or slow. */
   readonly leadsNot?: (store: StoreId) => string | undefined
 }
 
 export const noCircumstances: Circumstances = { stuckMs: 0, joiningOn: () => 0, avoided: () => undefined, mayReplace: false }
 
-/** What one region needs next; `reason` is for `explain`. */
+/** The next step that one region needs. `reason` is shown by `explain`. */
 export type ReplicaStep =
   | { readonly kind: 'addLearner'; readonly storeId: StoreId; readonly reason: string }
   | {
     readonly kind: 'promoteLearner' | 'removePeer' | 'transferLeader' | 'demoteVoter'
     readonly peer: PeerRef
     readonly reason: string
-    /** Its store did not do what was asked of it. */
+    /** The peer is removed because its store failed to build it. */
     readonly isFailure?: true
   }
-  /** It goes, or learns from now on, and in the same change a learner begins to vote. */
+  /** Promotes the learner `by` and, in the same change, demotes `peer`, which is then removed unless it `stays`. */
   | { readonly kind: 'replacePeer'; readonly peer: PeerRef; readonly by: PeerRef; readonly reason: string; readonly stays?: true }
-  /** Other rules hold for the keys behind each of these. */
+  /** Different placement rules begin at each of these keys. */
   | { readonly kind: 'splitRegion'; readonly keys: readonly Uint8Array[]; readonly reason: string }
-  /** isCrowded: it would get a replica, but the store for it is getting too many others. */
+  /** isCrowded: the region needs a replica, but the chosen store is already receiving too many. */
   | { readonly kind: 'none'; readonly reason: string; readonly isCrowded?: true }
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
-/** People are told of a learner that stands still for this long. */
+/** A learner that makes no progress for this long is mentioned in the reason. */
 const stuckToldMs = 30_000
-/** Borders that one operator splits at. */
+/** The most keys at which one operator splits. */
 const splitKeysMax = 64
 
-/** All that is known of one region when it is looked at. */
+/** The inputs for checking one region. */
 interface Site extends FitCase {
   readonly region: RegionRecord
-  /** All, lost ones too; `peers` are the good ones. */
+  /** All peers, including lost ones. `peers` has only those that are not lost. */
   readonly views: readonly PeerView[]
   readonly voters: readonly PeerView[]
   readonly config: ReplicaConfig
@@ -82,9 +82,9 @@ interface Site extends FitCase {
 }
 
 /**
- * One step towards what the rules want (core/rules). One change at a time: a learner joins, catches up, is promoted; only then is a
- * superfluous or lost peer removed. So the number of good copies never sinks below what it was, nor below what is wanted, and a
- * removal must leave a healthy majority. A silent store keeps its replicas for maxStoreDownMs: moving data is dear.
+ * Chooses a region's next step toward its placement rules (core/rules). It makes one change at a time: a learner is added, catches up and
+ * is promoted, and only then is a surplus or lost peer removed. The number of good replicas thus never falls, except for surplus ones, and
+ * a removal must leave a healthy majority. A silent store keeps its replicas for maxStoreDownMs, because moving data is expensive.
  */
 export function checkReplicas(
   region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: ReplicaConfig, around: Circumstances = noCircumstances,
@@ -107,12 +107,12 @@ export function checkReplicas(
   return moveLeader(site) ?? repair ?? spread(site) ?? none('all replicas are in place')
 }
 
-/** As nearly all are: voters alone, as many as each rule wants. Then nothing is to be repaired. */
+/** The common case, which needs no repair: only voters, and as many as each rule requires. */
 const isWhole = ({ views, voters, fit, rules }: Site): boolean => voters.length === views.length && views.every(view => !view.isLost)
   && fit.spare.length === 0 && rules.learners === 0 && rules.voters === voters.length
 
 const isLearner = ({ peer }: PeerView): boolean => peer.role === 'learner'
-/** Who serves a rule for voters, and who one for learners. */
+/** The peers that are assigned to voter rules, or to learner rules. */
 const serving = ({ fit, rules }: Site, isVote: boolean): readonly PeerView[] =>
   fit.served.flatMap((views, at) => isVoting(rules.rules[at]!) === isVote ? views : [])
 
@@ -121,14 +121,14 @@ function leaveUseless({ views, voters, fit }: Site): ReplicaStep | undefined {
     && voters.filter(view => view.isHealthy).length >= majorityOf(voters.length)
   for (const view of views.filter(isLearner)) {
     if (view.isLost) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is on a store that is down or being removed' }
-    // A whole copy is not thrown away while a voter is silent: it may have to take that one's place.
+    // Keep a caught-up learner while a voter is silent, because it may have to replace that voter.
     if (mayBeNeeded && view.isHealthy && !view.isPending) continue
     if (fit.spare.includes(view)) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is not needed' }
   }
   return undefined
 }
 
-/** Away from a store that leaves, or that the rules do not want to lead; if somebody is there who does better. */
+/** Transfers the leader away from a store that is being removed or that the rules disfavour, if a better voter exists. */
 function moveLeader(site: Site): ReplicaStep | undefined {
   const { voters, rules, around } = site
   const leader = voters.find(view => view.isLeader)
@@ -164,7 +164,7 @@ function abandonLearner(site: Site): ReplicaStep | undefined {
   return undefined
 }
 
-/** One that shall vote, or one that is still being made, holds up what would make another. */
+/** Continues with a learner that is to be promoted or is still catching up. No other replica is added until it is done. */
 function finishLearner(site: Site): ReplicaStep | undefined {
   const { voters, rules, around: { stuckMs, mayReplace } } = site
   const joining = serving(site, true).find(isLearner)
@@ -175,7 +175,7 @@ function finishLearner(site: Site): ReplicaStep | undefined {
     const reason = `the learner on store ${peer.storeId} made no progress for ${secondsText(stuckMs)}`
     return { kind: 'removePeer', peer, reason, isFailure: true }
   }
-  // It will never vote: whoever does may need something meanwhile.
+  // A permanent learner must not block repairs of the voters.
   if (joining === undefined) return undefined
   if (learner.isPending) {
     const since = stuckMs < stuckToldMs ? '' : `; it made no progress for ${secondsText(stuckMs)}`
@@ -194,8 +194,8 @@ function finishLearner(site: Site): ReplicaStep | undefined {
 }
 
 /**
- * Voters that are not to vote, in the order in which they go: lost ones, those that are silent first; whom no rule needs; who shall only
- * learn. The leader last.
+ * The surplus voters in the order of removal: lost ones (silent first), those that no rule needs, then those that should be
+ * learners. The leader comes last.
  */
 function superfluous(site: Site): readonly PeerView[] {
   const { voters, fit } = site
@@ -206,8 +206,8 @@ function superfluous(site: Site): readonly PeerView[] {
 }
 
 /**
- * The first of them whose place the learner can take, so that there is never a voter more, and with it a larger majority, than there
- * shall be. @returns undefined where the others could not go on without any of them
+ * The first surplus voter that the learner can replace in one change, which avoids an extra voter and its larger quorum.
+ * @returns undefined if every replacement would leave no healthy majority
  */
 function replaceable(learner: PeerView, site: Site): PeerView | undefined {
   return superfluous(site).find(leaving => {
@@ -216,7 +216,7 @@ function replaceable(learner: PeerView, site: Site): PeerView | undefined {
   })
 }
 
-/** More vote than shall. Never the leader. */
+/** Removes or demotes a voter if there are too many, but never the leader. */
 function removeSurplus(site: Site): ReplicaStep | undefined {
   const { voters, rules, around } = site
   if (voters.length <= rules.voters) return undefined
@@ -236,7 +236,7 @@ function removeSurplus(site: Site): ReplicaStep | undefined {
 
 const secondsText = (ms: number): string => `${Math.round(ms / 1_000)} s`
 
-/** Voters first. What cannot be had now does not keep the rest from being had. */
+/** Adds a missing replica, voters first. A rule that cannot be satisfied now does not block the others. */
 function addMissing(site: Site): ReplicaStep | undefined {
   const { rules: { rules }, fit, voters } = site
   const missing = rules.map((rule, at) => ({ rule, at, lacks: rule.count - fit.served[at]!.length })).filter(({ lacks }) => lacks > 0)
@@ -261,8 +261,8 @@ function addMissing(site: Site): ReplicaStep | undefined {
 }
 
 /**
- * No other store is free, and a replica is lost whose store is well: its rows are damaged, or it was destroyed. It goes, and the
- * next one comes to the same store. Nobody is worse off meanwhile: it is no copy.
+ * Removes a damaged or destroyed replica from a healthy store if no other store is free, so that it can be recreated there.
+ * That loses nothing, because it is not a usable copy.
  */
 function replaceInPlace({ region, voters, stores }: Site): ReplicaStep | undefined {
   const lost = voters.find(({ isLost, peer }) => {
@@ -275,8 +275,8 @@ function replaceInPlace({ region, voters, stores }: Site): ReplicaStep | undefin
 }
 
 /**
- * Where a replica for a rule comes to, or why nowhere. If all that it allows are taken by replicas that serve other rules, one of these
- * may serve this one, and its rule gets the new replica.
+ * The store for a rule's new replica, or the reason why there is none. If all allowed stores hold replicas of other rules, one
+ * of those may be reassigned to this rule, and its old rule gets the new replica.
  */
 function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string {
   const { fit, rules: { rules }, stores } = site
@@ -293,9 +293,10 @@ function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string
 }
 
 /**
- * The store that differs most from those that have a replica already; then one that has a free place; then the emptiest; then
- * the lowest id. @returns why there is none, else
- * @param kept  replicas that stay; `ofRule`: those that serve the same rule
+ * Prefers the store that is most isolated from the existing replicas, then one with a free slot, the fewest regions, the lowest id.
+ * @param kept  the replicas that stay
+ * @param ofRule  those of them that serve the same rule
+ * @returns the store, or the reason why there is none
  */
 function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], ofRule: readonly PeerView[]): StoreView | string {
   const { region, stores, config, around, rules, views } = site
@@ -320,7 +321,7 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
   }
   if (best === undefined) return refusal ?? noStoreText(rule)
   const crowd = around.joiningOn(best.meta.storeId)
-  // Another one that is worse placed would only be moved again.
+  // Wait for the best store, because a replica on a worse one would only be moved again.
   return crowd >= config.maxPendingPeers ? `store ${best.meta.storeId} is already receiving ${crowd} other replicas` : best
 }
 
@@ -333,7 +334,7 @@ function noStoreText(rule: PlacementRule): string {
   return `no healthy store${where} is without a replica`
 }
 
-/** Why a healthy store gets no replica of this region now. */
+/** The reason why a healthy store cannot take a replica of this region now. */
 function storeRefusal(store: StoreView, region: RegionRecord, config: ReplicaConfig, around: Circumstances): string | undefined {
   const { storeId } = store.meta
   if (store.isBusy) return `store ${storeId} is busy`
@@ -345,12 +346,12 @@ function storeRefusal(store: StoreView, region: RegionRecord, config: ReplicaCon
 }
 
 /**
- * All are there, but nearer to each other than they need be. One more comes to where it is better, and with it there, the worst placed of
- * all is the one that no rule needs (rules/fit.ts). Each such move makes the sum of what they share smaller, so it comes to an end.
+ * Improves the isolation of a complete region. It adds a replica in a better location, after which the worst placed one is
+ * surplus (rules/fit.ts). Each move reduces the number of shared location labels, so the process terminates.
  */
 function spread(site: Site): ReplicaStep | undefined {
   const { fit, layout, rules, stores, peers, views } = site
-  // A region that is not whole has no time for comfort, and who is silent now may be back soon.
+  // Optimize only healthy regions. A replica that is silent now may return soon.
   if (views.some(view => !view.isHealthy || view.isPending)) return undefined
   for (const [at, served] of fit.served.entries()) {
     for (const view of served) {

@@ -1,42 +1,45 @@
 import type { StoreId } from '../../common/ids.js'
 import type { StoreStats } from '../../wire/messages.js'
 
-/** `unheard`: this leader has not heard it yet; nothing bad is concluded before maxStoreDownMs. */
+/** `unheard`: no heartbeat since this leader was elected. Such a store is not treated as down before `maxStoreDownMs`. */
 export type Liveness = 'up' | 'unheard' | 'disconnected' | 'down'
 
 export interface LivenessConfig {
-  /** Silence after which a store is `disconnected`: no target for anything. */
+  /** Time without a heartbeat after which a store is `disconnected`, and no longer a scheduling target. */
   readonly storeDisconnectMs: number
-  /** `max-store-down-time`: silence after which its replicas are rebuilt elsewhere. */
+  /** `max-store-down-time`: time without a heartbeat after which a store's replicas are rebuilt elsewhere. */
   readonly maxStoreDownMs: number
 }
 
-/** A store with less than this many of its reserves free may be full before its next report. */
+/** A store with less free space than this multiple of its reserve may be full before its next heartbeat. */
 const nearReserves = 8
 
-/** A beat that was long on its way makes a clock look late by as much, never early: so many beats have to agree. */
+/** A delayed heartbeat makes a clock look behind, never ahead, so this many heartbeats must agree that it is behind. */
 const clockBeats = 3
 
-/** A heartbeat is missed after this many of the store's last intervals, and no sooner than at the default one: some come out of turn. */
+/**
+ * A heartbeat is overdue after this multiple of the store's last interval. The minimum matches the default interval, because
+ * extra heartbeats make the last interval short.
+ */
 const overdueIntervals = 1.5
 const overdueMsMin = 7_500
 
 interface Heard {
   readonly atMs: number
-  /** Since the beat before. */
+  /** Time since the previous heartbeat. */
   readonly intervalMs: number
   readonly stats: StoreStats
-  /** By how much the store's clock was ahead in its last beats. */
+  /** How far the store's clock was ahead in its latest heartbeats. */
   readonly aheadMs: readonly number[]
 }
 
-/** When each store was last heard, on the monotonic clock of the leader. Starts empty with each leadership. */
+/** Tracks each store's last heartbeat on the leader's monotonic clock. Starts empty in each leadership. */
 export class StoreLiveness {
   readonly #heard = new Map<StoreId, Heard>()
 
   constructor(readonly config: LivenessConfig, readonly sinceMs: number) {}
 
-  /** @param wallMs  our wall clock, to compare the store's with */
+  /** @param wallMs  PD's wall clock, to measure the store's clock offset */
   heard(stats: StoreStats, nowMs: number, wallMs = 0): void {
     const aheadMs = stats.wallMs === 0 || wallMs === 0 ? 0 : stats.wallMs - wallMs
     const before = this.#heard.get(stats.storeId)?.aheadMs ?? []
@@ -54,20 +57,20 @@ export class StoreLiveness {
     return false
   }
 
-  /** Negative: behind ours, which takes some beats to tell. */
+  /** Negative if the store's clock is behind, which is reported only after `clockBeats` heartbeats. */
   clockAheadMs(storeId: StoreId): number {
     const aheadMs = this.#heard.get(storeId)?.aheadMs ?? []
     return aheadMs.length < clockBeats ? Math.max(0, ...aheadMs) : Math.max(...aheadMs)
   }
 
-  /** The least that any of them cuts regions into; Infinity: none has told. */
+  /** The smallest split sizes among the stores; Infinity if no store has reported one. */
   splitSizes(): { readonly bytes: number; readonly keys: number } {
     const told = [...this.#heard.values()].map(({ stats }) => stats)
     const least = (sizes: readonly number[]): number => Math.min(...sizes.filter(size => size > 0))
     return { bytes: least(told.map(one => one.regionSplitBytes)), keys: least(told.map(one => one.regionSplitKeys)) }
   }
 
-  /** Stores whose disks are full by what they said last, and those that soon may be. */
+  /** The stores whose last heartbeat reported a full disk, and those that are full or nearly so. */
   shortOfSpace(): { readonly full: readonly StoreId[]; readonly low: readonly StoreId[] } {
     const full: StoreId[] = []
     const low: StoreId[] = []
@@ -80,7 +83,7 @@ export class StoreLiveness {
 
   silentMs(storeId: StoreId, nowMs: number): number { return nowMs - (this.#heard.get(storeId)?.atMs ?? this.sinceMs) }
 
-  /** It has missed a heartbeat: too little to move anything, and enough to give up what can be tried again. */
+  /** True if the store has missed a heartbeat. That is enough to cancel work that can be retried, but not to move replicas. */
   isOverdue(storeId: StoreId, nowMs: number): boolean {
     return this.silentMs(storeId, nowMs) > Math.max(overdueMsMin, overdueIntervals * (this.#heard.get(storeId)?.intervalMs ?? 0))
   }

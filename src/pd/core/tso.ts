@@ -4,8 +4,8 @@ export interface TsoConfig {
   /** `tso-save-interval`: how far the durable bound runs ahead of the clock. */
   readonly saveIntervalMs: number
   /**
-   * Jumps of the wall clock forward up to this are followed at once; larger ones at twice the speed of time. A new leader
-   * follows no larger one.
+   * A forward jump of the wall clock up to this size is followed at once, a larger one at twice real time. A new leader ignores
+   * a larger one.
    */
   readonly forwardJumpMsMax: number
 }
@@ -16,13 +16,13 @@ export interface TsoBatch {
   readonly logical: number
 }
 
-/** Two readings of one moment. Only `monotonicMs` measures time; `wallMs` is a hint. */
+/** Both clocks, read at the same moment. Only `monotonicMs` measures time; `wallMs` is a hint. */
 export interface TsoNow {
   readonly wallMs: number
   readonly monotonicMs: number
 }
 
-/** A lead over the wall clock of up to so many windows is worked off; a larger one is a clock that somebody set back. */
+/** A lead over the wall clock of up to this many save intervals is reduced gradually. A larger one means the clock was set back. */
 const smallLeadWindows = 5
 
 /**
@@ -60,10 +60,10 @@ export class TsoOracle {
   #logical = 0
   #boundMs = 0
   #savingMs = 0
-  /** The oracle's own clock, and when (monotonic) it was that. */
+  /** The oracle's own clock, and the monotonic time of that reading. */
   #clockMs = 0
   #clockAtMs = 0
-  /** The wall clock was beyond what a new leader believes, and has not come back since: it counts for nothing. */
+  /** The wall clock was too far ahead when this leadership began. It is ignored until it is within range again. */
   #isWallRefused = false
   #forwardJumpMs = 0
 
@@ -75,17 +75,17 @@ export class TsoOracle {
   get physicalMs(): number { return this.#physicalMs }
   /** Whether the durable bound allows another millisecond of timestamps. */
   get hasWindow(): boolean { return this.#isLeading && this.#physicalMs + 1 < this.#boundMs }
-  /** How far the wall clock is ahead of what we believe; an operator should look when it is not 0. */
+  /** How far the wall clock is ahead of the oracle's clock. Anything but 0 needs an administrator's attention. */
   get forwardJumpMs(): number { return this.#forwardJumpMs }
 
   /** True while the wall clock is so far ahead that this leadership does not follow it at all. */
   get isWallRefused(): boolean { return this.#isWallRefused }
 
   /**
-   * We lead, and everything committed before is applied: `durableBoundMs` is final. Issues nothing before saved().
-   * @param sinceHeardMs monotonic time since this member heard a leader, or was it; undefined: not since it started, so
-   * that it cannot tell how long nobody led
-   * @param resumeMs  what release() told the leader before
+   * Starts a leadership. All earlier entries must be applied, so that `durableBoundMs` is final. Nothing is issued before `saved()`.
+   * @param sinceHeardMs  monotonic time since this member last heard a leader or led; undefined if it has not since it started,
+   * in which case the length of the outage is unknown
+   * @param resumeMs  what `release()` returned on the previous leader
    */
   begin(durableBoundMs: number, now: TsoNow, sinceHeardMs?: number, resumeMs = durableBoundMs): void {
     const isFirst = durableBoundMs === 0
@@ -104,10 +104,10 @@ export class TsoOracle {
 
   end(): void { this.#isLeading = false }
 
-  /** Sets the oracle's clock forward. Timestamps follow once the durable bound has. */
+  /** Moves the oracle's clock forward. Timestamps follow once the durable bound has been raised. */
   advanceTo(physicalMs: number): void { this.#clockMs = Math.max(this.#clockMs, physicalMs) }
 
-  /** @returns the bound to make durable now; undefined when there is room enough, or one is under way */
+  /** @returns the bound to persist now; undefined if the current bound is far enough ahead, or a save is in progress */
   windowToSave(now: TsoNow): number | undefined {
     if (!this.#isLeading || this.#savingMs !== 0) return undefined
     const ahead = Math.max(this.#physicalMs, this.#advance(now))
@@ -125,8 +125,8 @@ export class TsoOracle {
   saveFailed(): void { this.#savingMs = 0 }
 
   /**
-   * Gives the rest of the window up: nothing is issued before another one is saved.
-   * @returns a physical part above all that were issued; undefined: not while a window is being saved
+   * Gives up the rest of the window. Nothing is issued until a new one is saved.
+   * @returns a physical part above all issued ones; undefined while a window is being saved
    */
   release(): number | undefined {
     if (this.#savingMs !== 0) return undefined
@@ -157,10 +157,10 @@ export class TsoOracle {
     return { physicalMs, logical: this.#logical }
   }
 
-  /** The oracle's own clock at this moment: what lasts for a time, and outlives a leadership, is measured by it. */
+  /** The oracle's clock now. It measures durations that outlive a leadership. */
   clockMs(now: TsoNow): number { return Math.max(this.#physicalMs, this.#advance(now)) }
 
-  /** @returns the oracle's own clock at this moment */
+  /** @returns the oracle's clock now */
   #advance({ wallMs, monotonicMs }: TsoNow): number {
     const passedMs = Math.max(0, monotonicMs - this.#clockAtMs)
     this.#clockAtMs = Math.max(this.#clockAtMs, monotonicMs)

@@ -31,13 +31,13 @@ type Done = (result: Result<Record<string, never>, ServerError>) => void
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 const off: ServerError = { kind: 'Unimplemented', what: 'placement rules, until every node is upgraded' }
-/** Of a request: JSON is longer than what is kept of it. */
+/** The limit on a request. JSON is larger than the stored form of the rules. */
 const textLengthMax = 8 << 20
 
-/** What people say of where replicas and stores stand: read, judged and passed on by PD's leader. */
+/** Parses, validates and proposes changes to placement rules and store labels. Runs on PD's leader. */
 export class PlacementKeeper {
   readonly #ports: PlacementPorts
-  /** With the settings and rules that hold at the moment. */
+  /** The configuration with the current run-time settings and rules. */
   readonly config: PdConfig
   #settings: object | undefined
   /** Proposals that have not been applied yet. */
@@ -53,7 +53,7 @@ export class PlacementKeeper {
     this.reconfigure()
   }
 
-  /** Takes over what was set at run time. In place: checkers and schedulers hold this one object, and read it for each region. */
+  /** Applies the run-time settings. It updates `config` in place, because checkers and schedulers keep a reference to it. */
   reconfigure(): void {
     const { settings } = this.#ports.state().scheduling.tuning
     if (settings === this.#settings) return
@@ -74,7 +74,7 @@ export class PlacementKeeper {
     return layout.value
   }
 
-  /** PD's JSON of all groups. */
+  /** All rule groups, in the JSON format of TiKV's PD. */
   describe(): string {
     const state = this.#state
     return JSON.stringify(bundlesJson(state.effective(this.config), state.groups))
@@ -124,7 +124,7 @@ export class PlacementKeeper {
     return changes.length === 0
   }
 
-  /** Whoever takes away what is not there has misspelt it. */
+  /** Removing a rule that does not exist is an error, because the name is probably misspelt. */
   #missing(changes: readonly PlacementChange[]): string | undefined {
     const all = this.#state.effective(this.config)
     for (const change of changes) {
@@ -142,7 +142,7 @@ export class PlacementKeeper {
     this.#propose({ kind: 'labelStore', storeId, labels }, done)
   }
 
-  /** Why a store with these labels is not taken. */
+  /** Why `strictly-match-label` refuses a store with these labels. */
   strictMistake(labels: Readonly<Record<string, string>>): string | undefined {
     const { strictlyMatchLabel, locationLabels } = this.config
     return strictlyMatchLabel ? strictMistake(labels, locationLabels) : undefined

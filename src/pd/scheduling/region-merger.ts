@@ -18,22 +18,22 @@ export interface MergerPort {
   readonly tree: RegionTree
   readonly operators: Operators
   readonly labels: RegionLabels
-  /** undefined: none at hand, soon there will be. */
+  /** Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
   readonly bounds: () => MergeBounds
-  /** Per second; 0 unless it is among the busiest of its store. */
+  /** Requests per second; 0 unless the region is among the busiest of its store. */
   readonly requestsOf: (region: RegionRecord) => number
-  /** It has missed a heartbeat. */
+  /** True if the store has missed a heartbeat. */
   readonly isOverdue: (store: StoreId) => boolean
-  /** Every node of the cluster knows what a merge is, and several changes of members in one. */
+  /** True if every node supports merges and joint membership changes. */
   readonly isPossible: () => boolean
 }
 
-/** A merge that came to nothing is not tried again before; each holds up writes for a moment. */
+/** The delay before a failed merge is retried, because each attempt briefly blocks writes. */
 const tryAgainMs = 10_000
-/** Regions looked at in one patrol. */
+/** Regions checked in one patrol. */
 const regionsPerPatrol = 4_096
-/** Per second. A region that serves more stays as it is: load may have cut it, and would again. */
+/** A region with more requests per second is not merged: it may have been split by load, and would be split again. */
 const requestsMax = 500
 
 /** A forced merge of a source above the first size must not result in a region above the second. */
@@ -44,8 +44,8 @@ const offText = 'region merge is disabled (schedule.enable-region-merge)'
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
 /**
- * Small regions become part of their neighbours. PD goes round all of them, a piece at a time. A merge holds nothing up: as soon as one of
- * the two regions needs something else, or is not as it was, it is given up.
+ * Merges small regions into their neighbours, walking all regions in batches. A merge has the lowest priority: it is cancelled
+ * as soon as either region needs another operator or changes.
  */
 export class RegionMerger {
   readonly #port: MergerPort
@@ -64,7 +64,7 @@ export class RegionMerger {
     for (const { regionId } of regions) this.#splitAtMs.set(regionId, nowMs)
   }
 
-  /** Why people's wish is not carried out. */
+  /** Why a manual merge is refused. */
   refusal(source: RegionRecord, { target }: MergeWish): ServerError | undefined {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
     if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
@@ -78,23 +78,23 @@ export class RegionMerger {
     return mergeMistake(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
   }
 
-  /** A merge needs every replica, and PD misses a store sooner than leaders tell of their followers. */
+  /** A merge needs every replica, and PD notices a missed store heartbeat before leaders report a follower as down. */
   #silence(region: RegionRecord): string | undefined {
     const silent = region.peers().find(peer => this.#port.isOverdue(peer.storeId))
     return silent && `store ${silent.storeId} has missed a heartbeat`
   }
 
-  /** How many ids its new replicas need; the wish was not refused. */
+  /** The number of peer ids needed to colocate the source with the target. Call it only after `refusal` has passed. */
   newPeersOf(source: RegionRecord, { target }: MergeWish): number { return missingStores(source, this.#port.tree.byId(target)!).length }
 
-  /** @returns undefined: the target has changed since */
+  /** @returns undefined if either region has changed since the request was checked */
   planFor({ regionId, target: id }: MergeWish, ids: readonly number[]): OperatorPlan | undefined {
     const [source, target] = [this.#port.tree.byId(regionId), this.#port.tree.byId(id)]
     if (source === undefined || target === undefined || this.#mistake(source, target) !== undefined) return undefined
     return missingStores(source, target).length === ids.length ? mergePlan(source, target, ids) : undefined
   }
 
-  /** Why a region does not become part of its neighbour, in words. */
+  /** Explains why the region is or is not being merged. */
   explain(source: RegionRecord): string {
     const { config, operators } = this.#port
     const nowMs = this.#port.env.clock.monotonicMs()
@@ -131,7 +131,7 @@ export class RegionMerger {
     return undefined
   }
 
-  /** @param isPaused  no merge is begun */
+  /** @param isPaused  start no new merges */
   patrol(nowMs: number, isPaused = false): void {
     const { operators, tree, config } = this.#port
     operators.settleMerges(id => tree.byId(id) !== undefined)
@@ -144,7 +144,7 @@ export class RegionMerger {
     this.#look(config.mergeScheduleLimit - merging.size / 2, merging, nowMs)
   }
 
-  /** What was possible when it was wished may not be any more. @returns regions that are being merged, and those that take them */
+  /** Cancels merges that are no longer possible. @returns the sources and targets of the remaining ones */
   #reconsider(): Set<RegionId> {
     const { operators, tree, env } = this.#port
     const merging = new Set<RegionId>()

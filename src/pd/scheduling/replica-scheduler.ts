@@ -30,33 +30,33 @@ export interface SchedulerPort {
   readonly tree: RegionTree
   readonly liveness: StoreLiveness
   readonly stores: () => ReadonlyMap<StoreId, StoreMeta>
-  /** All ids up to here are given away. */
+  /** All ids up to this bound have been allocated. */
   readonly idBound: () => number
-  /** undefined: none at hand, soon there will be. */
+  /** Returns undefined while more ids are being allocated. */
   readonly takeId: () => number | undefined
-  /** Several members may change in one. */
+  /** True if the cluster supports joint membership changes. */
   readonly hasJointMembers: () => boolean
   readonly settings: () => SchedulingState
-  /** Why no leader should go to a store now. */
+  /** Why a store should not receive leaders now. */
   readonly leadsNot: (store: StoreId) => string | undefined
-  /** A heartbeat was taken; the region's operator has not seen it yet. */
+  /** Called after a heartbeat has updated the tree, and before the region's operator is advanced. */
   readonly onBeat: (before: RegionRecord | undefined, after: RegionRecord) => void
 }
 
-/** Operators for other regions of the same store that one answer carries, and how many are looked at for them. */
+/** The most operators for waiting regions that are added to one response, and the most regions examined for them. */
 const extraOperatorsMax = 128
 const waitingLookedAtMax = 512
 
 /**
- * What becomes of heartbeats: one operator a region, and not more replicas made at a time than there are places. Regions that
- * found no place are remembered by their leader's store: whatever it sends next, the answer brings what is possible by then.
+ * Turns region heartbeats into operators: at most one per region, and at most `replicaScheduleLimit` new replicas at a time.
+ * Regions that found no free slot are remembered by their leader's store, and retried on that store's next report.
  */
 export class ReplicaScheduler {
   readonly operators: Operators
   readonly learners = new Learners()
   readonly priority = new RepairPriority()
   readonly limits: StoreLimits
-  /** How often a region was found in need of something that can be done, now or later. */
+  /** Counts the times a region needed a repair that is possible now or later. */
   #needsSeen = 0
   readonly #port: SchedulerPort
   readonly #lateRegions: Backoffs<RegionId>
@@ -90,7 +90,7 @@ export class ReplicaScheduler {
     return views
   }
 
-  /** Changes with whatever the checker knows beside the regions and the replicated state. */
+  /** A fingerprint of the checker's inputs, apart from the regions and the replicated state. */
   circumstances(): string {
     const { config, leadsNot, settings } = this.#port
     const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) =>
@@ -132,18 +132,18 @@ export class ReplicaScheduler {
     return operators
   }
 
-  /** A region that says nothing, since nothing has changed in it: around it something may have. */
+  /** Checks a region that has sent no heartbeat. The region has not changed, but its stores may have. */
   consider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
     if (this.operators.of(record.regionId) === undefined) this.#schedule(record, views, this.#nowMs)
   }
 
-  /** Its store asks on behalf of all that it leads. @returns the wish that still stands */
+  /** Revalidates the region's operator before it is sent without a heartbeat. @returns the operator, unless it was cancelled */
   wishFor(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): Operator | undefined {
     this.#reconsider(record, views)
     return this.operators.of(record.regionId)
   }
 
-  /** What the report says of the operator and the learner of its region. */
+  /** Advances the region's operator and learner tracking from its latest report. */
   #observe(record: RegionRecord, nowMs: number): void {
     const { regionId } = record
     const pending = this.operators.pendingOf(regionId)
@@ -152,7 +152,7 @@ export class ReplicaScheduler {
     else if (end === 'done') this.#lateRegions.succeeded(regionId)
     if (end === 'done') for (const { storeId } of pending?.steps.flatMap(votersOf) ?? []) this.#badStores.succeeded(storeId)
     const staying = record.hasLearner ? rulesOf(this.#port.config, record.peerCount).at(record.start).learners : 0
-    // Whole learners may be kept for a silent voter for long, and must not hold places meanwhile.
+    // Caught-up learners may be kept for a long time while a voter is unreachable, and must not hold slots meanwhile.
     const areKept = record.down.some(down => 1_000 * down.downSeconds < this.#port.config.maxStoreDownMs)
     this.learners.observe(record, nowMs, areKept ? Infinity : staying)
   }
@@ -196,7 +196,7 @@ export class ReplicaScheduler {
   #danger(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const { operator } = pending
     const isForced = 'isForced' in operator && operator.isForced === true
-    // A learner that had caught up may lag for a moment, and nobody would repeat a wish of people. The region's leader waits for it, too.
+    // A caught-up learner may lag briefly, and nothing retries a cancelled manual operator. The region's leader waits for it too.
     const isLagging = pending.source === 'manual' && pending.at > 0 && record.down.length === 0
       && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
     const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)
@@ -204,13 +204,13 @@ export class ReplicaScheduler {
     return refusal && ('reason' in refusal ? refusal.reason : refusal.kind)
   }
 
-  /** A learner that others wait for. The checker sees to what is left of it. */
+  /** Fails an operator whose learner is stuck and holds a slot. The checker removes the learner afterwards. */
   #stuckText({ regionId }: RegionRecord): ServerError | undefined {
     const isStuck = this.learners.stuckMs(regionId, this.#nowMs) >= this.#port.config.learnerTimeoutMs
     return isStuck ? { kind: 'InvalidArgument', reason: 'the new replica makes no progress' } : undefined
   }
 
-  /** The leader's store is older than the wish. Another may lead the next time it is tried. */
+  /** The leader's store is too old to know the operator. Another store may lead at the next attempt. */
   #isUnknown(regionId: RegionId): void {
     const pending = this.operators.pendingOf(regionId)
     if (pending === undefined) return
@@ -235,7 +235,7 @@ export class ReplicaScheduler {
     if (isCrowded || step.kind !== 'none') this.#needsSeen++
     if (step.kind === 'none') return undefined
     if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
-    // What ends a learner's time needs no place: it gives one back.
+    // Promoting or removing a learner needs no slot, because it frees one.
     const hasRoom = step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasRoom || this.learners.has(regionId)
     if (!hasRoom) {
       this.#remember(record)
@@ -255,7 +255,7 @@ export class ReplicaScheduler {
     return operator
   }
 
-  /** Why a new replica waits although there is a place for it. A region that lacks a copy does not wait for the store's limit. */
+  /** Why a new replica must wait despite a free slot. A region that is missing a voter does not wait for the store limit. */
   #delay(record: RegionRecord, store: StoreId, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
     const missing = missingVoters(record, views, this.#port.config)
     const refusal = this.priority.refusal(missing, this.#nowMs)
@@ -264,7 +264,7 @@ export class ReplicaScheduler {
     return this.limits.refusal(store, 'add', this.#nowMs) ?? (from && this.limits.refusal(from.storeId, 'remove', this.#nowMs))
   }
 
-  /** The learners of schedulers have a limit of their own. */
+  /** Learners added by schedulers have a separate limit. */
   get #mayAdd(): boolean {
     return Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
   }
@@ -315,7 +315,7 @@ export class ReplicaScheduler {
     this.#port.env.log('info', 'pd.operator', { region: first.regionId, kind: name, store, source, reason })
   }
 
-  /** What is in the way of a region, or done for it, in words. */
+  /** Explains what the checker is doing for a region, or what blocks it. */
   explain(record: RegionRecord): string {
     const nowMs = this.#nowMs
     const pending = this.operators.pendingOf(record.regionId)
@@ -330,7 +330,7 @@ export class ReplicaScheduler {
     return delay === undefined ? step.reason : `${step.reason}; waiting: ${delay}`
   }
 
-  /** Why a wish of people is not passed on; the region was found and its epoch is right. */
+  /** Why a manual operator is refused. The caller has found the region and checked its epoch. */
   refusal(asked: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
     const refusal = asked.kind === 'changePeers' && !this.#port.hasJointMembers()
       ? { kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const
@@ -352,13 +352,13 @@ export class ReplicaScheduler {
     return undefined
   }
 
-  /** The region has no operator, or one of a scheduler, which gives way. */
+  /** The region must have no operator, or a scheduler's operator, which is replaced. */
   addScheduled(plan: OperatorPlan, reason: string): void {
     this.operators.add(plan, 'scheduler', this.#nowMs, reason)
     this.#log(plan, plan.by ?? 'scheduler', reason)
   }
 
-  /** Why a store is not buried without force. */
+  /** Why the store cannot be made a tombstone without force. */
   burialRefusal(storeId: StoreId): string | undefined {
     const { tree, config } = this.#port
     const there: RegionRecord[] = []
@@ -381,11 +381,11 @@ export class ReplicaScheduler {
   }
 }
 
-/** A store that is being emptied keeps its own limit: by those of the receivers alone, all of them would be busy with it at once. */
+/** The offline store that the region is leaving. Its own limit applies too, or all receiving stores would work on draining it at once. */
 const leavingStoreOf = (record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): StoreMeta | undefined =>
   record.peers().map(({ storeId }) => views.get(storeId)?.meta).find(meta => meta?.state === 'offline')
 
-/** Computed once, when somebody asks. */
+/** A value that is computed on first use. */
 export class Lazy<T> {
   #value: T | undefined
   constructor(readonly make: () => T) {}

@@ -21,7 +21,7 @@ import { GcRequests } from './gc-requests.js'
 import { RequestTimings } from '../metrics/request-timings.js'
 import { memberRequests, pdRequests, RpcEndpoint } from '../network/rpc-endpoint.js'
 
-/** What the place has to give in which a member lives: a machine, a test, the simulator. */
+/** What a member needs from its host, which is a real process, a test or the simulator. */
 export interface PdPlace {
   readonly env: Env
   readonly secret: ClusterSecret
@@ -30,15 +30,15 @@ export interface PdPlace {
   readonly limitedNames?: readonly string[]
   /** Opens the client ports. Default: the network of `env`. */
   readonly clientNetwork?: Pick<Network, 'listen'>
-  /** The simulator's wire is worse than the one that it stands on. */
+  /** Lets the simulator add faults to the Raft links. */
   readonly worsen?: (links: RaftLinks) => RaftLinks
-  /** Another process bears its id. */
+  /** Called when another process is using this member's id. */
   readonly onSuperseded?: () => void
 }
 
 type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' | 'openChannel'>
 
-/** One member of PD, put together: its sockets, and the node behind them. Production and simulator use this one. */
+/** Assembles one PD member from its listeners and its node. Production and the simulator both use it. */
 export class PdAssembly {
   readonly #place: PdPlace
   readonly #clients: RpcEndpoint
@@ -47,9 +47,9 @@ export class PdAssembly {
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   readonly timings: RequestTimings
-  /** 0 until it knows. */
+  /** 0 until the member has an id. */
   memberId = 0
-  /** Once it is certain that no other process is this member. */
+  /** Set once it is certain that no other process is running as this member. */
   incarnation: number | undefined
   node: PdNode | undefined
 
@@ -61,7 +61,7 @@ export class PdAssembly {
   }
 
   get clusterId(): bigint { return this.node?.clusterId ?? 0n }
-  /** Of the client ports. */
+  /** The handlers of the client ports. */
   get handlers(): RpcHandlers { return this.#clients.handlers }
 
   readonly hello = (): Hello => ({
@@ -69,17 +69,17 @@ export class PdAssembly {
     pdGeneration: this.node?.state.generation,
   })
 
-  /** Clients, stores and tools; until `serve` they are asked to come again. */
+  /** Listens for clients, stores and tools. Until `serve`, their requests get ServerIsBusy. */
   listen(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
     return this.#listen({ address, network: this.#place.clientNetwork, handlers: { ...this.#clients.handlers, ...more } })
   }
 
-  /** Clients and members at one address. */
+  /** Listens for clients and members at one address. */
   listenToAll(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
     return this.listenToPeers(address, { ...this.#clients.handlers, ...more }, this.#place.clientNetwork)
   }
 
-  /** The other members. */
+  /** Listens for the other members. */
   listenToPeers(address: string, more: RpcHandlers = {}, network?: PdPlace['clientNetwork']): Promise<RpcServer> {
     const handlers = { ...this.#members.handlers, ...more }
     return this.#listen({ address, network, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })

@@ -50,21 +50,21 @@ export interface PdMemberOptions {
   /** Absent: plaintext. */
   readonly tls?: TlsSettings | undefined
   readonly openStorage: (env: Env) => Promise<LogStorage>
-  /** The member must end: a broken invariant or a broken disk. Nothing was closed. */
+  /** Called on a failed invariant or a disk error. The process must exit; nothing has been closed. */
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
-  /** Gives the dashboard its buttons. */
+  /** Enables the dashboard's playground buttons. */
   readonly playground?: Playground | undefined
-  /** Everything in force, for /config. */
+  /** The effective configuration, for /config. */
   readonly config?: () => object
   readonly setLogLevel?: (level: LogLevel) => void
 }
 
 const handOverMsMax = 5_000
-/** Between a member's peer port and its status port, unless --status-addr says otherwise. */
+/** The default offset from a member's peer port to its status port. */
 const statusPortStep = 1_000
 
-/** One member of PD, put together: its folder and log, its sockets, its pages. */
+/** A running PD member, with its folder, log, listeners and status pages. */
 export class PdProcess implements PdFace {
   readonly #options: PdMemberOptions
   readonly #closers = new Closers()
@@ -75,7 +75,7 @@ export class PdProcess implements PdFace {
   readonly #assembly: PdAssembly
   readonly #ports: PdPorts
   readonly startedAtWallMs: number
-  /** On the monotonic clock: the wall may step back. */
+  /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
   #servers: RpcServer[] = []
@@ -106,7 +106,7 @@ export class PdProcess implements PdFace {
 
   get memberId(): number { return this.#assembly.memberId }
   get name(): string { return this.#options.settings.name }
-  /** Of the peer port, which a lone member does not open. */
+  /** The library of the peer port, which a sole member does not open. */
   get sockets(): SocketLibraryStatus {
     const { join, connections } = this.#options.settings
     const hasPeerPort = join.length > 0 || membersOf(this.#options.settings).length > 1
@@ -114,12 +114,12 @@ export class PdProcess implements PdFace {
     return socketLibraryStatus(connections.sockets)
   }
   get state(): NodeState { return this.#state }
-  /** Latencies by kind of request, `Tso` among them. */
+  /** Latencies by kind of request, including `Tso`. */
   get timings(): PdAssembly['timings'] { return this.#assembly.timings }
   get #node(): PdNode | undefined { return this.#assembly.node }
   get node(): PdNode { return this.#node! }
   get clusterId(): bigint { return this.#assembly.clusterId }
-  /** Where clients reach it. */
+  /** The advertised client addresses. */
   get clientAddresses(): readonly string[] {
     const { advertiseClientUrls } = this.#options.settings
     return advertiseClientUrls.length > 0 ? advertiseClientUrls.map(withoutScheme) : this.#servers.map(server => server.address)
@@ -131,7 +131,7 @@ export class PdProcess implements PdFace {
   get grpcUrls(): PdFace['grpcUrls'] { return this.#ports.extraUrls?.all }
   get setLogLevel(): PdFace['setLogLevel'] { return this.#options.setLogLevel }
 
-  /** Requests are answered when the group has a leader: here, or by sending them there. */
+  /** True once the group has a leader, so that requests can be served or redirected. */
   get isServing(): boolean { return this.#state === 'serving' && this.#leaderName !== undefined }
   get #leaderName(): string | undefined { return this.#node?.members().find(member => member.isLeader)?.name }
   /** For `systemctl status`. */
@@ -144,7 +144,7 @@ export class PdProcess implements PdFace {
     return leader === undefined ? 'waiting for a leader: more than half of the members must run' : `following ${leader}`
   }
 
-  /** @throws StartupError; everything is closed again then */
+  /** @throws StartupError, after closing everything again */
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
       await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
@@ -153,7 +153,7 @@ export class PdProcess implements PdFace {
     return this.#starting
   }
 
-  /** What was opened while somebody asked us to stop is closed by `start`. */
+  /** Aborts the start if `stop` has been called. `start` then closes what was opened. */
   #goOn(): void {
     if (this.#state === 'stopping') throw new StartupError('stopped', `${this.name} was stopped while it started`)
   }
@@ -220,8 +220,8 @@ export class PdProcess implements PdFace {
   }
 
   /**
-   * One process is a member at a time. A copy of its folder knows where it was reached: if it answers there, the copy ends. If it does
-   * not, but lives, the other members listen to the newer of the two and tell the older.
+   * Starts a new incarnation, so that only one process runs as this member. A copied folder has the original's addresses, and the copy
+   * exits if the original responds there. If it is alive but unreachable, the other members accept the newer one and notify the older.
    */
   async #beginLife(identity: PdIdentity, keeper: PdIdentityKeeper): Promise<void> {
     const { env } = this
@@ -241,15 +241,15 @@ export class PdProcess implements PdFace {
 
   #ownClientUrls(): readonly string[] { return this.clientAddresses.map(this.#ports.urlOf) }
 
-  /** How members are reached, as far as this folder and the configuration know; PD's state knows the rest. */
+  /** The members' addresses according to the folder and the configuration. The replicated state has the rest. */
   #membersFor(identity: PdIdentity, configured: readonly PdMember[]): readonly PdMember[] {
     const { advertisePeerUrls: peerUrls } = this.#options.settings
     const own: PdMember = { name: this.name, memberId: identity.memberId, clientUrls: this.#ownClientUrls(), peerUrls }
-    // Who came later knows the ids from the group; where a member lives the configuration may know better.
+    // A member that joined later has the ids from the group, but the configuration may have newer addresses.
     const others = identity.peers?.map(peer => ({
       ...peer, clientUrls: [], peerUrls: configured.find(member => member.name === peer.name)?.peerUrls ?? peer.peerUrls,
     })) ?? configured
-    // One that was begun alone serves HTTP at its peer URL: members that join it reach it where clients do.
+    // A member that started alone serves HTTP at its peer URL, so joining members reach it at its client URL.
     const advertised = configured.length === 1 ? own.clientUrls : configured.find(member => member.memberId === identity.memberId)?.peerUrls
     return [
       ...others.filter(member => member.memberId !== identity.memberId),
@@ -262,7 +262,7 @@ export class PdProcess implements PdFace {
     this.#closers.add(() => { worker.close() })
   }
 
-  /** @returns what answers the requests that other members forward */
+  /** @returns the handler for requests that other members forward */
   async #openStatus(isGroup: boolean, folder: string | undefined): Promise<RpcHandlers> {
     const { settings } = this.#options
     const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
@@ -285,7 +285,7 @@ export class PdProcess implements PdFace {
     return { ForwardHttp: answer }
   }
 
-  /** Hands leadership over if somebody can take it, then closes everything. Idempotent. */
+  /** Transfers leadership if another member can take it, and then closes everything. Idempotent. */
   stop(handOverMs = handOverMsMax): Promise<void> {
     this.#stopping ??= this.#stop(handOverMs)
     return this.#stopping
@@ -302,7 +302,7 @@ export class PdProcess implements PdFace {
     await this.#closers.run()
   }
 
-  /** Ends without a word, as SIGKILL would: for clusters inside one process. */
+  /** Stops abruptly, as SIGKILL would. For clusters inside one process. */
   abandon(): Promise<void> {
     this.#state = 'stopping'
     this.#ports.close()
@@ -327,7 +327,7 @@ export function membersOf(settings: PdSettings): readonly PdMember[] {
   throw new StartupError('config', `initial-cluster names ${names}, but this member is called ${name}: --name must be one of them`)
 }
 
-/** Alone, a member does not use its peer URL for anything else. In a group the port stands a fixed step beside it. */
+/** A sole member uses its otherwise unused peer URL. In a group, the status port is at a fixed offset from the peer port. */
 function defaultStatusAddress({ clientUrls, peerUrls }: PdSettings, isGroup: boolean): string {
   const [client, peer] = [withoutScheme(clientUrls[0]!), withoutScheme(peerUrls[0]!)]
   if (!isGroup) return peer

@@ -45,17 +45,17 @@ import { storeHandlers } from './store-services.js'
 import { V1Transactions } from './v1-transactions.js'
 import { VitalsRecorder } from '../metrics/store-vitals.js'
 
-/** What the place has to give in which a store lives: a machine, a test, the simulator. */
+/** What a store needs from its host, which is a real process, a test or the simulator. */
 export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly pdAddresses: readonly string[]
   readonly config: StoreConfig
-  /** Absent: as configured by default. */
+  /** Absent: the default. */
   readonly leaderLocks?: LeaderLockLimits
   readonly advanceMs?: number
   readonly slowLog?: SlowLogSettings
-  /** What this program says that it understands. */
+  /** The features that this store announces. */
   readonly features: bigint
   readonly keeper: IdentityKeeper
   readonly engine: Engine
@@ -63,24 +63,24 @@ export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'si
   readonly checksum?: StoreDependencies['checksum']
   readonly diskSpace?: StoreDependencies['diskSpace']
   readonly onFatal: (error: Error) => void
-  /** PD does not want this store any more. */
+  /** Called when PD rejects this store. */
   readonly onRefused: (storeId: StoreId, error: Error) => void
-  /** Another process bears its id. */
+  /** Called when another process is using this store's id. */
   readonly onSuperseded: (storeId: StoreId) => void
-  /** PD has given it a place. Throws when the start shall not go on. */
+  /** Called once the store has registered with PD. It throws to abort the start. */
   readonly onJoined?: () => void
-  /** From now on requests are answered. */
+  /** Called when the store starts serving requests. */
   readonly onServing?: () => void
-  /** The simulator's wire is worse than the one that it stands on. */
+  /** Lets the simulator add faults to the Raft links. */
   readonly worsen?: (links: RaftLinks) => RaftLinks
 }
 
-/** A call to PD gives up after this; heartbeats come again by themselves. */
+/** The timeout of a call to PD. It can be short, because heartbeats are repeated anyway. */
 const pdDeadlineMs = 3_000
 /** A restarted PD serves only after the stores have reported, so idle stores have to notice the restart soon. */
 const pdReconnectMs = 500
 
-/** One store, put together: its sockets, its place in the cluster, and the regions behind them. Production and simulator use this one. */
+/** Assembles one store: its listener, its registration with PD, and its regions. Production and the simulator both use it. */
 export class StoreAssembly {
   readonly #place: StorePlace
   readonly vitals: VitalsRecorder
@@ -91,20 +91,20 @@ export class StoreAssembly {
   #links: ReturnType<typeof createRaftLinks> | undefined
   #checks: RegionChecks | undefined
   identity: StoreIdentity | undefined
-  /** Since PD knows it. */
+  /** Set once PD has accepted it. */
   incarnation: number | undefined
-  /** The newest one: for joining, then in the name of this store. */
+  /** The current PD client: first the one for joining, then one with this store's identity. */
   pd: PdClient | undefined
   adapter: StorePdAdapter | undefined
-  /** Serves. */
+  /** Set once the store has started. */
   store: StoreApi | undefined
   txns: Txns | undefined
-  /** What PD said last, and when. */
+  /** From PD's latest heartbeat response. */
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
   pdHeardAtMs = Number.NEGATIVE_INFINITY
 
-  /** @throws StartupError when the data is not that of one store */
+  /** @throws StartupError if the folder's parts do not belong to one store */
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
@@ -126,19 +126,19 @@ export class StoreAssembly {
     })
   }
 
-  /** Its requests, for who asks from inside the process. */
+  /** The request handlers, for callers in this process. */
   get handlers(): RpcHandlers { return this.#door.handlers }
 
-  /** Finds its place in the cluster, and serves. @throws StartupError */
+  /** Joins the cluster and starts serving. @throws StartupError */
   async join(): Promise<void> {
     const { env, secret, keeper, raftLog, leaderLocks, advanceMs, onJoined, onServing } = this.#place
-    // PD is greeted without a cluster id: which one it is of is compared afterwards, in words for the operator.
+    // The Hello has no cluster id, so that a mismatch can be detected afterwards and explained to the operator.
     const joining = this.#openPd(() => ({ ...this.hello(), clusterId: 0n }))
     const { identity, firstRegion, incarnation } = await joinCluster({ ...this.#place, pd: joining })
     onJoined?.()
     this.identity = identity
     this.incarnation = incarnation
-    // From now on in the name of this store and of its cluster: PD takes heartbeats of nobody else.
+    // Reconnect with the store's and cluster's ids, because PD accepts heartbeats only from the store itself.
     joining.close()
     const pd = this.#openPd(this.hello)
     const directory = new StoreDirectory({ env, pd, openChannel: address => openChannel({ env, address, hello: this.hello, secret }) })
@@ -173,7 +173,7 @@ export class StoreAssembly {
       StoreVitals: this.vitals.answer, CompactRange: compactRange(this.#place.engine),
     })
     onServing?.()
-    // Durable behind the region that it speaks of: the log is durable in order.
+    // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
   }
 
@@ -270,9 +270,9 @@ export class StoreAssembly {
     return mergeFigures([this.store, this.txns, this.#links, this.#checks, this.vitals].map(part => part?.metrics()))
   }
 
-  /** Ends a wait for PD. */
+  /** Aborts a wait for PD. */
   giveUp(): void { this.pd?.close() }
-  /** What was opened here. The store itself is stopped before, or its process ends. */
+  /** Closes what was opened here. The store itself must be stopped first, unless the process is ending. */
   close(): Promise<void> { return this.#closers.run() }
 }
 

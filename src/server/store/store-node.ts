@@ -38,7 +38,7 @@ import type { StoreFace } from '../http/store-pages.js'
 import { karstVersion } from '../version.js'
 
 export interface StoreNodeOptions {
-  /** In log lines until it has an id; then it is `store-1`. */
+  /** The name in log lines until the store has an id, after which it is `store-ID`. */
   readonly name: string
   readonly settings: StoreSettings
   readonly log: LogSink
@@ -46,22 +46,22 @@ export interface StoreNodeOptions {
   /** Absent: plaintext. */
   readonly tls?: TlsSettings | undefined
   readonly openStorage: (env: Env, onDiskError: (error: Error) => void) => Promise<StoreStorage>
-  /** The node must end: a broken invariant, a broken disk, or PD does not want it. Nothing was closed. */
+  /** Called on a failed invariant, a disk error or a rejection by PD. The process must exit; nothing has been closed. */
   readonly onFatal: (error: Error) => void
   readonly failpoints?: readonly string[]
-  /** In a playground. */
+  /** Set in a playground. */
   readonly faults?: StoreFaults | undefined
-  /** What it says that it understands; default: all that it does. For clusters of several versions. */
+  /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
   readonly features?: bigint
-  /** Everything in force, for /config. */
+  /** The effective configuration, for /config. */
   readonly config?: () => unknown
-  /** Ends a start that still waits for PD. */
+  /** Aborts a start that is still waiting for PD. */
   readonly signal?: AbortSignal
 }
 
 const diskSpaceMs = 1_000
 
-/** One store, put together: its folder, log and engine, its sockets, its place in the cluster, its pages. */
+/** A running store, with its folder, log, engine, listeners, cluster membership and status pages. */
 export class StoreNode implements StoreFace {
   readonly #options: StoreNodeOptions
   readonly #closers = new Closers()
@@ -71,7 +71,7 @@ export class StoreNode implements StoreFace {
   readonly #tls: NodeTls | undefined
   readonly env: Env
   readonly startedAtWallMs: number
-  /** On the monotonic clock: the wall may step back. */
+  /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
   #isTimed: boolean
@@ -103,7 +103,7 @@ export class StoreNode implements StoreFace {
     options.signal?.addEventListener('abort', () => { this.#wait.abort() }, { once: true })
   }
 
-  /** As the cluster calls it, once it has an id. */
+  /** `store-ID` once the store has an id. */
   get name(): string { return this.storeId === 0 ? this.#options.name : `store-${this.storeId}` }
   get settings(): StoreSettings { return this.#options.settings }
   get state(): NodeState { return this.#state }
@@ -111,7 +111,7 @@ export class StoreNode implements StoreFace {
   get storeId(): StoreId | 0 { return this.#assembly?.identity?.storeId ?? 0 }
   get store(): StoreApi | undefined { return this.#assembly?.store }
   get pdHeardAtMs(): number { return this.#assembly?.pdHeardAtMs ?? Number.NEGATIVE_INFINITY }
-  /** Where others reach it. */
+  /** The advertised address. */
   get address(): string { return advertised(this.settings.advertiseAddress, this.listenAddress) }
   get listenAddress(): string { return this.#server?.address ?? this.settings.address }
   get statusAddress(): string { return advertised(this.settings.advertiseStatusAddress, this.#status?.address ?? '') }
@@ -123,7 +123,7 @@ export class StoreNode implements StoreFace {
   }
   readonly config = (): unknown => this.#options.config?.() ?? {}
 
-  /** `server.time-requests`, from now on. */
+  /** Applies a new value of `server.time-requests`. */
   timeRequests(isOn: boolean): void {
     this.#isTimed = isOn
     if (this.#assembly !== undefined) this.#assembly.vitals.isOn = isOn
@@ -142,7 +142,7 @@ export class StoreNode implements StoreFace {
     return `store ${this.storeId} serves at ${this.address}: ${regionCount} regions, leads ${leaderCount}${disk}`
   }
 
-  /** @throws StartupError; everything is closed again then */
+  /** @throws StartupError, after closing everything again */
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
       await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
@@ -151,7 +151,7 @@ export class StoreNode implements StoreFace {
     return this.#starting
   }
 
-  /** What was opened while somebody asked us to stop is closed by `start`. */
+  /** Aborts the start if `stop` has been called. `start` then closes what was opened. */
   #goOn(): void {
     if (this.#wait.signal.aborted) throw new StartupError('stopped', `${this.name} was stopped while it started`)
   }
@@ -238,14 +238,14 @@ export class StoreNode implements StoreFace {
     this.#closers.add(() => { status.close() })
   }
 
-  /** Asking the file system may take its time. */
+  /** Cached, because querying the file system can be slow. */
   #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>): ReturnType<typeof ask> {
     const nowMs = this.env.clock.monotonicMs()
     if (nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask() }
     return this.#space
   }
 
-  /** undefined: it has only just begun to start. */
+  /** Undefined early in the startup. */
   #surveyed(): SurveyedStore | undefined {
     const [keeper, storage, assembly] = [this.#keeper, this.#storage, this.#assembly]
     if (keeper === undefined || storage === undefined || assembly?.pd === undefined) return undefined
@@ -271,8 +271,7 @@ export class StoreNode implements StoreFace {
   }
 
   /**
-   * Hands leaderships over for at most `handOverMs`, then closes everything. A node that still waits for PD gives up at once.
-   * Idempotent.
+   * Transfers leaders for at most `handOverMs`, and then closes everything. A node that is still waiting for PD stops at once. Idempotent.
    */
   stop(handOverMs = this.settings.shutdownMsMax): Promise<void> {
     this.#stopping ??= this.#stop(handOverMs)
@@ -293,7 +292,7 @@ export class StoreNode implements StoreFace {
     await this.#closers.run()
   }
 
-  /** Ends without a word, as SIGKILL would: for clusters inside one process. */
+  /** Stops abruptly, as SIGKILL would. For clusters inside one process. */
   abandon(): Promise<void> {
     this.#wait.abort()
     this.#state = 'stopping'

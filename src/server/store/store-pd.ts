@@ -13,56 +13,56 @@ import { loadPdPosition, savePdPosition } from './pd-position.js'
 import type { V1Transactions } from './v1-transactions.js'
 
 /**
- * A cluster that starts comes together store by store: for so long after its own start a store asks often who else is there,
- * and tells PD of its regions again when somebody is new, since PD only speaks when it is asked.
+ * Stores of a new cluster join one by one, and PD never calls a store. So for this long after its start a store sends frequent
+ * heartbeats, to notice new stores and report its regions again.
  */
 const youngMs = 5_000
 const youngBeatMs = 150
-/** What goes on happening is said again after so long. */
+/** A recurring warning is logged at most this often. */
 const againMs = 30_000
 /** One request carries at most this many region heartbeats. */
 const beatsPerRequestMax = 256
-/** Between two polls for operators, whatever PD asks for. */
+/** Bounds on the polling interval that PD requests. */
 const pollMsMin = 50
 const pollMsMax = 10_000
 
 export interface StorePdOptions {
   readonly env: Env
   readonly pd: PdClient
-  /** Each answer to a store heartbeat brings the addresses of all stores. */
+  /** Called with the list of all stores from each store heartbeat response. */
   readonly onStores: (stores: readonly StoreMeta[]) => void
-  /** … and whose disks are full, or may soon be. */
+  /** Likewise, with the stores whose disks are full or nearly full. */
   readonly onShortOfSpace: (full: readonly StoreId[], low: readonly StoreId[]) => void
-  /** … and up to where old versions may go. */
+  /** Likewise, with the GC safe point. */
   readonly onSafePoint: (safePoint: Ts) => void
-  /** … and which features are on in the cluster. */
+  /** Likewise, with the cluster's enabled features. */
   readonly onFeatures: (features: bigint) => void
-  /** PD does not want this store any more: its id is a tombstone. */
+  /** Called when PD refuses a store heartbeat, e.g. because the store is a tombstone. */
   readonly onRefused: (error: PdRefusedError) => void
-  /** A store has joined: PD, who only speaks when it is asked, may have a wish for any region. */
+  /** Called when a store has joined. PD may now have an operator for any region, but sends it only in a response. */
   readonly onNewStore: () => void
-  /** Up to when all that is led here is resolved. */
+  /** The resolved timestamp of all regions that this store leads. */
   readonly resolved?: () => Pick<StoreStats, 'resolvedTs' | 'heldBy'> | undefined
-  /** Taken when a heartbeat leaves, so that one that is skipped or repeated changes no count. */
+  /** Called only when a heartbeat is sent, so that skipped or repeated heartbeats do not distort the counts. */
   readonly takeTraffic?: () => StoreStats['traffic']
   readonly v1Transactions?: Pick<V1Transactions, 'probe' | 'isHere' | 'isInCluster'>
   readonly storeId: StoreId
-  /** As it registered with; 0: not told. */
+  /** The incarnation that the store registered with; 0 for none. */
   readonly incarnation?: number
   /** Where the store keeps its position in PD's history. Absent: it reports none. */
   readonly raftLog?: RaftLog
 }
 
 /**
- * What a store asks of PD, over a PdClient. While PD is away heartbeats do not pile up: the newest of each region waits, one
- * request is under way.
+ * A store's requests to PD, over a PdClient. Heartbeats do not pile up while PD is unreachable: one request is in flight, and
+ * only each region's latest heartbeat is queued.
  */
 export class StorePdAdapter implements StorePd {
   readonly #options: StorePdOptions
   #beats = new Map<RegionId, RegionBeat>()
-  /** The store has told all, once #beats have left. */
+  /** Set when a digest of all led regions is due after `#beats`. */
   #led: (() => LedSummary) | undefined
-  /** Operators name their region: whoever told of regions last gets them all. */
+  /** The latest caller's callback. Operators name their region, so it can receive all of them. */
   #answer: BeatsDone | undefined
   #isBeating = false
   #stats: StoreStats | undefined
@@ -83,8 +83,8 @@ export class StorePdAdapter implements StorePd {
   get #pd(): PdClient { return this.#options.pd }
 
   /**
-   * No timestamp that this store knows of is above this. Whatever comes to know more of them, such as the highest that a
-   * transaction read or committed at, has its word here: a PD that is made anew begins above it.
+   * An upper bound on the timestamps that this store knows of. A rebuilt PD starts above it, so any other source of timestamps,
+   * such as the highest read or commit, must be included here.
    */
   get timestampMs(): number {
     const { clock } = this.#options.env
@@ -121,10 +121,10 @@ export class StorePdAdapter implements StorePd {
 
   storeIds(): readonly StoreId[] { return this.#storeIds }
 
-  /** For transactions: undefined while PD is away. */
+  /** A timestamp for transactions; undefined if PD is unreachable. */
   timestamp(done: (now: Ts | undefined) => void): void { this.#ask('Tso', this.#pd.tso(1), done) }
 
-  /** The region that begins where all keys do, and who leads it. */
+  /** The route of the region at the start of the key space. */
   firstRegion(done: (route: RegionRoute | undefined) => void): void {
     this.#ask<RegionRoute | undefined>('GetRegion', this.#pd.getRegion(emptyBytes), done)
   }
@@ -149,7 +149,7 @@ export class StorePdAdapter implements StorePd {
       beats.push(beat)
       this.#beats.delete(regionId)
     }
-    // What is told from now on leaves behind the digest, and is not in it.
+    // Heartbeats that are queued from now on are sent after the digest, and are not part of it.
     const isAll = this.#led !== undefined && this.#beats.size === 0
     const from = isAll ? { storeId: this.#options.storeId, ...this.#led!() } : undefined
     if (isAll) this.#led = undefined
@@ -201,7 +201,7 @@ export class StorePdAdapter implements StorePd {
     })
   }
 
-  /** Sleeping regions send no heartbeats that an operator could answer: while PD moves regions, the store asks on their behalf. */
+  /** Hibernating regions send no heartbeats for PD to answer with an operator, so the store polls while PD has operators. */
   #poll(afterMs: number): void {
     if (afterMs === 0 || this.#isPolling) return
     this.#isPolling = true
@@ -253,7 +253,7 @@ export class StorePdAdapter implements StorePd {
     )
   }
 
-  /** Said when it begins, again once in a while, and when it is over: heartbeats fail many times a second. */
+  /** Warns when an outage begins and then periodically, because heartbeats fail many times a second. */
   #isAway(request: string, error: unknown): void {
     const { env } = this.#options
     const nowMs = env.clock.monotonicMs()

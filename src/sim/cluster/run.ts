@@ -16,20 +16,20 @@ import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/run.ts'
-/** With all machines up. */
+/** Counts only the time during which all machines are up. */
 const formMsMax = 60_000
-/** A healed quorum takes writes after this (LIVE), and all replicas are there and equal after that (CONV). */
+/** After healing: the deadline for accepting writes (LIVE), and for all replicas to be in place and equal (CONV). */
 const liveMsMax = 10_000
 const convergeMsMax = 90_000
-/** After the last write, before all must be quiet; and how long that is watched. */
+/** How long the cluster may settle after the last write, and how long it is then observed to be idle. */
 const settleMs = 4_000
 const quietMs = 6_000
 const quietEventsMax = 0.105
-/** For each process: PD asks all stores for locks and replicates the safe point, in some seeds ten times a second. */
+/** Events per process and GC round. PD scans all stores for locks and replicates the safe point, in some seeds ten times a second. */
 const gcRoundEvents = 4
 const stepMs = 250
 
-/** One seed at cluster level: a fresh cluster, faults, healing, quiet, the verdict of the history. */
+/** Runs one seed at cluster level: bootstrap, faults, healing, an idle period, and the history check. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
@@ -84,11 +84,11 @@ function toFailure(error: unknown, rule: string): OracleFailure {
   return new OracleFailure(rule, file, error instanceof Error ? error.stack ?? error.message : String(error))
 }
 
-/** PD elects, the first store makes the first region, the others join, the region gets its replicas. */
+/** Waits for the bootstrap: PD elects a leader, the stores join, and the first region has three voters. */
 export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () => boolean): Promise<void> {
   for (let upMs = 0; ;) {
     await runUntil(world.scheduler.now + stepMs)
-    // A machine that is switched off owes nothing.
+    // Time with a machine down does not count towards the deadline.
     if ([...world.pdHosts, ...world.storeHosts].every(({ node }) => node.endedAt === undefined)) upMs += stepMs
     const [leader] = world.leaders()
     if (isCut() || leader?.region.peers.filter(peer => peer.role === 'voter').length === 3) return
@@ -96,7 +96,7 @@ export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () =>
   }
 }
 
-/** Faults stop; a healthy cluster owes progress: writes to all regions, all replicas in place and equal, then quiet. */
+/** Stops the faults and checks liveness: every key takes a write, all replicas are in place and equal, and the cluster goes idle. */
 async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   world.heal()
   const started = world.scheduler.now
@@ -129,7 +129,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   await checkQuiet(world, runUntil)
 }
 
-/** One move may call for another when its cooldown is over, and a store that was slow gets leaders back. That has an end, too. */
+/** Checks that balancing ends. One move may trigger another after its cooldown, and a recovered slow store gets leaders back. */
 async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const places = (): string => `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
   for (const untilMs = world.scheduler.now + convergeMsMax; ;) {
@@ -140,7 +140,7 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
   }
 }
 
-/** One change of borders may call for another, after a while. That has an end. */
+/** Checks that splits and merges end, although one may trigger another after a delay. */
 async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const { scheduler, plan } = world
   const { mergeScheduleLimit = 0, splitMergeIntervalMs = 0 } = plan.pd
@@ -165,7 +165,7 @@ function isMergeDue(world: ClusterWorld): boolean {
   })
 }
 
-/** Nobody wants anything, and nothing is broken: then nothing happens but heartbeats. */
+/** Checks that a healthy cluster without requests does nothing but send heartbeats. */
 async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   const before = leaderships(world)
   const eventsBefore = world.scheduler.events
@@ -180,7 +180,7 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const complaint = world.complaints[complaintsBefore]
   if (complaint !== undefined) throw new OracleFailure('nobody complains in quiet times', file, complaint)
   const rate = (world.scheduler.events - eventsBefore) / quietMs / (world.nodes.length + before.size * 3)
-  // Some seeds have their stores look for old versions twenty times a second. Regions that have grown are looked for, too.
+  // Allow for periodic work: size checks, and GC checks, which some seeds run twenty times a second.
   const { gcCheckMs, splitCheckMs } = world.plan.store
   const { gcLifeTimeMs = 0 } = world.plan.pd
   const collecting = gcLifeTimeMs === 0 ? 0 : gcRoundEvents / gcRoundMs(gcLifeTimeMs)
@@ -194,7 +194,7 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
 const leaderships = (world: ClusterWorld): ReadonlyMap<number, string> =>
   new Map(world.leaders().map(info => [info.region.regionId, `peer ${info.peerId} leads term ${info.term}, epoch ${epochOf(info.region)}`]))
 
-/** Is everything in place? Says what is missing. Replicas that differ were found by the audit. */
+/** Describes what has not converged yet. RegionAudit checks that the replicas are equal. */
 function unconverged(world: ClusterWorld): string | undefined {
   if (world.storeHosts.some(host => host.store === undefined)) return 'a store is not up'
   const leaders = world.leaders()

@@ -16,7 +16,9 @@ type BorderPorts = Pick<StoreDependencies, 'engine' | 'boundaryOf'>
 export const bytesOf = (engine: Engine, { startKey, endKey }: Region): number =>
   Math.round(dataFamilies.reduce<number>((sum, cf) => sum + engine.approximateBytes(cf, startKey, endKey), 0))
 
-/** Rough, with old versions. A long value of a transaction has a row in both families, so keys are not added up. */
+/**
+ * Estimates a region's size, including old versions. A long transactional value has a row in both families, so key counts are not added.
+ */
 export function sizeOf(engine: Engine, region: Region): RegionSize {
   const { startKey, endKey } = region
   const keys = Math.max(...dataFamilies.map(cf => engine.approximateRows(cf, startKey, endKey)))
@@ -24,8 +26,8 @@ export function sizeOf(engine: Engine, region: Region): RegionSize {
 }
 
 /**
- * Where to cut a range into so many parts of about the same size: ascending, fewer where it cannot be. Halves of halves, for each border
- * costs a look into the engine.
+ * Ascending split keys that divide a range into `parts` of similar size, or fewer if that is impossible. It bisects
+ * recursively, because each key costs an engine query.
  */
 export function bordersOf(deps: BorderPorts, range: Pick<Region, 'startKey' | 'endKey'>, parts: number): Uint8Array[] {
   const { startKey, endKey } = range
@@ -36,7 +38,7 @@ export function bordersOf(deps: BorderPorts, range: Pick<Region, 'startKey' | 'e
   return [...left, border, ...bordersOf(deps, { startKey: border, endKey }, Math.ceil(parts / 2))]
 }
 
-/** Of versions of one key there is no middle to cut at. */
+/** A split key near the middle of a range; undefined if there is none, as when the range holds only versions of one key. */
 function middleOf({ engine, boundaryOf = row => row }: BorderPorts, startKey: Uint8Array, endKey: Uint8Array): Uint8Array | undefined {
   const [data, records] = dataFamilies.map(cf => engine.approximateBytes(cf, startKey, endKey)) as [number, number]
   const cf = data > records ? Cf.Default : Cf.Write

@@ -23,7 +23,7 @@ const usedId = {
 } as const
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
-/** Cuts regions that this store leads, with ids from PD. */
+/** Splits regions that this store leads, with ids from PD. */
 export class Splits {
   readonly #shared: StoreShared
   readonly #turn: Turn
@@ -33,7 +33,7 @@ export class Splits {
     this.#turn = turn
   }
 
-  /** @param asked  no keys: in about two halves, by what the engine knows of its files */
+  /** @param asked  the split keys. If empty, the region is split roughly in half, by the engine's file statistics. */
   split(context: RequestContext, asked: readonly Uint8Array[], done: SplitDone, isAutomatic = false): void {
     const start = asked[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
     const found = leaderFor(this.#shared, context, { start, end: emptyBytes, single: true })
@@ -57,7 +57,7 @@ export class Splits {
     })
   }
 
-  /** For this store's own parts: nothing is cut if the region is no longer as they saw it. */
+  /** Splits a region on the store's own initiative. It fails if the region's epoch has changed since the caller saw it. */
   splitSeen({ peerId }: Peer, { regionId, epoch }: Region, keys: readonly Uint8Array[], done: SplitDone): void {
     this.split({ regionId, epoch, peerId, timeoutMs: 0 }, keys, done, true)
   }
@@ -70,7 +70,7 @@ export class Splits {
     return isUsed
   }
 
-  /** Whoever asks, PD or an operator: a boundary is for ever. */
+  /** Validates the split keys, whether PD or a user chose them, because a boundary may last forever. */
   #boundaryMistake(keys: readonly Uint8Array[]): ServerError | undefined {
     for (const key of keys) {
       const mistake = this.#shared.deps.boundaryMistake?.(key) ?? this.#shared.deps.splitKeyMistake?.(key)
@@ -88,7 +88,7 @@ export class Splits {
     const isProposed = peer.proposeShape(data, outcome => {
       if (!outcome.ok) return done(outcome)
       const applied = outcome.value
-      // Somebody else changed the region first: certainly not done.
+      // Another entry changed the region first, so the split certainly had no effect.
       const { region: now } = peer
       if (applied.kind !== 'split') {
         return done(err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, asked.epoch.version)))

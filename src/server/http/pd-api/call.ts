@@ -29,18 +29,18 @@ export interface ApiHost {
   readonly setLogLevel?: ((level: LogLevel) => void) | undefined
 }
 
-/** @returns the JSON of the answer or a Piece, perhaps promised @throws ApiError */
+/** @returns the response's JSON value or a Piece, or a promise of either @throws ApiError */
 export type Handler = (call: Call) => unknown
 
-/** A part of a long answer. The handler is called again with `cursor`, perhaps on another leader; '': this is the last. */
+/** One part of a long response. The handler is called again with `cursor`, possibly on another leader. An empty cursor ends it. */
 export class Piece {
   constructor(readonly text: string, readonly cursor: string) {}
 }
 
-/** For so long a request is repeated while PD says that it is busy. */
+/** How long a request is retried while PD returns ServerIsBusy. */
 const busyMsMax = 5_000
 
-/** One request, and the ways of a handler to PD. */
+/** One API request, with the helpers through which its handler accesses PD. */
 export class Call {
   readonly #params: ReadonlyMap<string, string>
   #keys: ClientKeys | undefined
@@ -73,7 +73,7 @@ export class Call {
     return run === undefined ? 0 : run.count - Number(!this.shows(run.first))
   }
 
-  /** With the regions that a new leader has inherited. */
+  /** Includes the regions that a new leader has inherited. */
   get tree(): RegionTree { return this.leader.routes.tree }
 
   /** The standard port reports TiKV's version, because TiDB's tools check it. The other ports report karst's own. */
@@ -85,7 +85,7 @@ export class Call {
     return leadership
   }
 
-  /** For answers in which ignorance would look like health. */
+  /** The leader, once it knows all regions. For responses in which missing data would look like good health. */
   informedLeader(): Leadership {
     const unknown = this.leader.coordinator.unknown()
     if (unknown !== undefined) throw new ApiError('Unavailable', `${unknown}: retry in a few seconds`)
@@ -132,7 +132,7 @@ export class Call {
 
   sleep(ms: number): Promise<void> { return new Promise(resolve => { this.host.env.setTimer(ms, resolve) }) }
 
-  /** Goes through the handler of the binary protocol, so that both ways have the same checks. */
+  /** Calls the binary protocol's handler, so that both protocols apply the same checks. */
   async attempt<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
     const { clock } = this.host.env
     const handler = this.node.server.handlers[name] as RpcHandler<N>
@@ -150,7 +150,7 @@ export class Call {
     return result.value
   }
 
-  /** Resolves when all are durable and in force. */
+  /** Resolves when all changes are durable and applied. */
   async change(...changes: readonly SchedulingChange[]): Promise<void> {
     const { coordinator } = this.leader
     const errors = await Promise.all(changes.map(one => new Promise<ServerError | undefined>(done => { coordinator.change(one, done) })))

@@ -15,10 +15,10 @@ interface Hot {
   readonly queries: number
 }
 
-/** Of one answer, shared evenly among the stores. */
+/** The limit per response, divided evenly among the stores. */
 const hotRegionsMax = 512
 
-/** What a store serves most of, the busiest first. */
+/** A store's hottest regions, busiest first. */
 function hotOn(call: Call, { storeId }: StoreMeta, kind: Kind): readonly Hot[] {
   const { leader, tree, node } = call
   const { bytes, queries } = measures[kind]
@@ -48,7 +48,7 @@ export const regions = (kind: Kind): Handler => call => {
   const named = [...new Set(call.queries('store_id').map(id => call.store(id)))]
   const served = byStore(liveStores(call), store => hotOn(call, store, kind))
   const led = byStore(liveStores(call), ({ storeId }) => served[storeId]!.filter(({ region }) => region.leaderStore === storeId))
-  // A write reaches every replica, a read only the one that answers.
+  // A write reaches every replica, but a read only the one that serves it.
   const written = byStore(liveStores(call), (): Hot[] => [])
   for (const hot of Object.values(led).flat()) for (const { storeId } of hot.region.peers()) written[storeId]?.push(hot)
   const jsonOf = (hot: typeof served): object =>

@@ -19,7 +19,7 @@ export const overlaps = (left: KeyRange, right: KeyRange): boolean =>
 
 export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
 
-/** Borders of regions as TiKV's clients see them over gRPC: engine keys, but for API version 1 (gateway/bare-keys.ts). */
+/** Region boundaries as TiKV's clients see them over gRPC: engine keys, except with API version 1 (gateway/bare-keys.ts). */
 export class ClientKeys {
   readonly #bare: BareKeys | undefined
   /** All keys of the view. */
@@ -40,7 +40,7 @@ export class ClientKeys {
     return { start: keyText(this.engineKey(start)), end: keyText(this.#bare?.endBoundary(end) ?? end) }
   }
 
-  /** A range of which clients see nothing keeps its engine keys. */
+  /** A range that is invisible to clients keeps its engine keys. */
   hex({ start, end }: KeyRange): readonly [start: string, end: string] {
     const { startKey, endKey } = this.#bare?.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) ?? {}
     return [hexOf(startKey ? keyText(startKey) : start), hexOf(endKey ? keyText(endKey) : end)]

@@ -15,12 +15,12 @@ import { durationText, timeText } from './go-json.js'
 import type { Input } from '../../../common/http/input.js'
 import { splitKeys, splitRegion } from './splits.js'
 
-/** pdpb.OperatorStatus; the others are CANCEL. */
+/** The names of pdpb.OperatorStatus. Every other status is CANCEL. */
 const statusNames: Readonly<Record<string, string>> =
   { waiting: 'RUNNING', running: 'RUNNING', done: 'SUCCESS', late: 'TIMEOUT', replaced: 'REPLACE' }
 const withdrawn = 'withdrawn by hand'
 
-/** PD tells an operator as one line of text. */
+/** Formats an operator as one line of text, as TiKV's PD does. */
 function lineOf({ wallMs }: Call, { name, by, reason, regionId: id, steps, stepsDone, startedMsAgo }: OperatorRecord): string {
   const dashed = name.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)
   return `${by === 'manual' ? `admin-${dashed}` : by} {${dashed}: ${reason}} (region:${id}, createAt:${timeText(wallMs - startedMsAgo)}, `
@@ -76,7 +76,7 @@ function peerOn(region: RegionRecord, store: Input): PeerRef {
   throw store.wrong(`a store that has region ${region.regionId} (${listText(region.peers().map(one => one.storeId))})`)
 }
 
-/** PD gives it its id. */
+/** A peer with id 0, to which PD assigns an id. */
 const newPeer = (call: Call, store: Input, role: PeerRef['role']): PeerRef =>
   ({ peerId: peerId(0), storeId: call.store(store).storeId, role })
 const leaving = (peer: PeerRef): PeerRef => ({ ...peer, role: 'learner' })

@@ -1,4 +1,4 @@
-/** Going over up to a million regions, a slice in a turn of the loop, and without holding more than a slice. */
+/** Walks up to a million regions, one slice per event-loop turn, without holding more than one slice in memory. */
 import type { PeerRef } from '../../../common/region.js'
 import { keyBytes } from '../../../pd/core/key-text.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
@@ -7,7 +7,7 @@ import type { Call } from './call.js'
 import { mibOf } from './go-json.js'
 import type { KeyRange } from './keys.js'
 
-/** Either is a millisecond or two. */
+/** Either limit is a millisecond or two of work. */
 const regionsPerSlice = 1_024
 const pieceBytesSoft = 96 << 10
 
@@ -34,14 +34,14 @@ export function regionJson({ keys, leader }: Pick<Call, 'keys' | 'leader'>, regi
   }
 }
 
-/** @param visit  false: enough for this turn @returns the key to go on from; undefined: the range is done */
+/** @param visit  returns false to end this turn @returns the key to continue from; undefined at the end of the range */
 function slice(call: Call, { start, end }: KeyRange, visit: (region: RegionRecord) => boolean): string | undefined {
   const regions = call.tree.scan(keyBytes(start), keyBytes(end), regionsPerSlice)
   const last = regions.find(region => !visit(region)) ?? regions[regionsPerSlice - 1]
   return last?.end || undefined
 }
 
-/** No key is left out; a region that has taken its neighbour meanwhile may overlap one that was visited. */
+/** Covers every key. A region that merges during the walk may overlap one that was already visited. */
 export async function walk(call: Call, range: KeyRange, visit: (region: RegionRecord) => void): Promise<void> {
   for (let start: string | undefined = range.start; start !== undefined; await call.turn()) {
     start = slice(call, { start, end: range.end }, region => {
@@ -59,7 +59,7 @@ interface Listing {
   readonly total?: number
 }
 
-/** The next piece of `{"regions": […], "count": n}`. Its cursor is the count so far and the next key, so PD remembers nothing. */
+/** The next piece of `{"regions": […], "count": n}`. The cursor holds the count so far and the next key, so PD keeps no state. */
 export function listRegions(call: Call, { range = call.shown, limit = Infinity, isWanted = () => true, total }: Listing): Piece {
   const { request: { cursor }, keys, leader } = call
   const [before, start] = cursor === undefined ? [0, range.start] : JSON.parse(cursor) as [number, string]

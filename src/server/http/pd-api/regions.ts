@@ -10,7 +10,7 @@ import type { KeyRange } from './keys.js'
 import { listRegions, regionJson, walk } from './region-walk.js'
 
 const defaultLimit = 16
-/** Of answers that are put together in memory: rankings, histograms, holes. */
+/** The limit for responses that are built in memory: rankings, histograms and holes. */
 const entriesMax = 1_024
 
 const regionsJson = (call: Call, regions: readonly RegionRecord[]): object =>
@@ -78,7 +78,7 @@ export const check: Handler = call => {
     'learner-peer': region => region.hasLearner,
     'offline-peer': region => region.peers().some(peer => stores.get(peer.storeId)?.meta.state === 'offline'),
     'empty-region': isEmpty,
-    // Stores tell the size of the parts, and by default cut what is half as large again.
+    // Stores report their split size, and by default split a region at 1.5 times that.
     'oversized-region': region => region.approximateBytes > 1.5 * split.bytes || region.approximateKeys > 1.5 * split.keys,
     'undersized-region': ({ approximateBytes: bytes, approximateKeys: keys }) =>
       bytes <= config.maxMergeRegionBytes && keys <= config.maxMergeRegionKeys,
@@ -96,7 +96,7 @@ export const histogram = (measure: (region: RegionRecord) => number, defaultBoun
   return [...counts].sort(([left], [right]) => left - right).map(([start, count]) => ({ start, end: start + bound - 1, count }))
 }
 
-/** Walks a range. @returns the first of its parts that no region covers */
+/** Walks a range. @returns the parts that no region covers, up to about `entriesMax` */
 async function holesIn(call: Call, range: KeyRange, visit?: (region: RegionRecord) => void): Promise<readonly KeyRange[]> {
   const found: KeyRange[] = []
   let start: string | undefined = range.start

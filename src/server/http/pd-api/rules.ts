@@ -1,4 +1,4 @@
-/** Placement rules. Each change becomes one SetPlacement, which judges it, and takes all of it or nothing. */
+/** Placement rules. Each change becomes one SetPlacement request, which validates it and applies it atomically. */
 import { listText } from '../../../common/error-text.js'
 import { bundlesJson, ruleJson } from '../../../pd/core/rules/placement-json.js'
 import type { BundleJson } from '../../../pd/core/rules/placement-json.js'

@@ -67,7 +67,7 @@ export const remove: Handler = async call => {
 export const pause: Handler = async call => {
   const delay = call.body.field('delay').integer(0, delaySecondsMax)
   const untilMs = call.leader.coordinator.wallMs + 1_000 * delay
-  // Here `all` leaves the checkers running, as in PD.
+  // As in TiKV's PD, `all` leaves the checkers running here.
   const entries = call.param('name').value === everything ? call.node.state.scheduling.schedulers : named(call)
   const changeOf = ({ name }: SchedulerEntry): SchedulingChange =>
     delay === 0 ? { kind: 'resume', name } : { kind: 'pauseUntil', name, untilMs }

@@ -1,4 +1,4 @@
-/** Splitting and scattering. Splits are asked of the region's leader, whose answer tells whether they happened. */
+/** Splitting and scattering. Splits are sent directly to the region's leader, whose response shows whether they happened. */
 import { boundaryMistake } from '../../../common/boundary.js'
 import { errorText } from '../../../common/error-text.js'
 import { regionId } from '../../../common/ids.js'
@@ -30,7 +30,11 @@ export function splitKeys(call: Call, input: Input): readonly string[] {
   return [...new Set(keys)].sort()
 }
 
-/** @param keys  none: in about two halves @returns the parts, or why it may work later @throws ApiError when it will not */
+/**
+ * @param keys  if empty, the region is split roughly in half
+ * @returns the parts, or an error if a retry may succeed
+ * @throws ApiError if it cannot
+ */
 export async function splitRegion(call: Call, region: RegionRecord, keys: readonly string[]): Promise<readonly Region[] | ApiError> {
   const { node: { env, state, clusterId } } = call
   const later = (reason: string): ApiError => new ApiError('Unavailable', `region ${region.regionId} cannot be split yet: ${reason}`)
