@@ -40,19 +40,19 @@ export const logicalMax = (1 << 18) - 1
  *   … issued …  physical ──── durable bound            issued.physical < bound, always
  *                  │  at most saveIntervalMs  │
  *
- * The bound is raised through the replicated state *before* anything at or above the old one is issued. Whoever leads
- * next starts at the bound, so its timestamps are above all of ours. That it does not start while we still issue is
- * the caller's part: it asks only while it holds the raft lease.
+ * The bound is raised through Raft *before* a timestamp at or above the old bound is issued. The next leader starts at the bound, so its
+ * timestamps are above all of this leader's. The caller must hold the Raft lease, so that two leaders never issue at once.
  *
- * Physical follows a clock of the oracle's own, which never goes back. Behind the wall clock it is set to it; ahead of it,
- * it runs on by the monotonic clock, so that time to live goes on ending while somebody sets the wall clock back by an
- * hour. A lead of a few seconds, as every new leadership has that starts at the bound, is worked off at half the speed
- * of time: leaderships that follow one another do not add theirs up. Forwards the wall clock is believed in steps of
- * `forwardJumpMsMax`. What a new leader believes at most is `durableBound`, and the time since it heard the old one, and
- * one such step: beyond that its clock is wrong, or the old leader's was, and nobody here can tell.
+ * The physical part follows the oracle's own clock, which never goes back:
+ * - If it is behind the wall clock, it jumps to it, unless the gap exceeds `forwardJumpMsMax`.
+ * - If it is ahead, it advances by the monotonic clock, so TTLs still expire after the wall clock is set back by an hour.
+ * - A lead of a few seconds, which comes from starting at the bound, shrinks by running at half speed. Otherwise the leads of
+ *   successive leaders would add up.
+ * - A new leader trusts its wall clock up to the durable bound, plus the time since it heard the old leader, plus
+ *   `forwardJumpMsMax`. Beyond that, either its clock or the old leader's is wrong, and it cannot tell which.
  *
- * When the 18 bits of logical are used up, physical moves on by one. It stays within `leadMsMax` of the clock, so no request rate can
- * move the time.
+ * When the 18 logical bits run out, the physical part advances by 1 ms. It stays within `leadMsMax` of the clock, so no request
+ * rate can make timestamps drift.
  */
 export class TsoOracle {
   #isLeading = false
