@@ -285,6 +285,8 @@ class RemotePdClient implements PdClient {
     await this.#call('SetStoreLabels', { storeId, labels })
   }
   async raiseSafePoint(safePoint: Ts): Promise<GcStatus> { return await this.#call('RaiseSafePoint', { safePoint }) }
+  async configure(changes: string): Promise<Responses['Configure']> { return await this.#call('Configure', { changes }) }
+  async resetGcAge(): Promise<GcStatus> { return await this.#call('RaiseSafePoint', { safePoint: tsZero, resetsAge: true }) }
 
   /** Rejects the calls in progress. Idempotent. */
   close(): void {

@@ -64,7 +64,7 @@ const table: Readonly<Record<Role, Routes>> = {
   admin: {
     // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/access.ts).
     binary: `KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
-      AddMember RemoveMember ReplaceMember TransferPdLeader KvIngest RawIngest PdExport PdIngest CompactRange
+      AddMember RemoveMember ReplaceMember TransferPdLeader KvIngest RawIngest PdExport PdIngest CompactRange Configure
       ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
       ReportSplit`,
@@ -73,6 +73,7 @@ const table: Readonly<Record<Role, Routes>> = {
       'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
       'import_sstpb.ImportSST': 'Write Ingest MultiIngest DuplicateDetect SwitchMode GetMode Compact',
       'backup.Backup': 'backup',
+      'diagnosticspb.Diagnostics': 'search_log server_info',
       // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.
       'etcdserverpb.KV': 'Put DeleteRange Txn Compact',
       'etcdserverpb.Lease': 'LeaseGrant LeaseRevoke LeaseKeepAlive',
@@ -80,7 +81,8 @@ const table: Readonly<Record<Role, Routes>> = {
       'resource_manager.ResourceManager': 'AddResourceGroup ModifyResourceGroup DeleteResourceGroup',
     },
     http: {
-      POST: `/dashboard/api/playground ${underPd('leader* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
+      POST: `/config /dashboard/api/playground
+        ${underPd('leader* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
       PATCH: underPd('config*'),
       DELETE: underPd('members* gc* store* operators* schedulers* scheduler-config* config* admin*'),
     },

@@ -114,6 +114,10 @@ export interface PdClient {
    * a barrier or a live transaction.
    */
   raiseSafePoint(safePoint: Ts): Promise<GcStatus>
+  /** Forgets `requestedAgeMs`, so that automatic GC follows `gc.life-time` alone. */
+  resetGcAge(): Promise<GcStatus>
+  /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
+  configure(changes: string): Promise<Responses['Configure']>
   /** @returns all placement rule groups, in PD's JSON format */
   getPlacement(): Promise<string>
   /** @param rules  JSON in PD's format: a rule, a group with all its rules, a batch operation, or a list of these */

@@ -1,3 +1,4 @@
+import type { LogLevel } from '../common/env.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { GcConfig } from './core/gc-state.js'
@@ -14,6 +15,8 @@ import type { TsoConfig } from './core/tso.js'
 export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig, ScheduleConfig {
   /** `tick-interval`. */
   readonly tickMs: number
+  /** PD only replicates a change of it. Each member's process applies it. */
+  readonly logLevel: LogLevel
   readonly heartbeatTicks: number
   /** `election-interval`, in ticks; a follower waits [n, 2n). */
   readonly electionTicks: number
@@ -75,6 +78,7 @@ export const defaultPdConfig: PdConfig = {
   scanRegionsMax: 4_096,
   splitCountMax: 1_024,
   gcLifeTimeMs: 10 * 60_000,
+  logLevel: 'info',
 }
 
 /** @returns one message per invalid setting; empty if the configuration is valid */

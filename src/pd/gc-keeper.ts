@@ -4,7 +4,7 @@ import type { Ts } from '../common/ids.js'
 import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { laterTs } from '../common/ts-codec.js'
+import { laterTs, tsZero } from '../common/ts-codec.js'
 import { hasFeature } from '../wire/features.js'
 import type { GcBarrier, GcStatus, HealthProblem, Requests } from '../wire/messages.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
@@ -37,8 +37,13 @@ const isUnlimited = (ttlMs: number): boolean => ttlMs > unlimitedMs / 2
 const unmovedMsMax = 24 * 3_600_000
 /** A smaller lead of the TSO clock is normal after a restart, and is not reported. */
 const jumpMsMin = 60_000
+/** The name of the requested age among PD's run-time settings, which earlier releases replicate and ignore. */
+const requestedAge = 'gcRequestedAgeMs'
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
 const off: ServerError = { kind: 'Unimplemented', what: 'GC safe points, until every node is upgraded' }
+
+const setRequestedAge = (ms: number): PdCommand =>
+  ({ kind: 'changeScheduling', change: { kind: 'configure', settings: { [requestedAge]: ms || null } } })
 
 /** The PD leader's part of GC: computes the next safe point from the life time, and proposes safe points and barriers. */
 export class GcKeeper {
@@ -77,15 +82,24 @@ export class GcKeeper {
   #isAhead(ts: Ts): boolean { return ts > composeTs(Math.ceil(this.#ports.tsoMs()) + 1, 0) }
   get #isOn(): boolean { return hasFeature(this.#ports.state().features, 'gc') }
 
+  /** How old the safe point was that an external collector requested last; 0: none is recorded. */
+  get #requestedAgeMs(): number { return Number(this.#ports.state().scheduling.tuning.settings[requestedAge] ?? 0) }
+
+  /** A collector that runs less often than its pause lasts must still find the versions that it keeps. 0: automatic GC is off. */
+  get #lifeTimeMs(): number {
+    const { gcLifeTimeMs } = this.#ports.config
+    return gcLifeTimeMs === 0 ? 0 : Math.max(gcLifeTimeMs, this.#requestedAgeMs)
+  }
+
   /**
    * Versions older than this TSO time have outlived the life time. After a forward jump of the TSO clock, `#nowMs` needs as long as the
    * jump to catch up. GC does not wait for that: once this leadership has lasted a life time, all timestamps before it are old enough.
    */
   get #expiredMs(): number {
-    const { config: { gcLifeTimeMs }, tsoMs, monotonicMs } = this.#ports
-    const ledMs = monotonicMs() - this.#sinceMs
-    const provenMs = ledMs < gcLifeTimeMs ? 0 : Math.floor(Math.min(tsoMs(), this.#sinceTsoMs + ledMs))
-    return Math.max(this.#nowMs, provenMs) - gcLifeTimeMs
+    const { tsoMs, monotonicMs } = this.#ports
+    const [ledMs, lifeTimeMs] = [monotonicMs() - this.#sinceMs, this.#lifeTimeMs]
+    const provenMs = ledMs < lifeTimeMs ? 0 : Math.floor(Math.min(tsoMs(), this.#sinceTsoMs + ledMs))
+    return Math.max(this.#nowMs, provenMs) - lifeTimeMs
   }
 
   /** The next safe point, once the locks below it are resolved; undefined: there is nothing to do, or an external collector does it. */
@@ -104,7 +118,7 @@ export class GcKeeper {
     const { config: { gcLifeTimeMs }, state, monotonicMs, tsoMs } = this.#ports
     const { safePoint } = state().gc
     const ageMs = safePoint === 0n ? monotonicMs() - this.#sinceMs : tsoMs() - physicalOf(safePoint)
-    return gcLifeTimeMs === 0 ? 0 : Math.max(0, ageMs - gcLifeTimeMs)
+    return gcLifeTimeMs === 0 ? 0 : Math.max(0, ageMs - this.#lifeTimeMs)
   }
 
   /** The longest time that an unlimited barrier has not moved; 0 when there is none. */
@@ -125,6 +139,21 @@ export class GcKeeper {
 
   /** Why `ts` cannot be a safe point or a barrier. */
   refusal(ts: Ts): ServerError | undefined { return this.#isAhead(ts) ? ahead : this.#isOn ? undefined : off }
+
+  /**
+   * Records the age of a safe point that an external collector requests. That is needless while its barrier has no time limit, as TiDB's.
+   * The raise that follows in the log reports whether both were applied.
+   */
+  recordRequest(safePoint: Ts): void {
+    const isInCharge = this.#barriers().some(({ owner, unmovedMs }) => owner === foreignCollector && unmovedMs !== undefined)
+    if (physicalOf(safePoint) === 0 || isInCharge || !hasFeature(this.#ports.state().features, 'tuning')) return
+    this.#ports.propose(setRequestedAge(Math.max(0, Math.floor(this.#ports.tsoMs()) - physicalOf(safePoint))), () => {})
+  }
+
+  resetRequestedAge(done: Done): void {
+    if (this.#requestedAgeMs === 0) done(ok(this.status()))
+    else this.#propose(tsZero, setRequestedAge(0), done)
+  }
 
   /** The caller has resolved the locks up to `safePoint` in all keyspaces. */
   raise(safePoint: Ts, isForeign: boolean, done: Done): void {
@@ -172,7 +201,9 @@ export class GcKeeper {
     const { config: { gcLifeTimeMs }, state, tsoMs, monotonicMs } = this.#ports
     if (isPoll) this.#delay.polled(monotonicMs())
     const [now, barriers] = [composeTs(Math.floor(tsoMs()), 0), this.#barriers()]
-    return { safePoint: state().gc.safePoint, lifeTimeMs: gcLifeTimeMs, now, barriers, heldBy: this.#heldBy(barriers) }
+    const [{ safePoint }, requestedAgeMs] = [state().gc, this.#requestedAgeMs]
+    const status = { safePoint, lifeTimeMs: gcLifeTimeMs, now, barriers, heldBy: this.#heldBy(barriers) }
+    return requestedAgeMs === 0 ? status : { ...status, requestedAgeMs }
   }
 
   #barriers(): readonly GcBarrier[] {
@@ -190,7 +221,7 @@ export class GcKeeper {
     if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected'
     const [[lowest], expiredMs] = [barriers, this.#expiredMs]
     if (lowest !== undefined && physicalOf(lowest.ts) < expiredMs) return `${lowest.owner}: ${lowest.reason}`
-    const jumpMs = tsoMs() - gcLifeTimeMs - expiredMs
+    const jumpMs = tsoMs() - this.#lifeTimeMs - expiredMs
     if (this.obstacle !== '' || jumpMs <= Math.max(gcLifeTimeMs, jumpMsMin)) return this.obstacle
     return `PD's clock is ${Math.round(jumpMs / 1_000)} s ahead of the time that GC has counted, after a downtime or a clock jump. `
       + 'GC catches up once this PD leader has run for gc.life-time'

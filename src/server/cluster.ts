@@ -6,6 +6,7 @@ import type { Labels } from '../common/labels.js'
 import type { Playground } from '../dashboard/api.js'
 import { pdSchema, pdSettings } from './config/pd-schema.js'
 import { drawClusterSecret, openClusterSecret } from './network/cluster-secret.js'
+import { LiveConfig } from './config/live.js'
 import { mustLoadConfig } from './config/load.js'
 import { tlsSettings } from './config/security-fields.js'
 import { storeSchema, storeSettings } from './config/store-schema.js'
@@ -300,7 +301,7 @@ class StoreSlot implements ClusterStore {
     })
     const settings = storeSettings(values)
     const node: StoreNode = new StoreNode({
-      name: this.name, settings, log, secret: secretOf(settings, this.secret), config: () => values.all(), faults: this.faults,
+      name: this.name, settings, log, secret: secretOf(settings, this.secret), config: new LiveConfig(values), faults: this.faults,
       tls: tlsSettings(values),
       openStorage: async (env, onDiskError) => this.folder === undefined ? this.#disk.open(env)
         : await openStoreOnDisk(settings.dataDir, settings, onDiskError),
@@ -356,7 +357,7 @@ class PdSlot {
     const settings = pdSettings(values)
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({
-      settings, log, secret: secretOf(settings, this.secret), config: () => values.all(), playground: this.playground,
+      settings, log, secret: secretOf(settings, this.secret), config: new LiveConfig(values), playground: this.playground,
       tls: tlsSettings(values),
       openStorage: async env => this.folder === undefined ? this.#disk.open(env) : await openLogOnDisk('pd', settings.dataDir, {}),
       onFatal: error => { if (this.node === node) onFatal(this.name, error) },

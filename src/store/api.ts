@@ -463,6 +463,8 @@ export interface StoreApi extends RegionStore {
   onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void
   /** PD has a new leader or a new store. The store reports the regions that it leads again, gradually if PD already knows them. */
   onPdForgot(): void
+  /** The owner has changed the store's `config` in place. */
+  onConfigChanged(): void
   /** PD's current GC safe point. */
   onSafePoint(safePoint: Ts): void
   /** The features that every node supports, according to PD. */

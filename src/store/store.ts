@@ -8,7 +8,7 @@ import type { Result } from '../common/result.js'
 import { MessageType } from '../raft/types.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
+import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreConfig, StoreDependencies } from './api.js'
 import { CheckPoints } from './health/check-points.js'
 import { storeConfigMistakes, storeLimits } from './config.js'
 import { ContainedReader, containOptions } from './contained-callbacks.js'
@@ -206,27 +206,27 @@ class Store implements StoreApi {
     env.log('info', 'store.recovered', {
       regions: peers.size, entries: recovered.entriesReplayed, ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
-    const { config } = this.#shared
     this.#shared.tickWhileNeeded(() => this.#tick())
-    this.#every(config.logGcTickMs, () => { this.#logGc.run() })
-    this.#every(config.ttlCheckMs, () => { this.#sweeper?.run() })
-    this.#every(config.gcCheckMs, () => { this.#versions?.run() })
+    this.#every('logGcTickMs', () => { this.#logGc.run() })
+    this.#every('ttlCheckMs', () => { this.#sweeper?.run() })
+    this.#every('gcCheckMs', () => { this.#versions?.run() })
     this.#every(storeLimits.patrolMs, () => { this.#patrol() })
     this.#every(storeLimits.patrolMs, watchForHungDisk(this.#shared, this.#turn, this.#handOver))
-    this.#every(config.splitCheckMs, () => { this.#splitChecker.run() })
+    this.#every('splitCheckMs', () => { this.#splitChecker.run() })
     this.#every(1_000, () => { this.#loads.run() })
-    this.#every(config.regionHeartbeatMs, () => {
+    this.#every('regionHeartbeatMs', () => {
       this.#shared.reclaimer.run()
       this.#beats.report()
     })
-    this.#every(config.storeHeartbeatMs, () => { deps.pd.storeHeartbeat(this.stats()) })
+    this.#every('storeHeartbeatMs', () => { deps.pd.storeHeartbeat(this.stats()) })
     this.#shared.guarded(() => { deps.pd.storeHeartbeat(this.stats()) })
   }
 
-  #every(ms: number, run: () => void): void {
-    this.#shared.later(ms, () => {
+  /** @param interval  in ms, or the name of a setting, which may change while the store runs */
+  #every(interval: number | keyof StoreConfig, run: () => void): void {
+    this.#shared.later(typeof interval === 'number' ? interval : this.#shared.config[interval], () => {
       run()
-      this.#every(ms, run)
+      this.#every(interval, run)
     }, true)
   }
 
@@ -456,6 +456,7 @@ class Store implements StoreApi {
 
   onLinkUp(storeId: StoreId): void { this.#hibernation.onLinkUp(storeId) }
 
+  onConfigChanged(): void { for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#splitChecker.note(peer) }
   onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#beats.retell() }) }
 
   observe(observer: RegionObserver): void { this.#shared.observers.add(observer) }

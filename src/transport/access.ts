@@ -46,7 +46,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anybody } = {
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SplitRegion: anybody, TransferLeader: anybody, ListPeers: anybody, StoreVitals: anybody,
-  CompactRange: admins,
+  CompactRange: admins, Configure: admins,
   CheckRegion: anybody, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
   WarmLog: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SnapshotBegin: {

@@ -308,7 +308,7 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Upk
   GetGcStatus: { readonly isPoll?: boolean }
   /** ttlMs 0 removes the owner's barrier. */
   SetGcBarrier: { readonly owner: string; readonly ts: Ts; readonly reason: string; readonly ttlMs: number }
-  RaiseSafePoint: { readonly safePoint: Ts }
+  RaiseSafePoint: { readonly safePoint: Ts; readonly resetsAge?: boolean | undefined }
   GetPlacement: Empty
   /** JSON in PD's format (pd/core/rules/placement-json.ts). */
   SetPlacement: { readonly rules: string }
@@ -456,7 +456,7 @@ export const FrameKind = {
   RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
   RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25,
   SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
-  CompactRange: 39,
+  CompactRange: 39, Configure: 99,
   CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49, KvIngest: 44, RawIngest: 45, RawExport: 46,
   PdExport: 54, PdIngest: 55,
   PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,

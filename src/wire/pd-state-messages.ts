@@ -34,4 +34,6 @@ export interface GcStatus {
   readonly barriers: readonly GcBarrier[]
   /** A description of what holds the safe point back, or '' if nothing does. */
   readonly heldBy: string
+  /** How old the safe point was that an external collector requested last. Automatic GC keeps versions for at least that long. */
+  readonly requestedAgeMs?: number | undefined
 }

@@ -32,6 +32,7 @@ export interface UpkeepRequests {
   }
   CheckRegion: { readonly context: RequestContext; readonly safePoint: Ts }
   CompactRange: { readonly start: Uint8Array; readonly end: Uint8Array; readonly isPoll: boolean }
+  Configure: { readonly changes: string }
   GetDigest: { readonly regionId: RegionId; readonly index: LogIndex }
 }
 
@@ -40,6 +41,7 @@ export interface UpkeepResponses {
   Salvage: { readonly regions: readonly Region[] }
   CheckRegion: { readonly region: Region; readonly index: LogIndex; readonly replicas: readonly ReplicaVerdict[] }
   CompactRange: { readonly pending: number; readonly failed: number; readonly diskBytes: number }
+  Configure: { readonly values: string; readonly online: string }
   /** state: unknown, running, done, unreadable or skipped */
   GetDigest: { readonly state: string; readonly reason: string; readonly parts: readonly string[] }
 }

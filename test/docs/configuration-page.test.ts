@@ -26,8 +26,8 @@ function rangeText(field: Field): string {
 }
 
 function reloadText(schema: Schema, { key, isLive }: Field): string {
-  if (isLive) return 'SIGHUP'
-  return schema === pdSchema && runtimeFields.some(field => field.key === key) ? 'HTTP' : ''
+  const isOnline = schema === pdSchema ? runtimeFields.some(field => field.key === key) : isLive === true
+  return [...isOnline ? ['online'] : [], ...isLive ? ['SIGHUP'] : []].join(', ')
 }
 
 /** One table per TOML table, in the order of the schema. */

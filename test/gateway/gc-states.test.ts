@@ -1,6 +1,7 @@
 import t from 'tap'
 import type { PDService } from '../../src/gateway/generated/pdpb.js'
 import { startCluster } from '../../src/server/cluster.js'
+import { karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { EtcdClient } from './etcd/etcd-client.js'
 import { GrpcClient } from './grpc-client.js'
@@ -49,6 +50,15 @@ await t.test('no safe point goes back, and GC stays behind transactions', async 
   t.match(await pd.call('AdvanceGCSafePoint', { target: base + 25n }), { oldSafePoint: 0n, newSafePoint: base + 25n })
   t.match(await errorOf(pd.call('AdvanceGCSafePoint', { target: base + 24n })), /ErrDecreasingGCSafePoint/)
   t.same(await safePoints(), [30n, 25n])
+})
+
+await t.test('a target below the safe point is refused, and PD records its age for `karst ctl gc`', async t => {
+  const threeHoursMs = 3 * 3_600_000
+  t.match(await errorOf(pd.call('AdvanceTxnSafePoint', { target: base - (BigInt(threeHoursMs) << 18n) })), /ErrDecreasingTxnSafePoint/)
+  t.same(await safePoints(), [30n, 25n])
+  const { out } = await karst(['ctl', 'gc', 'reset', '--json', '--pd', cluster.pdAddresses[0]!])
+  t.equal(Math.floor((JSON.parse(out) as { requestedAgeMs: number }).requestedAgeMs / threeHoursMs), 1)
+  t.equal((await cluster.client().pd.getGcStatus()).requestedAgeMs, undefined)
 })
 
 await t.test('older collectors share the state', async t => {

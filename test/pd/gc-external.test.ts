@@ -2,7 +2,7 @@
 import t from 'tap'
 import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
 import { utf8 } from '../../src/common/bytes.js'
-import { physicalOf } from '../../src/common/ids.js'
+import { composeTs, physicalOf } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/ts-codec.js'
 import { savedSafePoint } from '../../src/gateway/pd/pd-safe-points.js'
@@ -141,4 +141,30 @@ t.test('after one start of PD with its clock a day ahead, GC reports the delay a
     const { now, safePoint, heldBy } = await c.pd.getGcStatus()
     t.ok(physicalOf(now) - physicalOf(safePoint) < 2 * minute)
     t.equal(heldBy, '')
+  }))
+
+t.test('GC keeps the history that an hourly collector requests, across restarts and until a reset', t =>
+  play(t, { members: 1, stores: 1, pd: { gcLifeTimeMs: minute } }, async c => {
+    collect(c, c.members.get('pd-1')!)
+    await c.sleep(2 * minute)
+    const ageMs = async (): Promise<number> => c.pd.getGcStatus().then(({ now, safePoint }) => physicalOf(now) - physicalOf(safePoint))
+    const { now, safePoint } = await c.pd.getGcStatus()
+    await c.pd.raiseSafePoint(composeTs(physicalOf(now) - 3 * hour, 0))
+    await c.pd.raiseSafePoint(tsZero)
+    const { requestedAgeMs = 0 } = await c.pd.getGcStatus()
+    t.ok(requestedAgeMs >= 3 * hour && requestedAgeMs < 3 * hour + 1_000, `${requestedAgeMs} ms`)
+    await c.pd.dropGcBarrier('gc_worker')
+    const node = await restartPd(c, 0)
+    collect(c, node)
+    await c.sleep(5 * minute)
+    t.match(await c.pd.getGcStatus(), { safePoint, requestedAgeMs, heldBy: /^$/ })
+    t.equal(node.leadership!.gc.lagMs, 0)
+
+    await c.pd.raiseSafePoint(composeTs(physicalOf(await c.pd.tso(1)) - 3 * minute, 0))
+    await c.pd.dropGcBarrier('gc_worker')
+    await c.sleep(3 * minute)
+    t.equal(Math.floor(await ageMs() / minute), 3, 'GC continues at the age of the last request')
+    t.match(await c.pd.resetGcAge(), { requestedAgeMs: undefined, barriers: { length: 0 } })
+    await c.sleep(10_000)
+    t.equal(Math.floor(await ageMs() / minute), 1)
   }))

@@ -26,7 +26,7 @@ const peersOnly: readonly RpcName[] = [
 const adminsOnly: readonly RpcName[] =
   ['KvIngest', 'RawIngest', 'PdExport', 'PdIngest',
     'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'ChangeScheduling', 'PutStore',
-    'CompactRange']
+    'CompactRange', 'Configure']
 
 /** Every handler here answers StaleCommand: it was asked. */
 function answers(message: Uint8Array): string[] {

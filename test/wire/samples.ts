@@ -171,6 +171,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SyncHeat: [{ untilMs: 1_800_000_000_000 }],
   SyncRegions: [{ term: 0, sequence: 0, copyFrom: undefined }, { term: 3, sequence: 9, copyFrom: new Uint8Array(0) }],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
+  Configure: [{ changes: '{"split.qps-threshold":1}' }],
   CompactRange: [{ start: Uint8Array.of(1), end: Uint8Array.of(2), isPoll: true }],
   GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
@@ -181,7 +182,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   ReplaceMember: [{ name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] }, { name: 'x', peerUrls: [] }],
   GetGcStatus: [{ isPoll: true }, { isPoll: false }],
   SetGcBarrier: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', ttlMs: 60_000 }, { owner: 'x', ts: ts(0n), reason: '', ttlMs: 0 }],
-  RaiseSafePoint: [{ safePoint: ts(2n ** 60n) }],
+  RaiseSafePoint: [{ safePoint: ts(2n ** 60n) }, { safePoint: ts(0n), resetsAge: true }],
   GetPlacement: [{}],
   SetPlacement: [{ rules: '{"group_id":"pd","id":"default","role":"voter","count":3}' }],
   CheckPlacement: [{}],
@@ -266,6 +267,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
     storeId: storeId(7), uptimeMs: 9_000, slowThresholdMs: 100, requests: [{ kind: 'RawPut', buckets: [0, 2, 1], count: 3, sumMs: 0.1, errors: 1 }],
     slow: [{ kind: 'RawPut', msAgo: 5, regionId: regionId(9), key: Uint8Array.of(1), client: '10.0.0.1:5', outcome: 'ok', waterfall }],
   }],
+  Configure: [{ values: '{}', online: 'a,b' }],
   CompactRange: [{ pending: 3, failed: 1, diskBytes: 2 ** 40 }],
   GetDigest: [{ state: 'done', reason: '', parts: ['1 ab', '0 cd'] }],
   SurveyReplicas: [{ storeId: storeId(7), replicas: [
@@ -275,7 +277,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   GreetMember: [{ memberId: 7, members: [], isRemoved: true }],
   GetGcStatus: [gcStatus],
   SetGcBarrier: [{ ...gcStatus, barriers: [], heldBy: '' }],
-  RaiseSafePoint: [gcStatus],
+  RaiseSafePoint: [gcStatus, { ...gcStatus, requestedAgeMs: 2 ** 40 }],
   GetPlacement: [{ rules: '[]' }],
   SetPlacement: [{}],
   CheckPlacement: [

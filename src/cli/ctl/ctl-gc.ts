@@ -21,13 +21,14 @@ export function addGc(ctl: Command): void {
           return printJson({
             safePoint: String(status.safePoint), now: String(status.now), ageMs: status.safePoint === 0n ? null : ageMs,
             lifeTimeMs: status.lifeTimeMs, heldBy: status.heldBy === '' ? null : status.heldBy, barriers,
-            resolved: slowest === undefined ? null : resolvedJson(slowest),
+            requestedAgeMs: status.requestedAgeMs ?? null, resolved: slowest === undefined ? null : resolvedJson(slowest),
           })
         }
         const of = status.safePoint === 0n ? 'none yet'
           : `${status.safePoint}, ${seconds(ageMs)} ago; reads at older timestamps are rejected`
         printLine(`safe point  ${of}`)
         printLine(`life time   ${status.lifeTimeMs === 0 ? 'unlimited' : seconds(status.lifeTimeMs)}`)
+        if (status.requestedAgeMs !== undefined) printLine(`requested   ${requestedText(status.requestedAgeMs, status.lifeTimeMs)}`)
         printLine(`held by     ${status.heldBy === '' ? 'none' : safe(status.heldBy)}`)
         printLine(`resolved    ${resolvedText(slowest)}`)
         if (barriers.length === 0) return
@@ -35,6 +36,7 @@ export function addGc(ctl: Command): void {
           one.unmovedMs === undefined ? seconds(one.leftMs) : `unlimited, not moved for ${seconds(one.unmovedMs)}`, one.reason]))
       })
     })
+  addReset(gc)
   gc.command('drop <owner>').description('remove an abandoned GC barrier or service safe point, such as gc_worker')
     .action(async (owner: string, _options: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
@@ -47,6 +49,21 @@ export function addGc(ctl: Command): void {
       })
     })
 }
+
+function addReset(gc: Command): void {
+  gc.command('reset').description('forget the age that an external collector requested, so that GC follows gc.life-time again')
+    .action(async (_options: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        const { requestedAgeMs } = await pd.getGcStatus()
+        if (requestedAgeMs !== undefined) await pd.resetGcAge()
+        if (options.json) printJson({ ok: true, requestedAgeMs: requestedAgeMs ?? null })
+        else printLine(requestedAgeMs === undefined ? 'no age is recorded' : `forgot the requested age of ${seconds(requestedAgeMs)}`)
+      })
+    })
+}
+
+const requestedText = (ageMs: number, lifeTimeMs: number): string => `${seconds(ageMs)} of history, by an external collector`
+  + (lifeTimeMs > 0 && ageMs > lifeTimeMs ? '; GC keeps that much until `karst ctl gc reset`' : '')
 
 /** The lowest resolved timestamp among the stores that are up and lead at least one region. */
 const slowestOf = (stores: readonly StoreHealth[], now: Ts): Resolved | undefined =>

@@ -48,11 +48,11 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new PdProcess({
-      settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
-      setLogLevel: level => { log.reopen(config.withLogLevel(level)) },
+      settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config,
       playground: options.inPlayground && playgroundOfParent(),
       openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),
     }),
+    onReloaded: member => { member.applyClusterLogLevel() },
     onReady: member => {
       if (options.json) {
         printJson({

@@ -30,7 +30,7 @@ Example configuration file:
   data-dir = "./data/store-1"
 
 SIGTERM or Ctrl-C transfers the store's leaders and then exits. A second signal exits immediately.
-SIGHUP reopens the log file and reloads [log] and server.time-requests from --config. Other changed keys are logged and need a restart.
+SIGHUP reopens the log file and reloads --config. Changed keys that need a restart are logged. See also: karst ctl config.
 Exit codes: 0 clean stop, 1 failed to start, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
@@ -63,12 +63,11 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   return await runNode({
     log, config, stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new StoreNode({
-      name: 'store', settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config: () => config.all(),
+      name: 'store', settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config,
       faults: options.inPlayground && faultsOfParent(),
       openStorage: (_env, onDiskError) => openStoreOnDisk(
         settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),
     }),
-    onReloaded: node => { node.timeRequests(storeSettings(config.values).isTimed) },
     onReady: node => {
       if (options.json) {
         printJson({

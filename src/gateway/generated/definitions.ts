@@ -21,6 +21,19 @@ export const definitions: object = { "nested": {
   "StoreBatchTask": {"fields":{"regionId":{"type":"uint64","id":1},"regionEpoch":{"type":"metapb.RegionEpoch","id":2},"peer":{"type":"metapb.Peer","id":3},"ranges":{"rule":"repeated","type":"KeyRange","id":4},"taskId":{"type":"uint64","id":5}}},
   "StoreBatchTaskResponse": {"fields":{"data":{"type":"bytes","id":1},"regionError":{"type":"errorpb.Error","id":2},"locked":{"type":"kvrpcpb.LockInfo","id":3},"otherError":{"type":"string","id":4},"taskId":{"type":"uint64","id":5},"execDetailsV2":{"type":"kvrpcpb.ExecDetailsV2","id":6}}}
  } },
+ "diagnosticspb": { "nested": {
+  "Diagnostics": {"methods":{"search_log":{"requestType":"SearchLogRequest","responseType":"SearchLogResponse","responseStream":true},"server_info":{"requestType":"ServerInfoRequest","responseType":"ServerInfoResponse"}}},
+  "LogLevel": {"values":{"UNKNOWN":0,"Debug":1,"Info":2,"Warn":3,"Trace":4,"Critical":5,"Error":6}},
+  "LogTarget": {"values":{"Normal":0,"Slow":1}},
+  "ServerInfoType": {"values":{"All":0,"HardwareInfo":1,"SystemInfo":2,"LoadInfo":3}},
+  "SearchLogRequest": {"fields":{"startTime":{"type":"int64","id":1},"endTime":{"type":"int64","id":2},"levels":{"rule":"repeated","type":"LogLevel","id":3},"patterns":{"rule":"repeated","type":"string","id":4},"target":{"type":"LogTarget","id":5}}},
+  "SearchLogResponse": {"fields":{"messages":{"rule":"repeated","type":"LogMessage","id":1}}},
+  "LogMessage": {"fields":{"time":{"type":"int64","id":1},"level":{"type":"LogLevel","id":2},"message":{"type":"string","id":3}}},
+  "ServerInfoRequest": {"fields":{"tp":{"type":"ServerInfoType","id":1}}},
+  "ServerInfoResponse": {"fields":{"items":{"rule":"repeated","type":"ServerInfoItem","id":1}}},
+  "ServerInfoItem": {"fields":{"tp":{"type":"string","id":1},"name":{"type":"string","id":2},"pairs":{"rule":"repeated","type":"ServerInfoPair","id":3}}},
+  "ServerInfoPair": {"fields":{"key":{"type":"string","id":1},"value":{"type":"string","id":2}}}
+ } },
  "errorpb": { "nested": {
   "NotLeader": {"fields":{"regionId":{"type":"uint64","id":1},"leader":{"type":"metapb.Peer","id":2}}},
   "DiskFull": {"fields":{"storeId":{"rule":"repeated","type":"uint64","id":1},"reason":{"type":"string","id":2}}},

@@ -74,6 +74,10 @@ export class Forwarder {
     const address = String(host)
     try {
       if (share === undefined) throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(client, 'forwarded calls', callsMax))
+      // Without TLS they trust the caller's address, which would be this store's.
+      if (headers[':path']?.startsWith('/diagnosticspb.') === true) {
+        throw new CallError(Status.PERMISSION_DENIED, `diagnostics are not forwarded: call ${address} directly`)
+      }
       if (!await this.#isStore(address)) {
         throw new CallError(Status.PERMISSION_DENIED,
           `${forwardedHostHeader} "${address}" is not a store of this cluster: use an address that PD returns`)

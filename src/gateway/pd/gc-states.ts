@@ -52,6 +52,8 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
   const ts = toTs(higher(oldSafePoint, blocker?.ts ?? target))
   const after = await pd.setGcBarrier({ owner: collector, ts, ttlMs, reason: 'the transaction safe point of an external collector' })
   if (target < oldSafePoint) {
+    // The collector stops here, and PD must still learn how much history it keeps. A raise below the safe point only records that.
+    if (target <= before.safePoint) await pd.raiseSafePoint(toTs(target))
     throw new Refusal(`[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`)
   }
   const blockerDescription = blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`

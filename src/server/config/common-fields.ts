@@ -1,4 +1,5 @@
-import type { Field } from './fields.js'
+import { parseNetwork } from '../network/host-list.js'
+import type { Field, Rule } from './fields.js'
 import { tlsFields } from './security-fields.js'
 
 const kib = 1 << 10
@@ -12,8 +13,21 @@ export const securityFields: readonly Field[] = [
     doc: 'File with the shared secret that authenticates stores and PD members to each other. All nodes of a cluster need the same secret. '
       + 'Empty: ~/.karst/cluster-secret, which the first node creates.',
   },
+  {
+    key: 'security.admin-hosts', kind: 'list', default: [], flag: 'admin-hosts',
+    doc: 'Without TLS: IP addresses and networks, such as 10.0.0.0/24, that are trusted like loopback over HTTP and for diagnostics. '
+      + 'A TiDB on another host needs this for SET CONFIG, CLUSTER_LOG and CLUSTER_LOAD. Empty: loopback only.',
+  },
   ...tlsFields,
 ]
+
+export const hostListRule = (key: string): Rule => ({
+  keys: [key],
+  check: values => {
+    const wrong = values.list(key).find(text => parseNetwork(text) === undefined)
+    return wrong === undefined ? undefined : `${key} has "${wrong}": use an IP address, or a network such as 10.0.0.0/24`
+  },
+})
 
 /** The log settings that stores and PD members share. */
 export const logFields: readonly Field[] = [
@@ -26,7 +40,7 @@ export const logFields: readonly Field[] = [
     doc: 'Log format, one line per event: text (`module.event key=value`) or JSON.',
   },
   {
-    key: 'log.file.filename', kind: 'text', default: '', flag: 'log-file', isLive: true,
+    key: 'log.file.filename', kind: 'text', default: '', flag: 'log-file', isLive: 'file',
     doc: 'File to append the log to. Empty: standard error.',
   },
 ]

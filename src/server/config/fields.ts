@@ -22,11 +22,13 @@ export interface Field {
   readonly choices?: readonly string[]
   /** The long flag that sets this key, without its dashes. */
   readonly flag?: string
-  /** SIGHUP applies a change without a restart. */
-  readonly isLive?: true
+  /** It can change without a restart. `'file'`: only by SIGHUP, and not online. */
+  readonly isLive?: true | 'file'
   /** A cache may take at most this share of a cgroup's memory limit. A larger value is lowered, with a warning. */
   readonly memoryShareMax?: number
 }
+
+export const isOnline = (field: Field): boolean => field.isLive === true
 
 /** The effective values, by key. */
 export interface Values {

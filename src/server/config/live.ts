@@ -1,22 +1,34 @@
 import type { LogOptions } from '../process/logging.js'
+import type { Value } from './fields.js'
 import type { ConfigValues } from './load.js'
+import { mustFit, OnlineSettings, parseChanges } from './online.js'
+import type { OnlineFile } from './online.js'
 
-/** The keys that changed when the configuration was reloaded. */
+/** The result of reading the file and the flags again, by key. */
 export interface ConfigChanges {
-  /** Applied now. */
+  /** In effect from now on. */
   readonly changed: readonly string[]
-  /** Changed in the file or flags, but applied only by a restart. */
+  /** These differ from the running values, and need a restart. */
   readonly waiting: readonly string[]
 }
 
-/** The effective configuration. Keys marked `isLive` in the schema can change while the node runs. */
+/** The configuration in effect: the file and the flags, and over them what was set online. Keys marked `isLive` can change. */
 export class LiveConfig {
+  #base: ConfigValues
+  #online = new OnlineSettings()
+  /** Set until the next reload or restart. */
+  #temporary: Readonly<Record<string, Value>> = {}
   #values: ConfigValues
   readonly #read: () => Promise<ConfigValues>
+  #file: OnlineFile | undefined
+  /** Applies new log settings. Absent: another program owns the logger. */
+  onLogChange: ((log: LogOptions) => void) | undefined
+  /** Applies the other settings. */
+  onChange: (values: ConfigValues) => void = () => {}
 
-  /** @param read  reads the file and flags again, and throws if they are invalid */
-  constructor(values: ConfigValues, read: () => Promise<ConfigValues>) {
-    this.#values = values
+  /** @param read  reads the file and the flags again; throws if they are invalid */
+  constructor(values: ConfigValues, read = (): Promise<ConfigValues> => Promise.resolve(values)) {
+    this.#base = this.#values = values
     this.#read = read
   }
 
@@ -24,24 +36,73 @@ export class LiveConfig {
 
   get values(): ConfigValues { return this.#values }
   get log(): LogOptions { return logOptions(this.#values) }
+  get logLevel(): LogOptions['level'] { return this.#values.text('log.level') as LogOptions['level'] }
+  /** '': the node logs to standard error, or to another program's logger. */
+  get ownLogFile(): string { return this.onLogChange === undefined ? '' : this.log.file }
+  /** The keys that were set online. */
+  get onlineKeys(): readonly string[] { return Object.keys({ ...this.#online.values, ...this.#temporary }) }
 
-  /** Overrides the level until the next reload. @returns the new log options */
-  withLogLevel(level: LogOptions['level']): LogOptions {
-    this.#values = this.#values.with('log.level', level)
-    return this.log
+  /** Until the next reload. @param level  undefined: the configured one */
+  setLogLevel(level: LogOptions['level'] | undefined): void {
+    this.#adopt(this.#base, this.#online, level === undefined ? {} : { 'log.level': level })
   }
 
   /**
-   * @param take  applies the changed options
-   * @throws what `read` or `take` throws, in which case nothing has changed
+   * Applies what an earlier run saved, and saves to `file` from now on. Saved settings never keep a node from starting.
+   * @returns warnings about those that were dropped
    */
-  async reload(take: (log: LogOptions) => void): Promise<ConfigChanges> {
-    const wished = await this.#read()
-    const next = this.#values.turnedInto(wished)
-    const changed = differences(this.#values, next)
-    if (changed.length > 0) take(logOptions(next))
+  restore(file: OnlineFile): readonly string[] {
+    const { settings, warnings } = OnlineSettings.load(file, this.#base)
+    this.#adopt(this.#base, settings, {})
+    this.#file = file
+    return warnings
+  }
+
+  /**
+   * Changes all of the keys or none.
+   * @param changes  as in a file; null removes an online value
+   * @param isSaved  false: until the next reload or restart
+   * @throws ApiError
+   */
+  set(changes: Readonly<Record<string, unknown>>, isSaved = true): void {
+    const parsed = parseChanges(changes, this.#base.schema, this.onLogChange !== undefined)
+    const online = isSaved ? this.#online.with(parsed, this.#base) : this.#online
+    const temporary = Object.fromEntries(Object.entries({ ...this.#temporary, ...parsed })
+      .filter((entry): entry is [string, Value] => entry[1] !== null && !(isSaved && entry[0] in parsed)))
+    mustFit(this.#base.withAll(online.values))
+    mustFit(this.#base.withAll({ ...online.values, ...temporary }))
+    this.#adopt(this.#base, online, temporary)
+  }
+
+  /**
+   * @param take  applies new log settings
+   * @throws what `read` or `take` throws, or ApiError; nothing has changed then
+   */
+  async reload(take = this.onLogChange): Promise<ConfigChanges> {
+    const wanted = await this.#read()
+    const [before, base] = [this.#values, this.#base.turnedInto(wanted)]
+    const online = this.#online.stillValidOver(base)
+    mustFit(base.withAll(online.values))
+    this.#adopt(base, online, {}, take)
+    return { changed: differences(before, this.#values), waiting: differences(base, wanted) }
+  }
+
+  /** The steps that can fail come first. */
+  #adopt(base: ConfigValues, online: OnlineSettings, temporary: Readonly<Record<string, Value>>, take = this.onLogChange): void {
+    const next = base.withAll({ ...online.values, ...temporary })
+    const isNewLog = JSON.stringify(logOptions(next)) !== JSON.stringify(this.log)
+    if (isNewLog) take?.(logOptions(next))
+    try {
+      if (online !== this.#online) this.#file?.write(online.text)
+    } catch (error) {
+      if (isNewLog) take?.(this.log)
+      throw error
+    }
+    this.#base = base
+    this.#online = online
+    this.#temporary = temporary
     this.#values = next
-    return { changed, waiting: differences(next, wished) }
+    this.onChange(next)
   }
 }
 

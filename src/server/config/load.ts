@@ -26,9 +26,9 @@ export class ConfigValues {
   /** What the node should log when it starts. */
   readonly warnings: readonly string[]
 
-  constructor(fields: readonly Field[], given: ReadonlyMap<string, Given>, warnings: readonly string[] = []) {
+  constructor(readonly schema: Schema, given: ReadonlyMap<string, Given>, warnings: readonly string[] = []) {
     this.warnings = warnings
-    this.#fields = new Map(fields.map(field => [field.key, field]))
+    this.#fields = new Map(schema.fields.map(field => [field.key, field]))
     this.#given = given
   }
 
@@ -48,15 +48,16 @@ export class ConfigValues {
   labels(key: string): Readonly<Record<string, string>> { return this.value(key) as Readonly<Record<string, string>> }
   isGiven(key: string): boolean { return this.#given.has(key) }
 
-  with(key: string, value: Value): ConfigValues {
-    return new ConfigValues([...this.#fields.values()], new Map(this.#given).set(key, { value, where: key }))
+  withAll(values: Readonly<Record<string, Value>>): ConfigValues {
+    const added = Object.entries(values).map(([key, value]) => [key, { value, where: key }] as const)
+    return new ConfigValues(this.schema, new Map([...this.#given, ...added]))
   }
 
   /** These values, with the live keys taken from `next`. Both must have the same schema. */
   turnedInto(next: ConfigValues): ConfigValues {
-    const isLive = (key: string): boolean => this.#fields.get(key)?.isLive === true
+    const isLive = (key: string): boolean => this.#fields.get(key)?.isLive !== undefined
     const given = [...this.#given].filter(([key]) => !isLive(key))
-    return new ConfigValues([...this.#fields.values()], new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]))
+    return new ConfigValues(this.schema, new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]))
   }
 
   /** All effective values by key, formatted as in a file, for /config. */
@@ -79,7 +80,7 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   }
   for (const [key, raw] of Object.entries(input.keys ?? {})) reader.take(key, raw, key)
   const { given, mistakes, newDataMistakes } = reader
-  const values = new ConfigValues(schema.fields, given)
+  const values = new ConfigValues(schema, given)
   for (const rule of schema.rules) {
     const text = rule.keys.some(key => reader.broken.has(key)) ? undefined : rule.check(values)
     const where = rule.keys.flatMap(key => given.get(key)?.where ?? [])[0] ?? rule.keys[0] ?? ''
@@ -88,7 +89,7 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   const hasData = input.exists?.(schema.identityFile(values)) ?? true
   if (!hasData) mistakes.push(...newDataMistakes)
   if (mistakes.length > 0) return { ok: false, mistakes: mistakes.sort((left, right) => lineOf(left) - lineOf(right)) }
-  return { ok: true, values: new ConfigValues(schema.fields, given, [...reader.warnings(), ...newDataMistakes.map(mistakeText)]) }
+  return { ok: true, values: new ConfigValues(schema, given, [...reader.warnings(), ...newDataMistakes.map(mistakeText)]) }
 }
 
 export const flagText = (flag: string): string => flag.length === 1 ? `-${flag}` : `--${flag}`

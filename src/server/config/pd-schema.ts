@@ -5,11 +5,10 @@ import type { ListenerLimits } from '../../transport/admission.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'
-import { logFields, securityFields, sizes } from './common-fields.js'
+import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { isAddress, withoutScheme } from './fields.js'
 import type { Field, Rule, Schema, Values } from './fields.js'
-import { parseNetwork } from '../network/host-list.js'
 import type { ConfigValues } from './load.js'
 import { pdUpstream } from './pd-upstream.js'
 import { tlsRules } from './security-fields.js'
@@ -191,13 +190,7 @@ const rules: readonly Rule[] = [
         : `client-urls ${any} is a wildcard address; set advertise-client-urls to an address that others can reach`
     },
   },
-  {
-    keys: ['security.tidb-hosts'],
-    check: values => {
-      const wrong = values.list('security.tidb-hosts').find(text => parseNetwork(text) === undefined)
-      return wrong === undefined ? undefined : `security.tidb-hosts has "${wrong}": use an IP address, or a network such as 10.0.0.0/24`
-    },
-  },
+  hostListRule('security.tidb-hosts'), hostListRule('security.admin-hosts'),
   { keys: ['client-urls'], check: values => values.list('client-urls').length === 0 ? 'client-urls must not be empty' : undefined },
   { keys: ['peer-urls'], check: values => values.list('peer-urls').length === 0 ? 'peer-urls must not be empty' : undefined },
   { keys: ['data-dir'], check: values => values.text('data-dir') === '' ? 'data-dir must not be empty' : undefined },
@@ -279,6 +272,7 @@ export interface PdSettings {
   /** '': no token. */
   readonly statusTokenFile: string
   readonly tidbHosts: readonly string[]
+  readonly adminHosts: readonly string[]
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
   readonly config: Partial<PdConfig>
@@ -292,10 +286,10 @@ export function pdSettings(values: ConfigValues): PdSettings {
     advertisePeerUrls: values.list(values.list('advertise-peer-urls').length > 0 ? 'advertise-peer-urls' : 'peer-urls'),
     grpcAddress: values.text('grpc-addr'), initialCluster: values.text('initial-cluster'), dataDir: values.text('data-dir'),
     clusterSecretFile: values.text('security.cluster-secret-file'), statusTokenFile: values.text('security.status-token-file'),
-    tidbHosts: values.list('security.tidb-hosts'),
+    tidbHosts: values.list('security.tidb-hosts'), adminHosts: values.list('security.admin-hosts'),
     connections: connectionSettings(values, ''), budgets: budgetSettings(values, ''),
     config: {
-      ...scheduleSettings(values),
+      ...scheduleSettings(values), logLevel: values.text('log.level') as PdConfig['logLevel'],
       tickMs, electionTicks: Math.round(values.number('election-interval') / tickMs), leaseMs: values.number('lease'),
       saveIntervalMs: values.number('tso-save-interval'), maxStoreDownMs: values.number('schedule.max-store-down-time'),
       replicaScheduleLimit: values.number('schedule.replica-schedule-limit'), patrolMs: values.number('schedule.patrol-region-interval'),

@@ -16,6 +16,7 @@ const properties = {
   'schedule.low-space-ratio': 'lowSpaceRatio', 'schedule.high-space-ratio': 'highSpaceRatio',
   'replication.max-replicas': 'maxReplicas', 'replication.location-labels': 'locationLabels',
   'replication.isolation-level': 'isolationLevel', 'replication.strictly-match-label': 'strictlyMatchLabel',
+  'gc.life-time': 'gcLifeTimeMs', 'log.level': 'logLevel',
 } as const satisfies Record<string, keyof PdConfig>
 
 export interface RuntimeField extends Field { readonly property: (typeof properties)[keyof typeof properties] }

@@ -2,7 +2,15 @@ import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'
 import type { Rule } from './fields.js'
 
+const splitRule = (max: string, split: string): Rule => ({
+  keys: [max, split],
+  check: values => values.number(max) === 0 || values.number(max) >= 1.25 * values.number(split) ? undefined
+    : `${max} (${values.number(max)}) must be 0, or at least 1.25 times ${split} (${values.number(split)})`,
+})
+
 export const storeRules: readonly Rule[] = [
+  splitRule('coprocessor.region-max-size', 'coprocessor.region-split-size'),
+  splitRule('coprocessor.region-max-keys', 'coprocessor.region-split-keys'),
   reachableRule('server.advertise-status-addr'), reachableRule('server.advertise-standard-grpc-addr'),
   {
     keys: ['server.addr', 'server.advertise-addr'],

@@ -11,7 +11,7 @@ import type { LeaderLockLimits } from '../../txn/leader-locks.js'
 import { advanceMsDefault } from '../../txn/resolved-ts/safe-ts-rounds.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
-import { logFields, securityFields, sizes } from './common-fields.js'
+import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { tlsRules } from './security-fields.js'
 import { coprocessorFields, coprocessorSettings } from './coprocessor-fields.js'
@@ -306,7 +306,7 @@ const beatFields: readonly Field[] = [
 
 const timingFields: readonly Field[] = [
   {
-    key: 'server.time-requests', kind: 'boolean', default: true, isLive: true,
+    key: 'server.time-requests', kind: 'boolean', default: true,
     doc: 'Time requests and disk writes. Latency histograms, slow request reports and --explain depend on it.',
   },
   {
@@ -319,13 +319,27 @@ const timingFields: readonly Field[] = [
   },
 ]
 
+/** The store reads these each time that it needs them, from the objects that `updateStoreSettings` changes. */
+const liveKeys = new Set([
+  'server.graceful-shutdown-timeout', 'server.graceful-shutdown-quiet-time', 'storage.ttl-check-poll-interval', 'gc.check-interval',
+  'pessimistic-txn.in-memory', 'raftstore.lazy-append-interval', 'raftstore.proposals-pending-max',
+  'raftstore.apply-pending-size-limit', 'storage.scheduler-pending-write-threshold', 'storage.flow-control.memtables-size-limit',
+  'storage.flow-control.soft-pending-compaction-bytes-limit', 'raftstore.raft-log-gc-tick-interval', 'raftstore.raft-log-gc-count-limit',
+  'raftstore.raft-log-gc-size-limit', 'raftstore.idle-flush-interval', 'coprocessor.region-split-size', 'coprocessor.region-max-size',
+  'coprocessor.region-split-keys', 'coprocessor.region-max-keys', 'split.qps-threshold', 'split.detect-times',
+  'raftstore.split-region-check-tick-interval', 'raftstore.pd-heartbeat-tick-interval', 'raftstore.pd-store-heartbeat-tick-interval',
+  'raftstore.peer-stale-state-check-interval', 'raftstore.hibernate-timeout', 'server.snap-io-max-bytes-per-sec',
+  'server.concurrent-send-snap-limit', 'server.snap-chunk-size', 'server.time-requests', 'server.slow-log-threshold',
+  'security.redact-info-log', 'coprocessor.task-memory-limit',
+])
+
 export const storeSchema: Schema = {
   program: 'karst store', fields: [
     ...serverFields, ...connectionFields('server.'), ...storageFields, ...txnFields, ...raftFields, ...splitFields, ...beatFields,
     ...coprocessorFields, ...timingFields, ...securityFields,
     ...logFields,
-  ],
-  rules: [...storeRules, ...tlsRules('server.sockets')],
+  ].map(field => liveKeys.has(field.key) ? { ...field, isLive: true } : field),
+  rules: [...storeRules, hostListRule('security.admin-hosts'), ...tlsRules('server.sockets')],
   upstream: tikvUpstream, identityFile: values => join(values.text('storage.data-dir'), 'STORE.json'),
 }
 
@@ -354,6 +368,7 @@ export interface StoreSettings {
   readonly dataDir: string
   /** '': the default path. */
   readonly clusterSecretFile: string
+  readonly adminHosts: readonly string[]
   readonly shutdownMsMax: number
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
@@ -382,7 +397,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     standardGrpc: standardGrpcSettings(values), pdAddresses: values.list('pd.endpoints'),
     registerAfter: values.number('pd.register-after'), serveAfter: values.number('pd.serve-after'),
     dataDir: values.text('storage.data-dir'),
-    clusterSecretFile: values.text('security.cluster-secret-file'),
+    clusterSecretFile: values.text('security.cluster-secret-file'), adminHosts: values.list('security.admin-hosts'),
     shutdownMsMax: values.number('server.graceful-shutdown-timeout'), connections: connectionSettings(values, 'server.'),
     budgets: budgetSettings(values, 'server.'), capacityBytes: values.number('raftstore.capacity'),
     blockCacheBytes: values.number('storage.block-cache.capacity'), memtableBytes: values.number('rocksdb.write-buffer-size'),
@@ -390,8 +405,15 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     logCacheBytes: values.number('raft-engine.cache-size'), raft: raftConfig(values), coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'), isTimed: values.boolean('server.time-requests'),
     slowLog: { thresholdMs: values.number('server.slow-log-threshold'), isRedacted: values.boolean('security.redact-info-log') },
-    leaderLocks: values.boolean('pessimistic-txn.in-memory') ? defaultLeaderLockLimits : { regionBytesMax: 0, storeBytesMax: 0 },
+    leaderLocks: values.boolean('pessimistic-txn.in-memory') ? { ...defaultLeaderLockLimits } : { regionBytesMax: 0, storeBytesMax: 0 },
   }
+}
+
+/** Changes the settings in place, because the parts of a running store hold these objects. */
+export function updateStoreSettings(settings: StoreSettings, values: ConfigValues): void {
+  const next = storeSettings(values)
+  for (const part of ['raft', 'coprocessor', 'leaderLocks', 'slowLog'] as const) Object.assign(settings[part], next[part])
+  Object.assign(settings, { shutdownMsMax: next.shutdownMsMax, advanceMs: next.advanceMs, isTimed: next.isTimed })
 }
 
 function standardGrpcSettings(values: ConfigValues): StoreSettings['standardGrpc'] {

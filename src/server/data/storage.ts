@@ -6,6 +6,7 @@ import { MemEngine } from '../../engine/mem-engine.js'
 import { MemRaftLog } from '../../engine/mem-raft-log.js'
 import { versionRules } from '../../mvcc/gc.js'
 import type { Checksum } from '../../store/api.js'
+import type { OnlineFile } from '../config/online.js'
 import { cacheBytesOf } from '../store/cache-size.js'
 import { withinCapacity } from '../store/capacity.js'
 import { Closers } from '../process/closers.js'
@@ -29,6 +30,8 @@ export interface LogStorage {
 export interface StoreStorage extends LogStorage {
   readonly engine: Engine
   readonly checksum?: Checksum
+  /** Without a folder: where online settings are saved. */
+  readonly onlineFile?: OnlineFile
   /** undefined if there is no disk to measure. */
   readonly diskSpace: (() => DiskSpace) | undefined
 }
@@ -137,6 +140,8 @@ export class MemoryLogDisk {
 export class MemoryStoreDisk {
   readonly #log = new MemoryLogDisk()
   #engine: MemEngine | undefined
+  #online: string | undefined
+  readonly #onlineFile: OnlineFile = { read: () => this.#online, write: text => { this.#online = text } }
 
   open(env: Env): StoreStorage {
     const options = { defer: later(env), versions: versionRules }
@@ -145,7 +150,7 @@ export class MemoryStoreDisk {
     const engine = this.#engine
     const log = this.#log.open(env)
     return {
-      ...log, engine, diskSpace: undefined,
+      ...log, engine, onlineFile: this.#onlineFile, diskSpace: undefined,
       close: async () => {
         await engine.close()
         await log.close()

@@ -4,7 +4,8 @@ import { roles } from '../../common/roles.js'
 import { isFromLoopback } from '../../transport/loopback.js'
 
 /**
- * Why the sender of an HTTP request may do more than read: it is on this machine, has the status token, or is a TiDB host.
+ * Why the sender of an HTTP request may do more than read: it is on this machine or an admin host (`loopback`), has the status
+ * token, or is a TiDB host.
  * Under TLS it is instead the role of the sender's certificate, which has already been checked against the request.
  */
 export const trusts = ['loopback', 'token', 'tidb', 'none', ...roles] as const
@@ -31,11 +32,14 @@ const foreignHeaders = ['origin', 'sec-fetch-site', 'forwarded', 'x-forwarded-fo
 /** @param token  undefined: none is configured */
 export function trustOf(
   remoteAddress: string, headers: IncomingHttpHeaders, token: string | undefined, isTidbHost?: (address: string) => boolean,
+  isAdminHost?: (address: string) => boolean,
 ): Trust {
   if (isFromLoopback(remoteAddress, name => name in headers) && isCalledLoopback(headers)) return 'loopback'
+  const isDirect = !foreignHeaders.some(name => name in headers)
+  if (isDirect && isAdminHost?.(remoteAddress) === true) return 'loopback'
   const shown = /^Bearer (.+)$/i.exec(headers.authorization ?? '')?.[1]
   if (token !== undefined && shown !== undefined && timingSafeEqual(digest(shown), digest(token))) return 'token'
-  return isTidbHost?.(remoteAddress) === true && !foreignHeaders.some(name => name in headers) ? 'tidb' : 'none'
+  return isTidbHost?.(remoteAddress) === true && isDirect ? 'tidb' : 'none'
 }
 
 /** Digests have a fixed length, so the comparison's timing does not reveal the token's length. */

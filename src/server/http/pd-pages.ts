@@ -5,6 +5,8 @@ import { scheduleFigures } from '../../pd/scheduling/schedule-views.js'
 import { viewCluster, viewStatus } from '../../pd/status-views.js'
 import type { SocketLibraryStatus } from '../../transport/ws-network-library.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
+import type { Value } from '../config/fields.js'
+import { withSections } from './config-page.js'
 import type { PdApi } from './pd-api/api.js'
 import type { ApiHost } from './pd-api/call.js'
 import type { NodeState, ReadyCheck, StatusPages } from './status-http.js'
@@ -17,7 +19,7 @@ export interface PdFace extends ApiHost {
   readonly clientAddresses: readonly string[]
   /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
-  readonly config: () => unknown
+  readonly config: () => Readonly<Record<string, Value>>
   readonly sockets: SocketLibraryStatus
 }
 
@@ -30,8 +32,11 @@ export function pdPages(face: PdFace, metrics: NodeMetrics): StatusPages {
     status: () => pdStatus(face),
     ready: () => pdReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
-    config: face.config,
-    page: async request => request.path.startsWith('/pd/') ? await (await loadApi()).answer(request) : undefined,
+    config: () => withSections(face.config()),
+    page: async request => {
+      const path = request.path === '/config' ? '/pd/api/v1/config' : request.path
+      return path.startsWith('/pd/') ? await (await loadApi()).answer({ ...request, path }) : undefined
+    },
   }
 }
 

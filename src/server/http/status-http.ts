@@ -33,7 +33,8 @@ export interface StatusPages {
   ready(): readonly ReadyCheck[]
   /** Liveness, for supervisors that restart the process. */
   live?(): readonly ReadyCheck[]
-  config(): unknown
+  /** `POST /config` goes to `page`. */
+  config(headers: IncomingHttpHeaders): unknown
   /** The pages specific to this kind of node. Returns undefined if there is no such page. */
   page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
 }
@@ -107,12 +108,16 @@ export class StatusServer {
   /** Connections that were accepted on another port, with that port's listen address. */
   readonly #accepted = new WeakMap<Socket, { readonly address: string; readonly port: Port }>()
   readonly #isTidbHost: (address: string) => boolean
+  readonly #isAdminHost: (address: string) => boolean
   readonly #open: Partial<Record<Trust, { readonly holder: string; readonly isOver: () => boolean }[]>> = {}
   readonly #connections = new HttpConnections(httpConnectionsMax(openFilesMax()))
 
-  private constructor(host: string, pages: StatusPages, token: string | undefined, tidbHosts: readonly string[]) {
+  private constructor(
+    host: string, pages: StatusPages, token: string | undefined, tidbHosts: readonly string[], adminHosts: readonly string[],
+  ) {
     this.#host = host.toLowerCase()
     this.#isTidbHost = hostList(tidbHosts)
+    this.#isAdminHost = hostList(adminHosts)
     this.#token = token
     this.#pages = pages
     this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
@@ -129,10 +134,11 @@ export class StatusServer {
   /** @throws StartupError('addressInUse') */
   static async listen(
     address: string, pages: StatusPages, token?: string, tidbHosts: readonly string[] = [], tls?: TlsAcceptor,
+    adminHosts: readonly string[] = [],
   ): Promise<StatusServer> {
     const at = address.lastIndexOf(':')
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
-    const status = new StatusServer(host, pages, token, tidbHosts)
+    const status = new StatusServer(host, pages, token, tidbHosts, adminHosts)
     tls?.protect(status.#server)
     status.#server.prependListener('connection', socket => { status.#connections.add(socket) })
     await new Promise<void>((resolve, reject) => {
@@ -192,7 +198,7 @@ export class StatusServer {
     // The operator chose this name and it resolved to loopback, so it is as good as localhost.
     const isOwnName = isLocal && headers.host?.toLowerCase() === `${this.#host}:${portOf(this.address)}`
     const named = isOwnName ? { ...headers, host: 'localhost' } : headers
-    const trust = identity?.role ?? trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost)
+    const trust = identity?.role ?? trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost, this.#isAdminHost)
     // A web page can point its own name at loopback (DNS rebinding), and must not read what only this machine can reach.
     if (isLocal && !isCalledLoopback(named) && trust !== 'token' && !isForAnyHost(path)) {
       const advice = 'use 127.0.0.1 or localhost, or have the reverse proxy send this address as the Host'
@@ -202,12 +208,14 @@ export class StatusServer {
     // PD's client sends the ids of region label rules in the body of a GET.
     const hasBody = method === 'GET' && trust !== 'none' && path.startsWith('/pd/') && path.endsWith('/region-label/rules/ids')
     if (!hasBody && (method === 'GET' || method === 'HEAD')) return this.#route({ ...asked, method: 'GET', body: '' }, response)
-    if (commonPaths.includes(path)) {
-      return sendJson(response.setHeader('allow', 'GET, HEAD'), 405, { error: `${path} accepts GET, not ${method}` })
+    if (commonPaths.includes(path) && !(method === 'POST' && path === '/config')) {
+      const allowed = path === '/config' ? 'GET, HEAD, POST' : 'GET, HEAD'
+      return sendJson(response.setHeader('allow', allowed), 405, { error: `${path} accepts ${allowed}, not ${method}` })
     }
     if (isCrossSite(headers)) return sendJson(response, 403, { error: 'cross-site requests cannot make changes' })
     if (trust === 'none') {
-      const advice = path.startsWith('/pd/') ? ', or list TiDB\'s host in PD\'s security.tidb-hosts' : ''
+      const advice = path.endsWith('/config') ? ', or list the sender in security.admin-hosts'
+        : path.startsWith('/pd/') ? ', or list TiDB\'s host in PD\'s security.tidb-hosts' : ''
       return sendJson(response, 403, { error: `${method} is accepted from this machine only: send it to 127.0.0.1 or localhost${advice}` })
     }
     const body = await readBody(request)
@@ -217,9 +225,9 @@ export class StatusServer {
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
     const { path, query } = request
-    switch (path) {
+    switch (request.method === 'GET' ? path : '') {
       case '/status': return sendJson(response, 200, this.#pages.status())
-      case '/config': return sendJson(response, 200, this.#pages.config())
+      case '/config': return sendJson(response, 200, this.#pages.config(request.headers))
       case '/ready': return sendChecks(response, 'ready', this.#pages.ready(), query.has('verbose'))
       case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
       case '/metrics': return this.#sendMetrics(response)

@@ -1,14 +1,19 @@
 import { fromHex, toHex } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
+import { ApiError } from '../../common/http/api-error.js'
+import { Input } from '../../common/http/input.js'
 import { regionId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
 import type { StoreApi } from '../../store/api.js'
 import { socketLibraryStatus } from '../../transport/ws-network-library.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import type { StoreSettings } from '../config/store-schema.js'
+import type { LiveConfig } from '../config/live.js'
+import { changeSettings } from '../store/store-config.js'
+import { withSections } from './config-page.js'
 import { storeHtml } from './store-html.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
-import type { NodeState, ReadyCheck, StatusPage, StatusPages } from './status-http.js'
+import type { NodeState, ReadyCheck, StatusPage, StatusPages, StatusRequest } from './status-http.js'
 import { karstVersion } from '../version.js'
 
 /** The data behind a store's status pages. */
@@ -27,7 +32,7 @@ export interface StoreFace {
   readonly store: StoreApi | undefined
   readonly pdHeardAtMs: number
   readonly freeBytes: number | undefined
-  readonly config: () => unknown
+  readonly config: LiveConfig | undefined
 }
 
 /** PD counts as unreachable after this many heartbeat intervals without a response. */
@@ -40,15 +45,31 @@ export function storePages(face: StoreFace, metrics: NodeMetrics): StatusPages {
     status: () => storeStatus(face),
     ready: () => storeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
-    config: () => withSplitSettings(face.config() as Record<string, unknown>),
-    page: ({ method, path, query }) => method === 'GET' ? storePage(face, path, query) : undefined,
+    config: headers => withSections(Object.fromEntries(Object.entries(face.config?.all() ?? {})
+      .filter(([key]) => !(isClusterConfigQuery(headers) && perNodeKeys.has(key))))),
+    page: request => request.method === 'GET' ? storePage(face, request.path, request.query)
+      : request.path === '/config' ? setConfig(face, request) : undefined,
   }
 }
 
-/** TiDB and BR read these two settings from a section, as TiKV nests them. */
-function withSplitSettings(flat: Readonly<Record<string, unknown>>): unknown {
-  const coprocessor = Object.fromEntries(['region-split-size', 'region-split-keys'].map(name => [name, flat[`coprocessor.${name}`]]))
-  return { ...flat, coprocessor }
+/** TiDB's INSPECTION_RESULT warns about every key that differs between stores, apart from a fixed list of TiKV's own keys. */
+const perNodeKeys = new Set([
+  'server.grpc-addr', 'server.standard-grpc-addr', 'server.advertise-standard-grpc-addr', 'pd.register-after', 'pd.serve-after',
+])
+/** TiDB sends this header, which has no meaning for a store, when it fills CLUSTER_CONFIG. */
+const isClusterConfigQuery = (headers: StatusRequest['headers']): boolean => 'pd-allow-follower-handle' in headers
+
+/** A store has no status token and no TiDB hosts, so only admins get here. */
+function setConfig({ env, config }: StoreFace, { body, query }: StatusRequest): StatusPage | undefined {
+  if (config === undefined) return undefined
+  try {
+    const isSaved = new Input('persist', query.get('persist') ?? 'true').pick({ true: true, false: false })
+    changeSettings(env, config, body, isSaved)
+    return { kind: 'json', body: 'The configuration is updated.' }
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error
+    return { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
+  }
 }
 
 function storeStatus(face: StoreFace): Record<string, unknown> {

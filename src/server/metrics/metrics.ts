@@ -1,5 +1,6 @@
 import { mergeFigures } from '../../common/figures.js'
 import { turnCpu } from '../process/boot-clock.js'
+import { usableCores } from '../process/cpu-limit.js'
 import { exposition } from './exposition.js'
 import type { Figures, SeriesLabels } from './exposition.js'
 import { logLinesDropped } from '../process/log-output.js'
@@ -15,6 +16,7 @@ export class NodeMetrics {
   readonly #labels: SeriesLabels
   readonly #lateLabels: (() => SeriesLabels) | undefined
   readonly #sources: MetricsSource[] = []
+  #unlabelled = ''
 
   /**
    * @param labels  added to every series, such as the node's name
@@ -31,8 +33,15 @@ export class NodeMetrics {
 
   add(source: MetricsSource): void { this.#sources.push(source) }
 
+  /** TiDB's CALIBRATE RESOURCE reads this series from a store, and cannot parse labels. */
+  addCoresQuota(): void {
+    const name = 'tikv_server_cpu_cores_quota'
+    this.#unlabelled = `# HELP ${name} CPU cores that the store may use.\n# TYPE ${name} gauge\n${name} ${usableCores()}\n`
+  }
+
   async text(): Promise<string> {
-    return await exposition(mergeFigures(this.#sources.map(source => source())), { ...this.#labels, ...this.#lateLabels?.() })
+    const figures = mergeFigures(this.#sources.map(source => source()))
+    return await exposition(figures, { ...this.#labels, ...this.#lateLabels?.() }) + this.#unlabelled
   }
 }
 

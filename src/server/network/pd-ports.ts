@@ -14,6 +14,7 @@ import { probe } from '../../transport/ws-network-probe.js'
 import { hostOf } from './advertise.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
+import type { DiagnosedNode } from '../diagnostics/service.js'
 import { refusalLog } from './counted-log.js'
 import type { CountedLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
@@ -30,6 +31,7 @@ export interface ServingMember {
   readonly name: string
   readonly node: PdNode
   readonly status: StatusServer
+  readonly diagnosed: DiagnosedNode
   /** The handlers of its client ports. */
   readonly handlers: RpcHandlers
   /** As advertised. */
@@ -120,12 +122,13 @@ export class PdPorts implements Pick<Network, 'listen'> {
     const { name, node, clientAddresses } = member
     return this.#opened.keep(new LazyGrpc(this.#env, async () => {
       const { pdServices } = await import('../../gateway/pd/pd-services.js')
+      const { addDiagnostics } = await import('../diagnostics/service.js')
       const { client, channel } = this.#connect(member)
-      return pdServices({
+      return addDiagnostics(pdServices({
         env: this.#env, client, channel, name, port, etcd: node.etcd, ownTso: member.handlers.Tso, memberId: () => node.memberId,
         url: () => this.urlOf(port === 'standard' ? clientAddresses[0] ?? '' : this.extraAddress),
         ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
-      }).server
+      }).server, member.diagnosed)
     }))
   }
 

@@ -22,7 +22,7 @@ export const pdRequests = [
   'ReportSplit', 'GetRegion', 'GetPreviousRegion', 'GetRegionById', 'ScanRegions', 'Tso', 'AddOperator', 'GetHealth',
   'JoinMember', 'ReplaceMember', 'GetGcStatus', 'SetGcBarrier', 'RaiseSafePoint', 'Ping',
   'AddMember', 'RemoveMember', 'TransferPdLeader', ...memberRequests,
-  'GetPlacement', 'SetPlacement', 'CheckPlacement', 'SetStoreLabels', 'PdExport', 'PdIngest',
+  'GetPlacement', 'SetPlacement', 'CheckPlacement', 'SetStoreLabels', 'PdExport', 'PdIngest', 'Configure',
 ] as const satisfies readonly RpcName[]
 
 /**

@@ -16,6 +16,7 @@ import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
 import { scratchDisk } from '../data/scratch-disk.js'
+import type { DiagnosedNode } from '../diagnostics/service.js'
 import { refusalLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
@@ -37,6 +38,7 @@ export interface StoreGrpcHost {
   readonly tls?: NodeTls | undefined
   /** The store's data folder; undefined if it keeps its data in memory. */
   readonly folder: string | undefined
+  readonly diagnosed: DiagnosedNode
   readonly handlers: RpcHandlers
   readonly coprocessor: Coprocessor
   /** 0 until the store has joined its cluster. */
@@ -125,11 +127,12 @@ export class StoreGrpc {
       }
       const storeAddresses = async (): Promise<readonly string[]> =>
         (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
-      return storeServices({
+      const { addDiagnostics } = await import('../diagnostics/service.js')
+      return addDiagnostics(storeServices({
         coprocessor: this.#host.coprocessor, uploads: this.#opened.keep(new Uploads(env, scratchDisk(this.#host.folder))),
         env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
         bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
-      })
+      }), this.#host.diagnosed)
     }))
     // The standard view is final only when the store has joined.
     const grpc = (socket: Socket): void => port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)

@@ -33,11 +33,13 @@ export class GcRequests {
     this.#openCleaner = openCleaner
   }
 
-  readonly raise: RpcHandler<'RaiseSafePoint'> = ({ safePoint }, respond) => {
+  readonly raise: RpcHandler<'RaiseSafePoint'> = ({ safePoint, resetsAge }, respond) => {
     const { leadership, state, clusterId } = this.#node
     if (leadership === undefined || clusterId === 0n) return respond(err(this.#node.notLeader()))
     const refusal = leadership.gc.refusal(safePoint)
     if (refusal !== undefined) return respond(err(refusal))
+    if (resetsAge === true) return leadership.gc.resetRequestedAge(respond)
+    leadership.gc.recordRequest(safePoint)
     if (!state.isBootstrapped || safePoint <= laterTs(state.gc.safePoint, this.#swept)) {
       return leadership.gc.raise(safePoint, true, respond)
     }

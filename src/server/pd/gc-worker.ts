@@ -44,7 +44,7 @@ export class GcWorker {
 
   #later(): void {
     const { env, node } = this.#ports
-    const roundMs = gcRoundMs(node.config.gcLifeTimeMs)
+    const roundMs = gcRoundMs((node.leadership ?? node).config.gcLifeTimeMs)
     if (!this.#isClosed) this.#timer = env.setTimer(roundMs, () => { void this.#round().then(() => { this.#later() }) })
   }
 
@@ -64,7 +64,11 @@ export class GcWorker {
     if (safePoint === undefined) env.log('warn', 'pd.gc-waits', { reason: obstacle })
     const gc = node.leadership?.gc
     if (gc === undefined) return
-    if (safePoint !== undefined) await new Promise(resolve => { gc.raise(safePoint, false, resolve) })
+    // The life time may have grown during the sweep.
+    const allowed = gc.target
+    if (safePoint !== undefined && allowed !== undefined) {
+      await new Promise(resolve => { gc.raise(safePoint < allowed ? safePoint : allowed, false, resolve) })
+    }
     gc.obstacle = obstacle
   }
 }

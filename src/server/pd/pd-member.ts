@@ -17,10 +17,12 @@ import { hostOf, portOf } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
 import { readSecretFile } from '../network/cluster-secret.js'
 import { withoutScheme } from '../config/fields.js'
+import type { LiveConfig } from '../config/live.js'
 import type { PdSettings } from '../config/pd-schema.js'
 import { runtimeValues } from '../config/runtime-keys.js'
 import { openDashboard, withDashboard } from '../http/dashboard-pages.js'
 import type { TlsSettings } from '../config/security-fields.js'
+import { RecentLog } from '../diagnostics/recent-log.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
 import { PdPorts } from '../network/pd-ports.js'
@@ -32,6 +34,7 @@ import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-
 import { nextIncarnation } from '../store/identity.js'
 import { PdAssembly } from './pd-assembly.js'
 import { MemberBootstrap } from './member-bootstrap.js'
+import { configureHandler } from './pd-config.js'
 import { PdIdentityKeeper } from './pd-identity.js'
 import type { PdIdentity } from './pd-identity.js'
 import { LeaderPages } from '../http/leader-pages.js'
@@ -55,12 +58,12 @@ export interface PdMemberOptions {
   readonly failpoints?: readonly string[]
   /** Enables the dashboard's playground buttons. */
   readonly playground?: Playground | undefined
-  /** The effective configuration, for /config. */
-  readonly config?: () => object
-  readonly setLogLevel?: (level: LogLevel) => void
+  /** Where `settings` came from. */
+  readonly config?: LiveConfig
 }
 
 const handOverMsMax = 5_000
+const logLevelCheckMs = 1_000
 /** The default offset from a member's peer port to its status port. */
 const statusPortStep = 1_000
 
@@ -74,11 +77,13 @@ export class PdProcess implements PdFace {
   readonly env: Env
   readonly #assembly: PdAssembly
   readonly #ports: PdPorts
+  readonly #recentLog: RecentLog
   readonly startedAtWallMs: number
   /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
   #servers: RpcServer[] = []
+  #clusterLogLevel: LogLevel | undefined
   #status: StatusServer | undefined
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
@@ -86,7 +91,8 @@ export class PdProcess implements PdFace {
   constructor(options: PdMemberOptions) {
     this.#options = options
     const connections = connectionLimits(options.settings.connections, openFilesMax())
-    const { env, tls, metrics, close } = openNodeEnv({ ...options, name: options.settings.name, connections })
+    const { sink: log } = this.#recentLog = new RecentLog(options.log, () => options.config?.logLevel ?? 'info')
+    const { env, tls, metrics, close } = openNodeEnv({ ...options, log, name: options.settings.name, connections })
     this.#ports = new PdPorts(env, options.log, connections, tls)
     this.#tls = tls
     this.#socketFigures = () => this.#ports.metrics(metrics())
@@ -127,9 +133,28 @@ export class PdProcess implements PdFace {
   get statusAddress(): string { return this.#status?.address ?? '' }
   /** The advertised `--grpc-addr`; '': none. */
   get grpcAddress(): string { return this.#ports.extraAddress }
-  readonly config = (): unknown => ({ ...this.#options.config?.(), ...runtimeValues(this.node.state.scheduling.tuning.settings) })
+  readonly config: PdFace['config'] = () => ({ ...this.#options.config?.all(), ...runtimeValues(this.#tuning) })
+  get #tuning(): Parameters<typeof runtimeValues>[0] { return this.#node?.state.scheduling.tuning.settings ?? {} }
   get grpcUrls(): PdFace['grpcUrls'] { return this.#ports.extraUrls?.all }
-  get setLogLevel(): PdFace['setLogLevel'] { return this.#options.setLogLevel }
+  get setLogLevel(): ((level: LogLevel | undefined) => void) | undefined {
+    const { config } = this.#options
+    return config?.onLogChange && (level => { config.setLogLevel(level) })
+  }
+
+  /** Applies the `log.level` that was set for all members, or else this member's own. */
+  applyClusterLogLevel(): void {
+    this.#clusterLogLevel = this.#tuning['logLevel'] as LogLevel | undefined
+    try {
+      this.setLogLevel?.(this.#clusterLogLevel)
+    } catch (error) {
+      this.env.log('error', 'node.log-not-reopened', { reason: (error as Error).message })
+    }
+  }
+
+  #followClusterLogLevel(): void {
+    if (this.#tuning['logLevel'] !== this.#clusterLogLevel) this.applyClusterLogLevel()
+    this.env.setTimer(logLevelCheckMs, () => { this.#followClusterLogLevel() }, true)
+  }
 
   /** True once the group has a leader, so that requests can be served or redirected. */
   get isServing(): boolean { return this.#state === 'serving' && this.#leaderName !== undefined }
@@ -211,8 +236,11 @@ export class PdProcess implements PdFace {
     this.#closers.add(() => { this.#ports.close() })
     const { name, clientAddresses } = this
     const { handlers } = this.#assembly
-    await this.#ports.serve({ name, node, handlers, status: this.#status!, clientAddresses, grpcAddress: settings.grpcAddress })
+    const logFile = (): string => this.#options.config?.ownLogFile ?? ''
+    const diagnosed = { folder: storage.folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile }
+    await this.#ports.serve({ name, node, handlers, diagnosed, status: this.#status!, clientAddresses, grpcAddress: settings.grpcAddress })
     this.#collectVersions(node)
+    this.#followClusterLogLevel()
     this.#state = 'serving'
     env.log('info', 'pd.ready', {
       member: this.name, clients: this.clientAddresses.join(','), status: this.statusAddress, members: node.members().length,
@@ -262,7 +290,7 @@ export class PdProcess implements PdFace {
     this.#closers.add(() => { worker.close() })
   }
 
-  /** @returns the handler for requests that other members forward */
+  /** @returns the handlers of the requests that go through the HTTP API */
   async #openStatus(isGroup: boolean, folder: string | undefined): Promise<RpcHandlers> {
     const { settings } = this.#options
     const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
@@ -276,13 +304,14 @@ export class PdProcess implements PdFace {
     const { page, answer } = new LeaderPages(this.node, pages)
     const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
     const tls = this.#tls?.acceptor
-    const status = await StatusServer.listen(address, { ...pages, page }, token, settings.tidbHosts, tls).catch((error: unknown) => {
+    const { tidbHosts, adminHosts } = settings
+    const status = await StatusServer.listen(address, { ...pages, page }, token, tidbHosts, tls, adminHosts).catch((error: unknown) => {
       throw new StartupError('addressInUse',
         `${(error as Error).message}. This is the HTTP listener: choose another --status-addr.`, { cause: error })
     })
     this.#status = status
     this.#closers.add(() => { status.close() })
-    return { ForwardHttp: answer }
+    return { ForwardHttp: answer, Configure: configureHandler(this.node, page, this.config) }
   }
 
   /** Transfers leadership if another member can take it, and then closes everything. Idempotent. */

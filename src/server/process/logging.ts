@@ -51,7 +51,7 @@ function openSink({ level, format, file }: LogOptions): { readonly lines: LogOut
 }
 
 /** Converts a JSON log line to the text format. */
-function textOf(json: string): string {
+export function textOf(json: string): string {
   const { time, level, node, event, ...fields } = JSON.parse(json) as Record<string, string> & { readonly level: LogLevel }
   return `${formatLine(time!, node!, level, event!, fields)}\n`
 }

@@ -49,6 +49,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
     process.exit(isWanted ? 1 : fatalExitCode)
   }
+  options.config.onLogChange = next => { log.reopen(next) }
   const node = options.create(die)
   process.on('uncaughtException', die)
   process.on('unhandledRejection', die)
@@ -114,7 +115,7 @@ async function reload({ log, config }: Pick<RunOptions<Runnable>, 'log' | 'confi
     log(name, 'error', 'node.log-not-reopened', { reason: reasonOf(error) })
   }
   try {
-    const { changed, waiting } = await config.reload(next => { log.reopen(next) })
+    const { changed, waiting } = await config.reload()
     const [first, second] = [changed, waiting].map(keys => keys.length === 0 ? 'none' : keys.join(','))
     log(name, waiting.length === 0 ? 'info' : 'warn', 'node.reloaded', { changed: first, waitsForRestart: second })
   } catch (error) {

@@ -12,7 +12,10 @@ import type { StoreMeta } from '../../wire/messages.js'
 import { advertised } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
 import type { TlsSettings } from '../config/security-fields.js'
+import type { LiveConfig } from '../config/live.js'
+import { updateStoreSettings } from '../config/store-schema.js'
 import type { StoreSettings } from '../config/store-schema.js'
+import { RecentLog } from '../diagnostics/recent-log.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
 import { StoreGrpc } from '../network/store-grpc.js'
@@ -29,6 +32,7 @@ import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
 import { withRoleLimits } from './role-limits.js'
 import { StoreAssembly } from './store-assembly.js'
+import { configureHandler, onlineFileIn } from './store-config.js'
 import type { StoreFaults } from './store-faults.js'
 import { supersededError, tombstoneError } from './store-join.js'
 import { surveyHandler } from './store-survey.js'
@@ -53,8 +57,8 @@ export interface StoreNodeOptions {
   readonly faults?: StoreFaults | undefined
   /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
   readonly features?: bigint
-  /** The effective configuration, for /config. */
-  readonly config?: () => unknown
+  /** Where `settings` came from. Absent: they cannot be shown or changed. */
+  readonly config?: LiveConfig
   /** Aborts a start that is still waiting for PD. */
   readonly signal?: AbortSignal
 }
@@ -69,12 +73,12 @@ export class StoreNode implements StoreFace {
   readonly #closeEnv: () => void
   readonly #socketFigures: () => Record<string, number>
   readonly #tls: NodeTls | undefined
+  readonly #recentLog: RecentLog
   readonly env: Env
   readonly startedAtWallMs: number
   /** On the monotonic clock, because the wall clock may step back. */
   readonly startedAtMs: number
   #state: NodeState = 'starting'
-  #isTimed: boolean
   #server: RpcServer | undefined
   #grpc: StoreGrpc | undefined
   #status: StatusServer | undefined
@@ -88,10 +92,10 @@ export class StoreNode implements StoreFace {
 
   constructor(options: StoreNodeOptions) {
     this.#options = options
-    this.#isTimed = options.settings.isTimed
+    const { sink } = this.#recentLog = new RecentLog(options.log, () => options.config?.logLevel ?? 'info')
     const { env, tls, metrics, close } = openNodeEnv({
       ...options, connections: connectionLimits(options.settings.connections, openFilesMax()),
-      log: (_node, level, event, fields) => { options.log(this.name, level, event, fields) },
+      log: (_node, level, event, fields) => { sink(this.name, level, event, fields) },
     })
     this.env = env
     this.#tls = tls
@@ -121,13 +125,7 @@ export class StoreNode implements StoreFace {
   get freeBytes(): number | undefined {
     return this.#storage?.diskSpace === undefined ? undefined : this.#diskSpace(this.#storage.diskSpace).availableBytes
   }
-  readonly config = (): unknown => this.#options.config?.() ?? {}
-
-  /** Applies a new value of `server.time-requests`. */
-  timeRequests(isOn: boolean): void {
-    this.#isTimed = isOn
-    if (this.#assembly !== undefined) this.#assembly.vitals.isOn = isOn
-  }
+  get config(): LiveConfig | undefined { return this.#options.config }
 
   get isServing(): boolean { return this.#state === 'serving' }
   /** For `systemctl status`. */
@@ -163,6 +161,7 @@ export class StoreNode implements StoreFace {
     const storage = await this.#options.openStorage(env, this.#options.onFatal)
     this.#closers.add(() => storage.close())
     this.#storage = storage
+    if (this.config !== undefined) this.#follow(this.config, storage)
     this.#goOn()
     const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
     const assembly = this.#assembly = this.#assemblyOn({ ...storage, raftLog })
@@ -175,6 +174,17 @@ export class StoreNode implements StoreFace {
       store: this.storeId, cluster: this.clusterId, addr: this.address, status: this.statusAddress, version: karstVersion(),
       grpc: this.standardGrpcAddress, grpcApi: this.#grpc!.view('standard'),
     })
+  }
+
+  #follow(config: LiveConfig, { folder, onlineFile }: StoreStorage): void {
+    config.onChange = values => {
+      updateStoreSettings(this.settings, values)
+      if (this.#assembly !== undefined) this.#assembly.vitals.isOn = this.settings.isTimed
+      this.store?.onConfigChanged()
+    }
+    const file = folder === undefined ? onlineFile : onlineFileIn(folder)
+    for (const text of file === undefined ? [] : config.restore(file)) this.env.log('warn', 'config.warning', { text })
+    if (config.onlineKeys.length > 0) this.env.log('info', 'config.restored', { keys: config.onlineKeys.join(',') })
   }
 
   #assemblyOn(storage: StoreStorage): StoreAssembly {
@@ -199,7 +209,7 @@ export class StoreNode implements StoreFace {
       },
       ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
     })
-    assembly.vitals.isOn = this.#isTimed
+    assembly.vitals.isOn = settings.isTimed
     return assembly
   }
 
@@ -212,18 +222,22 @@ export class StoreNode implements StoreFace {
     assembly.vitals.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly.listen(settings.address, {
-      handlers: { ...handlers, SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor) },
-      budgets: settings.budgets,
+      budgets: settings.budgets, handlers: {
+        ...handlers, SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor),
+        ...this.config && { Configure: configureHandler(this.env, this.config) },
+      },
     }).catch((error: unknown) => {
       throw new StartupError('addressInUse', `${(error as Error).message}. If another store runs here, give this one its own --addr `
         + '(port 0 takes any free one).', { cause: error })
     })
     const server = this.#server
     this.#closers.add(() => { server.close() })
+    const folder = this.#storage?.folder
     const grpc = this.#grpc = new StoreGrpc({
       env: this.env, handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
       name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
-      folder: this.#storage?.folder,
+      folder,
+      diagnosed: { folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile: () => this.config?.ownLogFile ?? '' },
     }, this.#keeper?.standardView)
     this.#closers.add(() => { grpc.close() })
     await grpc.openExtra()
@@ -233,7 +247,9 @@ export class StoreNode implements StoreFace {
     metrics.add(this.#socketFigures)
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
-    const status = await StatusServer.listen(settings.statusAddress, storePages(this, metrics), undefined, [], this.#tls?.acceptor)
+    metrics.addCoresQuota()
+    const pages = storePages(this, metrics)
+    const status = await StatusServer.listen(settings.statusAddress, pages, undefined, [], this.#tls?.acceptor, settings.adminHosts)
     this.#status = status
     this.#closers.add(() => { status.close() })
   }

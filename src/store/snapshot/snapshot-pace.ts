@@ -23,8 +23,8 @@ export class SnapshotPace {
 
   constructor(shared: StoreShared) {
     const { env: { clock }, config } = this.#shared = shared
-    this.#all = new ByteBudget(clock, config.snapshotBytesPerSecond)
-    this.#leisurely = new ByteBudget(clock, Math.max(leisure.bytesMin, leisure.share * config.snapshotBytesPerSecond))
+    this.#all = new ByteBudget(clock, () => config.snapshotBytesPerSecond)
+    this.#leisurely = new ByteBudget(clock, () => Math.max(leisure.bytesMin, leisure.share * config.snapshotBytesPerSecond))
   }
 
   /** The time until the transfer may read its next chunk. */
@@ -50,14 +50,14 @@ class ByteBudget {
   #bytes: number
   #atMs: number
 
-  constructor(readonly clock: Clock, readonly bytesPerSecond: number) {
-    this.#bytes = bytesPerSecond / 10
+  constructor(readonly clock: Clock, readonly bytesPerSecond: () => number) {
+    this.#bytes = bytesPerSecond() / 10
     this.#atMs = clock.monotonicMs()
   }
 
   /** The time until the bucket is out of debt. */
   get waitMs(): number {
-    const perMs = this.bytesPerSecond / 1_000
+    const perMs = this.bytesPerSecond() / 1_000
     const now = this.clock.monotonicMs()
     this.#bytes = Math.min(perMs * 100, this.#bytes + (now - this.#atMs) * perMs)
     this.#atMs = now

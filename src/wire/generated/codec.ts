@@ -484,6 +484,35 @@ export function readPingResponse(r: BodyReader, t: number): Responses['Ping'] {
   }
 }
 
+export function writeConfigureRequest(w: FrameWriter, v: Requests['Configure']): number {
+  const t = w.table(layouts.configureRequestLayout)
+  w.string(t + 4, v.changes)
+  return t
+}
+
+export function readConfigureRequest(r: BodyReader, t: number): Requests['Configure'] {
+  const vt = r.vtable(t)
+  return {
+    changes: r.string(t, vt, 4),
+  }
+}
+
+export function writeConfigureResponse(w: FrameWriter, v: Responses['Configure']): number {
+  const t = w.table(layouts.configureResponseLayout)
+  w.absent(t, 4)
+  w.string(t + 8, v.values)
+  w.string(t + 12, v.online)
+  return t
+}
+
+export function readConfigureResponse(r: BodyReader, t: number): Responses['Configure'] {
+  const vt = r.vtable(t)
+  return {
+    values: r.string(t, vt, 6),
+    online: r.string(t, vt, 8),
+  }
+}
+
 export function writeRawGetRequest(w: FrameWriter, v: Requests['RawGet']): number {
   const t = w.table(layouts.rawGetRequestLayout)
   w.link(t + 4, writeRequestContext(w, v.context))
@@ -1832,6 +1861,8 @@ export function readSetGcBarrierRequest(r: BodyReader, t: number): Requests['Set
 export function writeRaiseSafePointRequest(w: FrameWriter, v: Requests['RaiseSafePoint']): number {
   const t = w.table(layouts.raiseSafePointRequestLayout)
   w.setBig(t + 4, v.safePoint)
+  if (v.resetsAge === undefined) w.absent(t, 6)
+  else w.setU8(t + 12, v.resetsAge ? 1 : 0)
   return t
 }
 
@@ -1839,6 +1870,7 @@ export function readRaiseSafePointRequest(r: BodyReader, t: number): Requests['R
   const vt = r.vtable(t)
   return {
     safePoint: r.fieldBig(t, vt, 4) as never,
+    resetsAge: r.fieldU8(t, vt, 6) !== 0,
   }
 }
 
@@ -1849,10 +1881,12 @@ export function writeGcStatusResponse(w: FrameWriter, v: Responses['GetGcStatus'
   w.setU64(t + 12, v.lifeTimeMs)
   w.setBig(t + 20, v.now)
   {
-    const list = w.offsetVector(t + 32, v.barriers.length)
+    const list = w.offsetVector(t + 40, v.barriers.length)
     for (let i = 0; i < v.barriers.length; i++) w.link(list + i * 4, writeGcBarrier(w, v.barriers[i]!))
   }
-  w.string(t + 36, v.heldBy)
+  w.string(t + 44, v.heldBy)
+  if (v.requestedAgeMs === undefined) w.absent(t, 16)
+  else w.setU64(t + 28, v.requestedAgeMs)
   return t
 }
 
@@ -1864,6 +1898,7 @@ export function readGcStatusResponse(r: BodyReader, t: number): Responses['GetGc
     now: r.fieldBig(t, vt, 10) as never,
     barriers: r.tables(t, vt, 12, readGcBarrier),
     heldBy: r.string(t, vt, 14),
+    requestedAgeMs: r.fieldU64OrNone(t, vt, 16) as never,
   }
 }
 
@@ -4784,6 +4819,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.forwardHttpRequestLayout, responseLayout: layouts.forwardHttpResponseLayout,
     writeRequest: writeForwardHttpRequest, readRequest: readForwardHttpRequest,
     writeResponse: writeForwardHttpResponse, readResponse: readForwardHttpResponse,
+  },
+  Configure: {
+    name: 'Configure', kind: 99,
+    requestLayout: layouts.configureRequestLayout, responseLayout: layouts.configureResponseLayout,
+    writeRequest: writeConfigureRequest, readRequest: readConfigureRequest,
+    writeResponse: writeConfigureResponse, readResponse: readConfigureResponse,
   },
   KvGet: {
     name: 'KvGet', kind: 100,

@@ -1473,3 +1473,134 @@ static deserialize(buffer: Uint8Array):PingResponse {
   return PingResponse.getRootAsPingResponse(new flatbuffers.ByteBuffer(buffer))
 }
 }
+
+export class ConfigureRequest {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ConfigureRequest {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsConfigureRequest(bb:flatbuffers.ByteBuffer, obj?:ConfigureRequest):ConfigureRequest {
+  return (obj || new ConfigureRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsConfigureRequest(bb:flatbuffers.ByteBuffer, obj?:ConfigureRequest):ConfigureRequest {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ConfigureRequest()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+changes():string|null
+changes(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+changes(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startConfigureRequest(builder:flatbuffers.Builder) {
+  builder.startObject(1);
+}
+
+static addChanges(builder:flatbuffers.Builder, changesOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, changesOffset, 0);
+}
+
+static endConfigureRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 4) // changes
+  return offset;
+}
+
+static createConfigureRequest(builder:flatbuffers.Builder, changesOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ConfigureRequest.startConfigureRequest(builder);
+  ConfigureRequest.addChanges(builder, changesOffset);
+  return ConfigureRequest.endConfigureRequest(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ConfigureRequest {
+  return ConfigureRequest.getRootAsConfigureRequest(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
+export class ConfigureResponse {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):ConfigureResponse {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsConfigureResponse(bb:flatbuffers.ByteBuffer, obj?:ConfigureResponse):ConfigureResponse {
+  return (obj || new ConfigureResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsConfigureResponse(bb:flatbuffers.ByteBuffer, obj?:ConfigureResponse):ConfigureResponse {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new ConfigureResponse()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+error(obj?:ServerError):ServerError|null {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? (obj || new ServerError()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
+values():string|null
+values(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+values(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+online():string|null
+online(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+online(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startConfigureResponse(builder:flatbuffers.Builder) {
+  builder.startObject(3);
+}
+
+static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(0, errorOffset, 0);
+}
+
+static addValues(builder:flatbuffers.Builder, valuesOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, valuesOffset, 0);
+}
+
+static addOnline(builder:flatbuffers.Builder, onlineOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, onlineOffset, 0);
+}
+
+static endConfigureResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  builder.requiredField(offset, 6) // values
+  builder.requiredField(offset, 8) // online
+  return offset;
+}
+
+static createConfigureResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, valuesOffset:flatbuffers.Offset, onlineOffset:flatbuffers.Offset):flatbuffers.Offset {
+  ConfigureResponse.startConfigureResponse(builder);
+  ConfigureResponse.addError(builder, errorOffset);
+  ConfigureResponse.addValues(builder, valuesOffset);
+  ConfigureResponse.addOnline(builder, onlineOffset);
+  return ConfigureResponse.endConfigureResponse(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):ConfigureResponse {
+  return ConfigureResponse.getRootAsConfigureResponse(new flatbuffers.ByteBuffer(buffer))
+}
+}

@@ -437,6 +437,22 @@ export const pingResponseLayout: Layout = {
   ],
 }
 
+export const configureRequestLayout: Layout = {
+  name: 'ConfigureRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'changes', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const configureResponseLayout: Layout = {
+  name: 'ConfigureResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'values', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'online', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const rawGetRequestLayout: Layout = {
   name: 'RawGetRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
@@ -1114,14 +1130,15 @@ export const setGcBarrierRequestLayout: Layout = {
 }
 
 export const raiseSafePointRequestLayout: Layout = {
-  name: 'RaiseSafePointRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  name: 'RaiseSafePointRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 4, 12],
   fields: [
     { path: 'safePoint', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'resetsAge', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const gcStatusResponseLayout: Layout = {
-  name: 'GcStatusResponse', isResponse: true, tableBytes: 40, vtable: [16, 40, 28, 4, 12, 20, 32, 36],
+  name: 'GcStatusResponse', isResponse: true, tableBytes: 48, vtable: [18, 48, 36, 4, 12, 20, 40, 44, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'safePoint', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1129,6 +1146,7 @@ export const gcStatusResponseLayout: Layout = {
     { path: 'now', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'barriers', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => gcBarrierLayout },
     { path: 'heldBy', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'requestedAgeMs', slot: 16, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

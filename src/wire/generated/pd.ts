@@ -4629,12 +4629,21 @@ safePoint():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+resetsAge():boolean|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : null;
+}
+
 static startRaiseSafePointRequest(builder:flatbuffers.Builder) {
-  builder.startObject(1);
+  builder.startObject(2);
 }
 
 static addSafePoint(builder:flatbuffers.Builder, safePoint:bigint) {
   builder.addFieldInt64(0, safePoint, BigInt('0'));
+}
+
+static addResetsAge(builder:flatbuffers.Builder, resetsAge:boolean) {
+  builder.addFieldInt8(1, +resetsAge, 0);
 }
 
 static endRaiseSafePointRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
@@ -4642,9 +4651,11 @@ static endRaiseSafePointRequest(builder:flatbuffers.Builder):flatbuffers.Offset 
   return offset;
 }
 
-static createRaiseSafePointRequest(builder:flatbuffers.Builder, safePoint:bigint):flatbuffers.Offset {
+static createRaiseSafePointRequest(builder:flatbuffers.Builder, safePoint:bigint, resetsAge:boolean|null):flatbuffers.Offset {
   RaiseSafePointRequest.startRaiseSafePointRequest(builder);
   RaiseSafePointRequest.addSafePoint(builder, safePoint);
+  if (resetsAge !== null)
+    RaiseSafePointRequest.addResetsAge(builder, resetsAge);
   return RaiseSafePointRequest.endRaiseSafePointRequest(builder);
 }
 
@@ -4712,8 +4723,13 @@ heldBy(optionalEncoding?:any):string|Uint8Array|null {
   return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
 }
 
+requestedAgeMs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startGcStatusResponse(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(7);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -4752,13 +4768,17 @@ static addHeldBy(builder:flatbuffers.Builder, heldByOffset:flatbuffers.Offset) {
   builder.addFieldOffset(5, heldByOffset, 0);
 }
 
+static addRequestedAgeMs(builder:flatbuffers.Builder, requestedAgeMs:bigint) {
+  builder.addFieldInt64(6, requestedAgeMs, BigInt(0));
+}
+
 static endGcStatusResponse(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   builder.requiredField(offset, 14) // held_by
   return offset;
 }
 
-static createGcStatusResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, safePoint:bigint, lifeTimeMs:bigint, now:bigint, barriersOffset:flatbuffers.Offset, heldByOffset:flatbuffers.Offset):flatbuffers.Offset {
+static createGcStatusResponse(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset, safePoint:bigint, lifeTimeMs:bigint, now:bigint, barriersOffset:flatbuffers.Offset, heldByOffset:flatbuffers.Offset, requestedAgeMs:bigint|null):flatbuffers.Offset {
   GcStatusResponse.startGcStatusResponse(builder);
   GcStatusResponse.addError(builder, errorOffset);
   GcStatusResponse.addSafePoint(builder, safePoint);
@@ -4766,6 +4786,8 @@ static createGcStatusResponse(builder:flatbuffers.Builder, errorOffset:flatbuffe
   GcStatusResponse.addNow(builder, now);
   GcStatusResponse.addBarriers(builder, barriersOffset);
   GcStatusResponse.addHeldBy(builder, heldByOffset);
+  if (requestedAgeMs !== null)
+    GcStatusResponse.addRequestedAgeMs(builder, requestedAgeMs);
   return GcStatusResponse.endGcStatusResponse(builder);
 }
 

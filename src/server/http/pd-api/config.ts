@@ -23,6 +23,7 @@ type Settings = Record<string, Setting | null>
 
 const halt = 'schedule.halt-scheduling'
 const alwaysOn = 'replication.enable-placement-rules'
+const embedded = (): Error => invalid('cannot set the log level: this member is embedded in a program that owns the logger')
 const shortName = (key: string): string => key.substring(key.indexOf('.') + 1)
 const isCalled = ({ name }: Input, key: string): boolean => name === key || name === shortName(key)
 
@@ -48,7 +49,7 @@ export const clusterVersion: Handler = call => call.version(
 
 export const all: Handler = call => ({
   schedule: schedule(call), replication: replication(call), 'replication-mode': replicationMode(call),
-  'cluster-version': clusterVersion(call),
+  'cluster-version': clusterVersion(call), gc: sectionJson('gc', call.leader.config), log: sectionJson('log', call.leader.config),
 })
 
 export const defaults: Handler = () => ({
@@ -59,7 +60,7 @@ function settingOf(input: Input): readonly [string, Setting | null] {
   const field = runtimeFields.find(({ key }) => isCalled(input, key))
   if (field === undefined) {
     const why = pdSchema.fields.some(({ key }) => isCalled(input, key))
-    ? 'must be set in the config file of each member' : 'is not a karst setting'
+      ? 'must be set in the config file of each member, followed by a restart' : 'is not a karst setting'
     const names = [...runtimeFields.map(({ key }) => key), halt].map(shortName)
     throw invalid(`${quoted(input.name)} ${why}; these can be set here: ${names.join(', ')}`)
   }
@@ -100,7 +101,7 @@ async function followWithDefaultRule(call: Call, next: PdConfig): Promise<void> 
 }
 
 export const set: Handler = async call => {
-  const inputs = call.body.fields().flatMap(input => ['schedule', 'replication'].includes(input.name) ? input.fields() : input)
+  const inputs = call.body.fields().flatMap(input => ['schedule', 'replication', 'gc', 'log'].includes(input.name) ? input.fields() : input)
   const settings: Settings = {}
   let halting: 'pause' | 'resume' | undefined
   for (const input of inputs) {
@@ -111,6 +112,8 @@ export const set: Handler = async call => {
     else if (isCalled(input, alwaysOn)) word.choice(['true'])
     else if (!isEcho) Object.assign(settings, Object.fromEntries([settingOf(input)]))
   }
+  const { logLevel = null } = settings
+  if (logLevel !== null && logLevel !== call.leader.config.logLevel && call.host.setLogLevel === undefined) throw embedded()
   const next = configWith(call, settings)
   // These two are saved together, so that they are consistent on every member, whatever its file says.
   const { locationLabels, isolationLevel } = next
@@ -123,7 +126,7 @@ export const set: Handler = async call => {
 
 export const setLogLevel: Handler = ({ host, body }) => {
   const level = body.choice(['debug', 'info', 'warn', 'error'])
-  if (host.setLogLevel === undefined) throw invalid('cannot set the log level: this member is embedded in a program that owns the logger')
+  if (host.setLogLevel === undefined) throw embedded()
   host.setLogLevel(level)
   return 'The log level is set.'
 }

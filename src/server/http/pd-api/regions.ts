@@ -3,7 +3,7 @@ import { regionViolations } from '../../../pd/core/placement.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import type { Leadership } from '../../../pd/leadership.js'
 import type { Call, Handler } from './call.js'
-import { invalid, notFound } from '../../../common/http/api-error.js'
+import { ApiError, invalid, notFound } from '../../../common/http/api-error.js'
 import { regionsPage } from './first-release.js'
 import { mebibyte, mibOf } from './go-json.js'
 import type { KeyRange } from './keys.js'
@@ -18,7 +18,18 @@ const regionsJson = (call: Call, regions: readonly RegionRecord[]): object =>
 
 export const all: Handler = call => call.query('key').isGiven || call.query('limit').isGiven ? regionsPage(call) : listRegions(call, {})
 export const count: Handler = call => ({ count: call.regionCount })
-export const byId: Handler = call => regionJson(call, call.region())
+
+/** On the standard port an unknown id gets an empty result, as from PD. A 404 would fail TiDB's query of TIKV_REGION_PEERS. */
+const orEmpty = (empty: object, handler: Handler): Handler => call => {
+  try {
+    return call.port === 'standard' && call.param('id').value === '0' ? empty : handler(call)
+  } catch (error) {
+    if (call.port === 'standard' && error instanceof ApiError && error.code === 'NotFound') return empty
+    throw error
+  }
+}
+
+export const byId = orEmpty({}, call => regionJson(call, call.region()))
 
 export const byKey: Handler = call => {
   const region = call.tree.byKey(call.keys.engineKey(call.key('key')))
@@ -31,7 +42,7 @@ export const scan: Handler = call => {
   return listRegions(call, { range: call.keys.range(call.key('key'), call.key('end_key')), limit: limit > 0 ? limit : Infinity })
 }
 
-export const ofStore: Handler = call => {
+export const ofStore = orEmpty({ count: 0, regions: [] }, call => {
   const { storeId } = call.store()
   const isWanted = call.query('type').or('all').pick<(region: RegionRecord) => boolean>({
     all: region => region.peerOn(storeId) !== undefined,
@@ -41,7 +52,7 @@ export const ofStore: Handler = call => {
     pending: region => region.pending.some(id => id === region.peerOn(storeId)?.peerId),
   })
   return listRegions(call, { isWanted })
-}
+})
 
 export const siblings: Handler = call => regionsJson(call, call.tree.neighboursOf(call.region()).filter(one => call.shows(one)))
 
