@@ -133,7 +133,7 @@ export class CoprocessorService implements Coprocessor {
       spec, client: running.request.client, readPage: snapshot === undefined ? pageOf : undefined,
       done: outcome => { this.#contained(running, () => { finish(this.#resultOf(running, outcome, view, pin)) }) },
     })
-    if (cancel === undefined) finish(busy('the coprocessor queue is full, or this client has used up its share of it'))
+    if (cancel === undefined) finish(busy('the coprocessor queue is full'))
     else cleanups.unshift(cancel)
   }
 
