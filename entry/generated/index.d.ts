@@ -115,7 +115,7 @@ interface Playground {
 type LogSink = (node: string, level: LogLevel, event: string, fields?: LogFields) => void;
 
 type InnerFault = 'slow' | 'cut' | 'none';
-/** The faults that a playground causes inside a store. Other stores have none of this between them and the world. */
+/** Injects the playground's faults into a store. Stores outside a playground do not have these wrappers. */
 declare class StoreFaults {
     #private;
     set(fault: InnerFault): void;

@@ -1238,7 +1238,10 @@ interface TxnRequests {
         readonly keysOnly: boolean;
         readonly sampleStep: number;
     };
-    KvPrewrite: InRegion & PrewriteRequest;
+    /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
+    KvPrewrite: InRegion & PrewriteRequest & {
+        readonly waitMs?: number | undefined;
+    };
     KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & {
         readonly waitMs: number;
     };
@@ -1262,7 +1265,9 @@ interface TxnRequests {
         readonly fates: readonly TxnFate$1[];
         readonly keys: readonly Uint8Array[];
     };
-    KvFlush: InRegion & FlushRequest;
+    KvFlush: InRegion & FlushRequest & {
+        readonly waitMs?: number | undefined;
+    };
     /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
     KvDeleteRange: InRegion & {
         readonly start: Uint8Array;
@@ -1618,6 +1623,8 @@ interface StoreStats {
     readonly heldBy: HoldingLock | undefined;
     readonly load?: StoreLoad | undefined;
     readonly traffic?: Traffic | undefined;
+    /** It has a lock or a commit record in the V1 key view. */
+    readonly hasV1Transactions?: boolean;
 }
 interface RegionBeat {
     readonly region: Region;
@@ -2027,6 +2034,8 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Upkeep
         /** While regions are being moved: the delay after which the store should poll for operators. 0: no need to poll. */
         readonly pollMs: number;
         readonly position?: PdPosition | undefined;
+        /** Some store has reported transactional data in the V1 key view. */
+        readonly hasV1Transactions?: boolean;
     };
     PollOperators: {
         readonly operators: readonly ReceivedOperator[];
@@ -2518,7 +2527,9 @@ interface CallParts {
 /** Sends each request to the region that contains its key. */
 declare class Router {
     #private;
-    constructor(parts: CallParts);
+    constructor(parts: CallParts, isClosed?: () => boolean);
+    /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
+    until(isClosed: () => boolean): Router;
     get retries(): RetryPauses;
     get nowMs(): number;
     /** The fast path, without a promise. `done` is called once. */
@@ -2942,7 +2953,7 @@ interface PageRange {
     readonly pageRows: number;
 }
 interface SnapshotSource {
-    /** `ts` is the start of a transaction that has flushed writes already: they are read as well. */
+    /** `ts` is the start timestamp of a large transaction, whose flushed writes are read too. */
     readonly isOwn?: boolean;
     readonly readFrom?: ReadFrom | undefined;
 }
@@ -2958,7 +2969,7 @@ interface ReadAccess {
     pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>;
 }
 type ReadAt = Requests['KvGet']['at'];
-/** What was committed at a timestamp, whatever locks stand in the way. Wire keys in, values out. */
+/** Reads the data committed at a timestamp, resolving the locks in the way. It takes wire keys. */
 declare class SnapshotReads implements Passes {
     #private;
     readonly calls: TxnCalls;
@@ -3460,11 +3471,11 @@ declare class KarstClient {
     destroyRange(range: EngineRange, timeoutMs?: number): Promise<void>;
     /** The client's retry statistics, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
     metrics(): Readonly<Record<string, number>>;
-    /** Fetches the store addresses from PD ahead of the first request. Rejects with the errors of PdClient. */
+    /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
     warmUp(): Promise<void>;
     /**
      * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
-     * with ClosedError, or UndeterminedError for writes that were sent. Idempotent.
+     * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
      */
     close(): void;
 }
